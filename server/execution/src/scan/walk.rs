@@ -209,7 +209,8 @@ impl WalkContext<'_> {
         let mut asked =
             self.key_filter.map(|asked| AskedEntries::new(index, asked, self.variables));
         // Those read ahead of, for scans that may come by a document twice.
-        let mut named: HashSet<RepeatableKey> = HashSet::new();
+        let mut named: HashSet<RepeatableKey> =
+            HashSet::with_capacity(if self.seen.is_some() { at_once } else { 0 });
         self.each_entry(index, ranges, direction, &mut |walk, entry, passes| {
             let may_match = passes && asked.as_mut().is_none_or(|asked| asked.leave_open(&entry));
             let is_wanted = may_match

@@ -15,18 +15,25 @@
 //! write removes the pages that tell about its keys before it takes effect; why nobody ever reads an old one is told
 //! in [`area`]. Scans of the live store know nothing of pages, nor does whoever copies the whole store.
 //!
+//! Keys that are looked up together in a snapshot are found in pages too, and get some where nobody writes ([`lookup`]).
+//!
 //! Memory: pages take theirs from the cache of blocks ([`room`]). Where there is none left, few of those who ask take
 //! the place of a page that nobody has read lately, so that one scan of everything does not wash out all of them.
 
 mod area;
 mod area_set;
 mod changes;
+mod first_key;
+mod lookup;
 mod page;
 mod recorder;
 mod room;
 #[cfg(test)]
 mod tests;
 mod walk;
+
+pub(super) use lookup::PageLookup;
+pub(super) use page::PageAnswer;
 
 use crate::{Batch, KeyRange, Space};
 use area::PageArea;
@@ -143,13 +150,16 @@ impl PageCache {
         Some(PageWalk { cache: self, area, snapshot, from, to })
     }
 
+    fn has_spare_room(&self) -> bool {
+        self.room.taken() + self.page_bytes <= self.room.most()
+    }
+
     /// Whether there is room for another page. There may be because one had to go.
     fn has_room(&self) -> bool {
-        let (taken, most) = (self.room.taken(), self.room.most());
-        if taken + self.page_bytes <= most {
+        if self.has_spare_room() {
             return true;
         }
-        if taken > most {
+        if self.room.taken() > self.room.most() {
             // Blocks need theirs again.
             self.let_one_go();
             return false;

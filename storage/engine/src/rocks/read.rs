@@ -1,10 +1,11 @@
 //! Reading the live store and snapshots of it.
 //!
-//! Both go through the same three functions; they differ in the read options, and scans of snapshots may
+//! Both go through the same three functions; they differ in the read options, and readers of snapshots may
 //! find what they look for in [`super::pages`]. Values are shown to the caller where they are kept, in a
 //! block, memory table or page.
 
 use super::failure::explain;
+use super::pages::{PageAnswer, PageLookup};
 use super::seeking::ScanAlone;
 use super::{RocksEngine, Store};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, PassingVisitor, Read, Space};
@@ -41,6 +42,44 @@ impl Snapshot {
             reads.set_snapshot(&snapshot);
             Moment { snapshot, reads }
         })
+    }
+
+    /// Each scan has options of its own, as they hold its bounds.
+    fn scan_options(&self) -> ReadOptions {
+        let mut reads = ReadOptions::default();
+        reads.set_snapshot(&self.borrow_dependent().snapshot);
+        reads
+    }
+
+    /// Asks RocksDB for those keys alone that no page tells about.
+    fn get_many_with_pages(
+        &self,
+        lookup: &PageLookup<'_>,
+        space: Space,
+        keys: &[&[u8]],
+        visit: &mut dyn FnMut(usize, Option<&[u8]>),
+    ) -> EngineResult<()> {
+        let (store, reads) = (self.borrow_owner(), &self.borrow_dependent().reads);
+        let family = store.family(space)?;
+        for (keys, first) in keys.chunks(LOOKUPS_AT_ONCE).zip((0..).step_by(LOOKUPS_AT_ONCE)) {
+            let pages = lookup.pages_of(keys);
+            let answers = pages.answers(keys);
+            let unknown =
+                keys.iter().zip(&answers).filter(|(_, it)| matches!(it, PageAnswer::Unknown));
+            let missed: Vec<&[u8]> = unknown.map(|(key, _)| *key).collect();
+            let mut stored = store.get_together(family, &missed, reads).into_iter();
+            for (answer, position) in answers.into_iter().zip(first..) {
+                if let PageAnswer::Known(value) = answer {
+                    visit(position, value);
+                } else if let Some(value) = stored.next() {
+                    visit(position, value.map_err(explain)?.as_deref());
+                }
+            }
+            lookup.missed(&missed, &|range, direction, visit| {
+                store.scan(self.scan_options(), space, range, direction, visit)
+            });
+        }
+        Ok(())
     }
 }
 
@@ -86,6 +125,9 @@ impl Store {
         keys: &[&[u8]],
         reads: &ReadOptions,
     ) -> Vec<Result<Option<DBPinnableSlice<'_>>, rocksdb::Error>> {
+        if keys.is_empty() {
+            return Vec::new();
+        }
         if keys.is_sorted() {
             return self.db.batched_multi_get_cf_opt(family, keys.iter().copied(), true, reads);
         }
@@ -218,7 +260,12 @@ impl Read for Snapshot {
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
-        self.borrow_owner().get_many(&self.borrow_dependent().reads, space, keys, visit)
+        let (store, Moment { snapshot, reads }) = (self.borrow_owner(), self.borrow_dependent());
+        let now = snapshot.sequence_number();
+        match keys.first().and_then(|key| store.pages.lookup(space, key, now)) {
+            Some(lookup) => self.get_many_with_pages(&lookup, space, keys, visit),
+            None => store.get_many(reads, space, keys, visit),
+        }
     }
 
     fn scan_ranges(
@@ -233,9 +280,12 @@ impl Read for Snapshot {
         if let [range] = ranges {
             return alone(*range, visit);
         }
-        let mut reads = ReadOptions::default();
-        reads.set_snapshot(&self.borrow_dependent().snapshot);
-        self.borrow_owner().scan_ranges(reads, (space, ranges, direction), visit, alone)
+        self.borrow_owner().scan_ranges(
+            self.scan_options(),
+            (space, ranges, direction),
+            visit,
+            alone,
+        )
     }
 
     fn scan(
@@ -246,16 +296,11 @@ impl Read for Snapshot {
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
         let (store, snapshot) = (self.borrow_owner(), &self.borrow_dependent().snapshot);
-        let reads = || {
-            let mut reads = ReadOptions::default();
-            reads.set_snapshot(snapshot);
-            reads
-        };
         match store.pages.walk(space, range, snapshot.sequence_number()) {
             Some(walk) => walk.run(direction, visit, &|range, visit| {
-                store.scan(reads(), space, range, direction, visit)
+                store.scan(self.scan_options(), space, range, direction, visit)
             }),
-            None => store.scan(reads(), space, range, direction, visit),
+            None => store.scan(self.scan_options(), space, range, direction, visit),
         }
     }
 }

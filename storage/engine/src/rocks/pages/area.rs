@@ -17,6 +17,7 @@
 //!   it first, before any snapshot could have that.
 
 use super::changes::{KeySpan, RememberedWrites};
+use super::first_key::FirstKey;
 use super::page::ScanPage;
 use crate::BatchOperation;
 use parking_lot::Mutex;
@@ -29,7 +30,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 const TOO_YOUNG_MAX: usize = 16;
 
 /// By the first key that they tell about. None tells about a key that another one tells about.
-type PagesByKey = BTreeMap<Vec<u8>, Arc<ScanPage>>;
+type PagesByKey = BTreeMap<FirstKey, Arc<ScanPage>>;
 
 pub(super) struct PageArea {
     pub(super) number: usize,
@@ -38,6 +39,8 @@ pub(super) struct PageArea {
     /// A sequence number that no write lies behind which has ended and is not remembered.
     unknown_until: AtomicU64,
     has_pages: AtomicBool,
+    /// Keys that were looked up and in no page, since the last write.
+    misses: AtomicUsize,
     state: Mutex<AreaState>,
 }
 
@@ -82,6 +85,7 @@ impl PageArea {
             writing: AtomicUsize::new(0),
             unknown_until: AtomicU64::new(0),
             has_pages: AtomicBool::new(false),
+            misses: AtomicUsize::new(0),
             state: Mutex::default(),
         }
     }
@@ -89,6 +93,7 @@ impl PageArea {
     /// Gives whether there are pages. Then the write is remembered by this number, and its changes have to be, too.
     pub(super) fn begin_write(&self, write: u64) -> bool {
         self.writing.fetch_add(1, Ordering::SeqCst);
+        self.misses.store(0, Ordering::Relaxed);
         let is_remembered = self.has_pages();
         if is_remembered {
             // No page comes in before this is noted: the write counts as going on until it is remembered.
@@ -170,7 +175,7 @@ impl PageArea {
         let page = since.map(|since| Arc::new(make(since)));
         if let Some(page) = &page {
             remove_between(&mut state.pages, from, to);
-            state.pages.insert(from.to_vec(), Arc::clone(page));
+            state.pages.insert(FirstKey::of(from), Arc::clone(page));
             state.without_pages = None;
         }
         self.note_pages(&state.pages);
@@ -180,8 +185,8 @@ impl PageArea {
     /// Removes this very page.
     pub(super) fn remove(&self, page: &Arc<ScanPage>) {
         let pages = &mut self.state.lock().pages;
-        if pages.get(page.from()).is_some_and(|held| Arc::ptr_eq(held, page)) {
-            pages.remove(page.from());
+        if pages.get(&FirstKey::of(page.from())).is_some_and(|held| Arc::ptr_eq(held, page)) {
+            pages.remove(&FirstKey::of(page.from()));
         }
         self.note_pages(pages);
     }
@@ -189,6 +194,24 @@ impl PageArea {
     /// To be called under the lock.
     fn note_pages(&self, pages: &PagesByKey) {
         self.has_pages.store(!pages.is_empty(), Ordering::SeqCst);
+    }
+
+    /// For each key the page that may tell about it in a snapshot; nothing at all where there are no pages.
+    pub(super) fn holding(&self, keys: &[&[u8]], snapshot: u64) -> Vec<Option<Arc<ScanPage>>> {
+        if !self.has_pages() {
+            return Vec::new();
+        }
+        let pages = &self.state.lock().pages;
+        // Each loop waits for memory in one place, and so for several keys at once.
+        let found: Vec<_> = keys.iter().map(|key| up_to(pages, key)).collect();
+        let found: Vec<_> =
+            found.into_iter().map(|page| page.filter(|it| it.is_for(snapshot))).collect();
+        found.into_iter().map(Option::<&Arc<ScanPage>>::cloned).collect()
+    }
+
+    /// Counts keys that were in no page. Gives how many there were before them since the last write.
+    pub(super) fn count_misses(&self, keys: usize) -> usize {
+        self.misses.fetch_add(keys, Ordering::Relaxed)
     }
 
     /// What a scan finds that goes on with the key `at`.
@@ -201,7 +224,7 @@ impl PageArea {
         match before {
             Some(page) if page.to() > at => PageFound::Here(Arc::clone(page)),
             before => {
-                let behind = pages.range::<[u8], _>((Bound::Excluded(at), Bound::Unbounded));
+                let behind = pages.range((Bound::Excluded(FirstKey::of(at)), Bound::Unbounded));
                 let mut behind = behind.map(|(_, page)| page).take(TOO_YOUNG_MAX);
                 let next = behind.find(|page| page.is_for(snapshot));
                 PageFound::Gap {
@@ -218,7 +241,7 @@ impl PageArea {
             return PageFound::NOTHING;
         }
         let pages = &self.state.lock().pages;
-        let before = pages.range::<[u8], _>((Bound::Unbounded, Bound::Excluded(at)));
+        let before = pages.range(..FirstKey::of(at));
         let mut before = before.rev().map(|(_, page)| page).take(TOO_YOUNG_MAX);
         match before.find(|page| page.is_for(snapshot)) {
             Some(page) if page.to() >= at => PageFound::Here(Arc::clone(page)),
@@ -229,20 +252,19 @@ impl PageArea {
 
 /// The last page that begins with this key or before.
 fn up_to<'p>(pages: &'p PagesByKey, key: &[u8]) -> Option<&'p Arc<ScanPage>> {
-    let range = (Bound::Unbounded, Bound::Included(key));
-    pages.range::<[u8], _>(range).next_back().map(|(_, page)| page)
+    pages.range(..=FirstKey::of(key)).next_back().map(|(_, page)| page)
 }
 
 /// From a key that no page tells about up to the next one that one does.
 fn up_to_next(pages: &PagesByKey, key: &[u8]) -> KeysBetween {
-    let next = pages.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).next();
-    KeysBetween { from: key.to_vec(), to: next.map(|(from, _)| from.clone()) }
+    let next = pages.range(FirstKey::of(key)..).next();
+    KeysBetween { from: key.to_vec(), to: next.map(|(_, page)| page.from().to_vec()) }
 }
 
 fn remove_holding(pages: &mut PagesByKey, key: &[u8]) {
     let holding = up_to(pages, key).filter(|page| page.to() > key).map(Arc::clone);
     if let Some(page) = holding {
-        pages.remove(page.from());
+        pages.remove(&FirstKey::of(page.from()));
     }
 }
 
@@ -251,10 +273,5 @@ fn remove_between(pages: &mut PagesByKey, from: &[u8], to: &[u8]) {
         return;
     }
     remove_holding(pages, from);
-    let range = (Bound::Included(from), Bound::Excluded(to));
-    let within: Vec<Vec<u8>> =
-        pages.range::<[u8], _>(range).map(|(first, _)| first.clone()).collect();
-    for first in within {
-        pages.remove(&first);
-    }
+    pages.extract_if(FirstKey::of(from)..FirstKey::of(to), |_, _| true).for_each(drop);
 }

@@ -8,6 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What a page takes besides its entries, about: itself, and its places in the area and the queue.
 const PAGE_OVERHEAD_BYTES: usize = 256;
+/// And what an entry takes beside its key and value.
+const ENTRY_OVERHEAD_BYTES: usize = size_of::<EntryPlace>() + size_of::<KeyHead>();
+
+/// So many entries ahead of a scan the processor fetches, and so much at once.
+const FETCHED_AHEAD: usize = 2;
+const CACHE_LINE_BYTES: usize = 64;
 
 /// Where an entry lies among the bytes of a page.
 #[derive(Clone, Copy)]
@@ -15,6 +21,14 @@ struct EntryPlace {
     key: u32,
     value: u32,
     end: u32,
+}
+
+/// Some bytes of a key, as a number that sorts as they do.
+type KeyHead = u32;
+
+fn head_of(key: &[u8], common: usize) -> KeyHead {
+    let byte = |place: usize| key.get(common + place).copied().unwrap_or(0);
+    KeyHead::from_be_bytes(std::array::from_fn(byte))
 }
 
 /// What is put into a page while a scan goes on.
@@ -28,6 +42,10 @@ pub(super) struct PageDraft {
 /// All entries that there are from one key up to, not including, another one.
 pub(super) struct ScanPage {
     entries: PageDraft,
+    /// So many bytes are the same in all keys, and this is what comes next in each. A search among these waits for
+    /// little memory.
+    common: usize,
+    heads: Vec<KeyHead>,
     to: Vec<u8>,
     /// Snapshots before this sequence number may have seen something else.
     since: u64,
@@ -36,6 +54,13 @@ pub(super) struct ScanPage {
     /// Whether anybody has read it since this was asked last.
     used: AtomicBool,
     _charge: PageCharge,
+}
+
+/// What pages tell about a key.
+pub(in super::super) enum PageAnswer<'p> {
+    /// Its value, or that it has none.
+    Known(Option<&'p [u8]>),
+    Unknown,
 }
 
 impl PageDraft {
@@ -51,7 +76,7 @@ impl PageDraft {
 
     /// Adds an entry behind all others; false if they would take more than `most` bytes then.
     pub(super) fn push(&mut self, key: &[u8], value: &[u8], most: usize) -> bool {
-        if self.size() + size_of::<EntryPlace>() + key.len() + value.len() > most {
+        if self.size() + PageDraft::size_of(key, value) > most {
             return false;
         }
         let start = self.bytes.len();
@@ -67,8 +92,13 @@ impl PageDraft {
     }
 
     /// The bytes that its entries take.
+    /// What an entry takes in a page.
+    pub(super) fn size_of(key: &[u8], value: &[u8]) -> usize {
+        ENTRY_OVERHEAD_BYTES + key.len() + value.len()
+    }
+
     fn size(&self) -> usize {
-        self.bytes.len() + size_of_val(self.places.as_slice())
+        self.bytes.len() + self.places.len() * ENTRY_OVERHEAD_BYTES
     }
 
     pub(super) fn last_key(&self) -> Option<&[u8]> {
@@ -84,13 +114,13 @@ impl PageDraft {
         (&self.bytes[key..value], &self.bytes[value..end])
     }
 
-    /// Has the processor fetch the end of an entry, which lies in one line of its cache with what comes behind it. Who
+    /// Has the processor fetch the end of an entry, and the beginning of the one behind it. Who
     /// looks at another entry meanwhile does not wait for that.
     #[inline]
     fn fetch(&self, place: Option<&EntryPlace>) {
-        black_box(
-            place.and_then(|place| self.bytes.get((place.end as usize).saturating_sub(1))).copied(),
-        );
+        let end = place.map_or(0, |place| place.end as usize);
+        let byte = |at: usize| self.bytes.get(at).copied().unwrap_or(0);
+        black_box(byte(end.saturating_sub(1)) ^ byte(end + CACHE_LINE_BYTES));
     }
 
     /// The places of the entries from one key up to, not including, another one.
@@ -121,7 +151,34 @@ impl ScanPage {
         area: usize,
         charge: PageCharge,
     ) -> ScanPage {
-        ScanPage { entries, to, since, area, used: AtomicBool::new(false), _charge: charge }
+        let keys = entries.places.iter().map(|place| entries.entry(place).0);
+        let (first, last) = (keys.clone().next().unwrap_or(&[]), entries.last_key().unwrap_or(&[]));
+        let common = first.iter().zip(last).take_while(|(first, last)| first == last).count();
+        let heads = keys.map(|key| head_of(key, common)).collect();
+        let used = AtomicBool::new(false);
+        ScanPage { entries, common, heads, to, since, area, used, _charge: charge }
+    }
+
+    /// The first place that a key may have, if it is not before the page.
+    #[inline]
+    pub(super) fn place_of(&self, key: &[u8]) -> usize {
+        let head = head_of(key, self.common);
+        self.heads.partition_point(|other| *other < head)
+    }
+
+    /// What it tells about a key that is not before it, and would be at this place or behind it.
+    #[inline]
+    pub(super) fn tell(&self, key: &[u8], place: usize) -> PageAnswer<'_> {
+        self.note_use();
+        let rest = self.entries.places.get(place..).unwrap_or_default();
+        let entry = |at: usize| rest.get(at).map(|place| self.entries.entry(place));
+        let value = |at| entry(at).filter(|(found, _)| *found == key).map(|(_, value)| value);
+        let searched = || value(rest.partition_point(|place| self.entries.entry(place).0 < key));
+        // Mostly no other key has its head.
+        match value(0).or_else(searched) {
+            None if key >= self.to() => PageAnswer::Unknown,
+            value => PageAnswer::Known(value),
+        }
     }
 
     pub(super) fn from(&self) -> &[u8] {
@@ -157,7 +214,7 @@ impl ScanPage {
         self.note_use();
         let places = self.entries.between(from, to);
         for (number, place) in places.iter().enumerate() {
-            self.entries.fetch(places.get(number + 1));
+            self.entries.fetch(places.get(number + FETCHED_AHEAD));
             let (key, value) = self.entries.entry(place);
             visit(key, value)?;
         }

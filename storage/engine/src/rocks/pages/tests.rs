@@ -1,5 +1,6 @@
 //! Pages against an engine that has none.
 
+use super::lookup::{LOOKUPS_PER_PAGE, QUIET_LOOKUPS};
 use super::walk::ReadGap;
 use super::*;
 use crate::rocks::{RocksEngine, RocksOptions, Store};
@@ -54,6 +55,17 @@ fn scanned(
     entries
 }
 
+fn looked_up(reader: &dyn Read, space: Space, keys: &[Vec<u8>]) -> Vec<Option<Vec<u8>>> {
+    let (keys, mut values): (Vec<&[u8]>, _) =
+        (keys.iter().map(Vec::as_slice).collect(), Vec::new());
+    let mut keep = |position: usize, value: Option<&[u8]>| {
+        assert_eq!(position, values.len());
+        values.push(value.map(<[u8]>::to_vec));
+    };
+    reader.get_many(space, &keys, &mut keep).unwrap();
+    values
+}
+
 fn scan_all(engine: &RocksEngine) -> usize {
     let (from, to) = (key(IDS[0], &[]), key(IDS[0] + 1, &[]));
     let range = KeyRange::between(&from, &to);
@@ -92,6 +104,43 @@ fn what_one_scan_has_passed_the_next_finds_in_pages() {
     assert_eq!(scan_all(&engine), 1000);
     assert_eq!(found_in_pages(&engine, Direction::Forward), (1000, true));
     assert_eq!(found_in_pages(&engine, Direction::Backward), (1000, true));
+}
+
+#[test]
+fn lookups_get_pages_where_nobody_writes_and_nowhere_else() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = engine(&directory, 4096);
+    put_rows(&engine, 0..1000);
+    // Scattered, and some behind the last row.
+    let rows: Vec<u32> = (0..1100).map(|row| row * 37 % 1100).collect();
+    let keys: Vec<_> = rows.iter().map(|row| key(IDS[0], &row.to_be_bytes())).collect();
+    let expected: Vec<_> =
+        rows.iter().map(|row| (*row < 1000).then(|| vec![*row as u8; 100])).collect();
+    for _ in 0..50 {
+        put_rows(&engine, 0..1);
+        assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
+    }
+    assert_eq!(engine.store.pages.bytes(), 0);
+    // The last gaps are small, and seldom met.
+    for _ in 0..2000 {
+        assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
+    }
+    assert_eq!(found_in_pages(&engine, Direction::Forward), (1000, true));
+}
+
+#[test]
+fn keys_that_differ_late_are_told_apart_in_a_page() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = engine(&directory, 4096);
+    let late = |first: u8, last: u8| key(IDS[0], &[first, 0, 0, 0, 0, 0, last]);
+    let keys: Vec<_> = (0..4).flat_map(|first| (0..9).map(move |last| late(first, last))).collect();
+    let mut batch = Batch::new();
+    keys.iter().step_by(2).for_each(|key| batch.put(ROWS, key, key));
+    engine.write(&batch, Durability::Unsynced).unwrap();
+    let stored = looked_up(&*engine.snapshot(), ROWS, &keys);
+    scan_all(&engine);
+    assert_eq!(found_in_pages(&engine, Direction::Forward), (18, true));
+    assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), stored);
 }
 
 #[test]
@@ -235,6 +284,8 @@ enum Step {
     Scan(Scan),
     /// All of an id, twice.
     ScanId(Space, u32),
+    /// In a snapshot that is counted from the newest one, so often that pages are made for them.
+    LookUp(usize, Space, Vec<Vec<u8>>),
 }
 
 /// Mostly those of few ids, and some that are shorter than an id.
@@ -290,6 +341,8 @@ fn any_step() -> impl Strategy<Value = Step> {
         3 => Just(Step::Snapshot),
         6 => any_scan().prop_map(Step::Scan),
         4 => (any_space(), any_id()).prop_map(|(space, id)| Step::ScanId(space, id)),
+        4 => (0_usize..3, any_space(), vec(any_key(), 1..8))
+            .prop_map(|(snapshot, space, keys)| Step::LookUp(snapshot, space, keys)),
     ]
 }
 
@@ -309,7 +362,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn scans_show_what_they_would_without_pages(
+    fn reads_show_what_they_would_without_pages(
         steps in vec(any_step(), 1..60), page_bytes in 40_usize..300,
     ) {
         let directory = tempfile::tempdir().unwrap();
@@ -332,6 +385,14 @@ proptest! {
                         scanned(reader, scan.space, range, scan.direction, scan.most)
                     };
                     prop_assert_eq!(show(&**paged), show(&**plain));
+                }
+                Step::LookUp(snapshot, space, keys) => {
+                    let (paged, plain) = &snapshots[(snapshots.len() - 1).saturating_sub(*snapshot)];
+                    let expected = looked_up(&**plain, *space, keys);
+                    for _ in 0..QUIET_LOOKUPS / LOOKUPS_PER_PAGE + 3 {
+                        let often: Vec<_> = keys.iter().cycle().take(LOOKUPS_PER_PAGE).cloned().collect();
+                        prop_assert_eq!(&looked_up(&**paged, *space, &often)[..keys.len()], &expected);
+                    }
                 }
                 Step::ScanId(space, id) => {
                     let (paged, plain) = (paged.snapshot(), plain.snapshot());
