@@ -3,7 +3,7 @@
 //! Fields are told apart by the first names of their paths alone. Whoever changes `a.b` may change what a
 //! question about `a.c` finds: `a` may be an array, or no document before.
 
-use crate::row::{KeptRow, PipelineRow};
+use crate::row::PipelineRow;
 use quire_bson::{DocBuilder, RawDoc, RawElement, ScratchBuffer, key_word};
 use std::collections::BTreeSet;
 
@@ -113,11 +113,12 @@ impl FieldPicker {
         picked.make(|picked| append_picked(names, *spares, doc, picked))
     }
 
-    /// The same for longer than a call.
-    pub(crate) fn keep(&mut self, row: PipelineRow<'_>) -> KeptRow {
+    /// The same for longer than a call: appends the [parts](PipelineRow::parts) of the row.
+    #[inline]
+    pub(crate) fn keep(&mut self, row: PipelineRow<'_>, parts: &mut Vec<u8>) {
         match (&*self.names, row.meta.is_empty() && !self.spares) {
-            ([only], true) => KeptRow::of_elements(only.find_in(row.doc)),
-            _ => KeptRow::from(row.with(self.pick(row.doc))),
+            ([only], true) => append_document_of(only.find_in(row.doc), parts),
+            _ => row.with(self.pick(row.doc)).append_parts(parts),
         }
     }
 
@@ -125,6 +126,15 @@ impl FieldPicker {
     pub(crate) fn append(&mut self, doc: RawDoc<'_>, out: &mut DocBuilder) {
         append_picked(&mut self.names, self.spares, doc, out);
     }
+}
+
+/// Appends a document that has these elements, as they lie in another one.
+#[inline]
+fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
+    let length = elements.len().saturating_add(RawDoc::EMPTY.as_bytes().len());
+    out.extend_from_slice(&i32::try_from(length).unwrap_or(i32::MAX).to_le_bytes());
+    out.extend_from_slice(elements);
+    out.push(0);
 }
 
 /// Copies fields of these names, or all others, and looks at none behind the last one that has a name. Those that
@@ -232,9 +242,11 @@ mod tests {
                 assert_eq!(picker.pick(document.as_raw()).to_document(), expected, "{fields:?}");
                 for meta in [DocBuf::from(&doc! {}), DocBuf::from(&doc! { "score": 1 })] {
                     let row = PipelineRow { doc: document.as_raw(), meta: meta.as_raw() };
-                    let kept = picker.keep(row);
-                    assert_eq!(kept.as_row().doc.to_document(), expected, "{fields:?}");
-                    assert_eq!(kept.as_row().meta, row.meta);
+                    let mut parts = Vec::new();
+                    picker.keep(row, &mut parts);
+                    let kept = PipelineRow::of_parts(&parts);
+                    assert_eq!(kept.doc.to_document(), expected, "{fields:?}");
+                    assert_eq!(kept.meta, row.meta);
                 }
             }
         }

@@ -49,7 +49,12 @@ impl<'a> PipelineRow<'a> {
         [self.doc.as_bytes(), if self.meta.is_empty() { &[] } else { self.meta.as_bytes() }]
     }
 
+    pub(crate) fn append_parts(self, out: &mut Vec<u8>) {
+        self.parts().iter().for_each(|part| out.extend_from_slice(part));
+    }
+
     /// The row that was kept by these bytes.
+    #[inline]
     pub(crate) fn of_parts(bytes: &'a [u8]) -> PipelineRow<'a> {
         let length = bytes.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
         let (doc, meta) = bytes.split_at_checked(length).unwrap_or((bytes, &[]));
@@ -59,9 +64,6 @@ impl<'a> PipelineRow<'a> {
 
 /// Rows that are no longer take no memory elsewhere.
 const SHORT_BYTES: usize = 24;
-
-/// What a document takes beside its elements: its length and its end.
-const EMPTY_BYTES: usize = 5;
 
 /// A row that is kept for longer than a call. One of which only a short field was kept takes no memory elsewhere.
 #[derive(Debug)]
@@ -83,19 +85,6 @@ impl From<PipelineRow<'_>> for KeptRow {
 }
 
 impl KeptRow {
-    /// A row that has these elements, as they lie in another document, and of which nothing else is known.
-    pub(crate) fn of_elements(elements: &[u8]) -> KeptRow {
-        let length = elements.len().saturating_add(EMPTY_BYTES);
-        let size = i32::try_from(length).unwrap_or(i32::MAX).to_le_bytes();
-        if length > SHORT_BYTES {
-            return KeptRow { bytes: [size.as_slice(), elements, &[0]].concat().into() };
-        }
-        let mut short = [0; SHORT_BYTES];
-        short[..size.len()].copy_from_slice(&size);
-        short[size.len()..length - 1].copy_from_slice(elements);
-        KeptRow { bytes: SmallVec::from_buf_and_len(short, length) }
-    }
-
     pub(crate) fn as_row(&self) -> PipelineRow<'_> {
         PipelineRow::of_parts(&self.bytes)
     }

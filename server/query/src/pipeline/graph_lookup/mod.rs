@@ -63,7 +63,7 @@ impl Definition for GraphLookup {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(Running {
             spec: self.0.clone(),
-            waiting: GatheredRows::new(),
+            waiting: GatheredRows::new(variables),
             walk: GraphWalk::new(&self.0, variables),
             shown: ScratchBuffer::default(),
             with_depth: ScratchBuffer::default(),
@@ -98,9 +98,9 @@ struct Running {
 
 impl Stage for Running {
     fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
-        let row = KeptRow::from(row);
-        self.hold(row.len())?;
-        Ok(self.waiting.add(row.into()))
+        let bytes = self.waiting.add(|parts| row.append_parts(parts), None);
+        self.hold(bytes)?;
+        Ok(self.waiting.flow())
     }
 
     fn go_on(
@@ -144,15 +144,14 @@ impl Running {
             if !self.walk.run(&self.waiting, foreign)? {
                 return Ok(Flow::Pause);
             }
-            let ways = (self.waiting.take_first(), self.walk.take_first());
-            let (Some(first), Some(way)) = ways else { break };
-            let flow = self.show(first.row.as_row(), &way, output)?;
-            self.memory.give_back(first.bytes);
+            let first = self.waiting.take_first().map(|first| KeptRow::from(first.row));
+            let (Some(first), Some(way)) = (first, self.walk.take_first()) else { break };
+            let flow = self.show(first.as_row(), &way, output)?;
             if flow != Flow::More {
                 return Ok(flow);
             }
         }
-        self.waiting.begin_again();
+        self.memory.give_back(self.waiting.begin_again());
         Ok(Flow::More)
     }
 

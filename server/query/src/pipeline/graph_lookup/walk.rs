@@ -96,7 +96,7 @@ impl GraphWalk {
         }
         for waiting in rows.iter().take(self.ways_max) {
             let mut way = Traversal::default();
-            match spec.start.look_up(Env::new(waiting.row.as_row(), variables))? {
+            match spec.start.look_up(Env::new(waiting.row, variables))? {
                 Evaluated::Missing => {}
                 start => start.look(|start| {
                     show_each(start, &mut |value| {

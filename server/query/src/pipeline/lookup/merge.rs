@@ -10,8 +10,7 @@
 
 use super::super::flow::{Flow, Output, Stopped};
 use super::super::foreign::{ForeignCollections, ForeignCursor};
-use super::super::gathered_rows::{GatheredRows, WaitingRow};
-use super::super::memory::StageMemory;
+use super::super::gathered_rows::GatheredRows;
 use super::join::Join;
 use super::table::is_scattered;
 use super::unwound::Unwound;
@@ -37,7 +36,6 @@ pub(super) struct MergeJoin {
 pub(super) struct MergedRows<'r> {
     pub(super) join: &'r Join,
     pub(super) waiting: &'r mut GatheredRows,
-    pub(super) memory: &'r mut StageMemory,
     pub(super) unwound: &'r mut Unwound,
     pub(super) output: &'r mut dyn Output,
 }
@@ -82,7 +80,7 @@ impl MergeJoin {
             (Stopped::End, _) if is_over => MergeProgress::Scattered,
             (Stopped::End, _) => {
                 // None of those that are left has a document.
-                while rows.pass_first().is_some() {}
+                while rows.waiting.take_first().is_some() {}
                 MergeProgress::Whole(flow)
             }
             (Stopped::Full | Stopped::Yield, Flow::More) => MergeProgress::Stopped(Flow::Pause),
@@ -97,14 +95,14 @@ impl MergedRows<'_> {
         let Some(id) = found.find("_id") else { return false };
         // Where all rows have a document it is the next one's, and most name it by the same bytes.
         let first = self.waiting.first();
-        if first.is_some_and(|first| self.join.has_bytes_of(first.row.as_row(), id)) {
+        if first.is_some_and(|first| self.join.has_bytes_of(first.row, id)) {
             return true;
         }
         let id = id.value();
         while let Some(first) = self.waiting.first() {
-            let named = self.join.named(first.row.as_row());
+            let named = self.join.named(first.row);
             match named.map_or(Ordering::Less, |named| order.compare(named, id)) {
-                Ordering::Less => _ = self.pass_first(),
+                Ordering::Less => _ = self.waiting.take_first(),
                 Ordering::Equal => return true,
                 Ordering::Greater => return false,
             }
@@ -114,18 +112,12 @@ impl MergedRows<'_> {
 
     /// Gives the first row with its document, if that is wanted.
     fn give_first(&mut self, found: PipelineRow<'_>, kept: &mut FieldPicker) -> Result<Flow> {
-        let Some(first) = self.pass_first() else { return Ok(Flow::End) };
+        let Some(first) = self.waiting.take_first() else { return Ok(Flow::End) };
         if let Some(filter) = &self.unwound.filter
             && !filter.matches(found.doc)?
         {
             return Ok(Flow::More);
         }
-        self.unwound.give_only(first.row.as_row(), found.doc, kept, self.output)
-    }
-
-    fn pass_first(&mut self) -> Option<WaitingRow> {
-        let first = self.waiting.take_first()?;
-        self.memory.give_back(first.bytes);
-        Some(first)
+        self.unwound.give_only(first.row, found.doc, kept, self.output)
     }
 }

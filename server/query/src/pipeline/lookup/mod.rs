@@ -38,7 +38,7 @@ pub(super) use parse::parse;
 
 use super::flow::{Flow, Output, Stage, Stopped};
 use super::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
-use super::gathered_rows::{GatheredRows, WaitingRow};
+use super::gathered_rows::GatheredRows;
 use super::memory::{Full, StageMemory};
 use super::nested_field::set;
 use super::parsed::Pipeline;
@@ -98,11 +98,10 @@ struct Running {
 
 impl Stage for Running {
     fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
-        let (variables, held) = self.variables_for(row)?;
-        let row = self.kept.keep(row);
-        let bytes = row.len().saturating_add(held);
+        let variables = self.variables_for(row)?;
+        let bytes = self.waiting.add(|parts| self.kept.keep(row, parts), variables);
         self.memory.take(bytes).map_err(|full| self.refuse(full))?;
-        Ok(self.waiting.add(WaitingRow { row, variables, bytes }))
+        Ok(self.waiting.flow())
     }
 
     fn go_on(
@@ -138,7 +137,7 @@ impl Running {
             stages: lookup.stages.clone(),
             unwound: lookup.unwound.clone(),
             outer: variables.clone(),
-            waiting: GatheredRows::new(),
+            waiting: GatheredRows::new(variables),
             table: None,
             merge: None,
             ways: JoinWays::default(),
@@ -155,16 +154,16 @@ impl Running {
         }
     }
 
-    /// What the inner pipeline gets for a document, and what that takes in memory.
-    fn variables_for(&self, row: PipelineRow<'_>) -> Result<(Variables, usize)> {
+    /// What the inner pipeline gets for a document alone, and what that takes in memory.
+    fn variables_for(&self, row: PipelineRow<'_>) -> Result<Option<(Variables, usize)>> {
         if self.spec.variables.is_empty() {
-            return Ok((self.outer.clone(), 0));
+            return Ok(None);
         }
         let env = Env::new(row, &self.outer);
         let values = self.spec.variables.iter().map(|expression| expression.evaluate(env));
         let values = values.collect::<Result<Vec<_>>>()?;
         let bytes = values.iter().flatten().map(size_of_value).fold(0, usize::saturating_add);
-        Ok((self.outer.with(values), bytes))
+        Ok(Some((self.outer.with(values), bytes)))
     }
 
     /// Gives the documents that were gathered, each with what belongs to it.
@@ -192,7 +191,7 @@ impl Running {
                 return Ok(flow);
             }
         }
-        self.waiting.begin_again();
+        self.memory.give_back(self.waiting.begin_again());
         Ok(Flow::More)
     }
 
@@ -207,8 +206,7 @@ impl Running {
         else {
             return Err(CommandError::internal("there is nothing to merge"));
         };
-        let (waiting, memory) = (&mut self.waiting, &mut self.memory);
-        let mut rows = MergedRows { join, waiting, memory, unwound, output };
+        let mut rows = MergedRows { join, waiting: &mut self.waiting, unwound, output };
         let flow = match merge.run(&mut rows, foreign)? {
             MergeProgress::Stopped(flow) => return Ok(flow),
             MergeProgress::Scattered => {
@@ -234,7 +232,7 @@ impl Running {
         let (Some(first), Some(joined)) = (self.waiting.first(), &self.joined) else {
             return Ok((Flow::More, true));
         };
-        let row = first.row.as_row();
+        let row = first.row;
         match (&mut self.unwound, joined) {
             (Some(unwound), Joined::Coming(cursor)) => {
                 unwound.pass_on(row, cursor, foreign, output)
@@ -253,8 +251,7 @@ impl Running {
 
     /// The first document was given: what was kept for it goes.
     fn forget_first(&mut self) {
-        let given = self.waiting.take_first();
-        self.memory.give_back(given.map_or(0, |given| given.bytes));
+        self.waiting.take_first();
         if self.spec.finds_for_each() || matches!(self.joined, Some(Joined::Coming(_))) {
             let joined = self.joined.take();
             self.memory.give_back(joined.map_or(0, |joined| joined.bytes()));
@@ -300,7 +297,7 @@ impl Running {
                     (spec.foreign(), spec.source.clone().then(self.stages.clone()))
                 }
             };
-            let variables = self.waiting.first().map_or(&self.outer, |first| &first.variables);
+            let variables = self.waiting.first().map_or(&self.outer, |first| first.variables);
             let pipeline = pipeline.with_variables(variables.clone());
             let query = ForeignQuery { source, pipeline, constants: &spec.constants };
             let cursor = foreign.open(query)?;
@@ -366,8 +363,7 @@ impl Running {
         let (Some(join), Some(first)) = (&spec.join, self.waiting.first()) else {
             return Ok(Some(Matching::Unknown));
         };
-        let Some(keys) = join.keys(first.row.as_row(), &first.variables, &spec.constants.order)
-        else {
+        let Some(keys) = join.keys(first.row, first.variables, &spec.constants.order) else {
             return Ok(Some(Matching::Unknown));
         };
         if self.stages.asks_index() {
@@ -402,7 +398,7 @@ impl Running {
     /// The stages that find what belongs to the first document alone.
     fn search_for_first(&self, join: &Join) -> Result<Matching> {
         let constants = &self.spec.constants;
-        let first = self.waiting.first().map(|first| (first.row.as_row(), &first.variables));
+        let first = self.waiting.first().map(|first| (first.row, first.variables));
         let KeySearch { search, .. } = join.search(first.into_iter(), &constants.order);
         Pipeline::parse(search.as_raw(), constants).map(Matching::Searched)
     }

@@ -72,7 +72,7 @@ impl Running {
         }
         let rows_of = || {
             let rows = self.waiting.iter().take(rows);
-            rows.map(|waiting| (waiting.row.as_row(), &waiting.variables))
+            rows.map(|waiting| (waiting.row, waiting.variables))
         };
         // The filter is not searched by: its index could lead to far more than the keys do.
         let filter = self.unwound.as_ref().and_then(|unwound| unwound.filter.clone());
@@ -118,7 +118,7 @@ impl Running {
         }
         let spec = self.spec.clone();
         let (constants, order) = (&spec.constants, &spec.constants.order);
-        let rows = self.waiting.iter().map(|waiting| waiting.row.as_row());
+        let rows = self.waiting.iter().map(|waiting| waiting.row);
         let Some(search) = join.rising_range(rows, order) else { return Ok(false) };
         let cursor = self.open(Pipeline::parse(search.as_raw(), constants)?, foreign)?;
         if !cursor.is_by_id {
@@ -150,7 +150,7 @@ impl Running {
         foreign: &mut dyn ForeignCollections,
     ) -> Result<ForeignCursor> {
         // Views have stages of their own, whose variables get the slots behind these.
-        let variables = self.waiting.first().map_or(&self.outer, |first| &first.variables);
+        let variables = self.waiting.first().map_or(&self.outer, |first| first.variables);
         let pipeline = self.spec.source.clone().then(stages).with_variables(variables.clone());
         let constants = &self.spec.constants;
         foreign.open(ForeignQuery { source: self.spec.foreign(), pipeline, constants })
