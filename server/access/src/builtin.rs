@@ -29,7 +29,7 @@ struct BuiltinRole {
     name: &'static str,
     /// Only the database `admin` has it.
     in_admin: bool,
-    /// Those that it has itself, of its own database or of another one.
+    /// Those whose privileges it has too, of its own database or of another one.
     roles: &'static [(&'static str, Option<&'static str>)],
     grants: &'static [(Reach, Actions)],
 }
@@ -49,8 +49,8 @@ fn find(name: &RoleName) -> Option<&'static BuiltinRole> {
     (!known.in_admin || name.database == "admin").then_some(known)
 }
 
-/// What a built-in role may do by itself, and the roles that it has; `None` for another one.
-pub fn look(name: &RoleName) -> Option<(Privileges, Vec<RoleName>)> {
+/// What a built-in role may do; `None` for another one. It has no other roles, as users see it.
+pub fn look(name: &RoleName) -> Option<Privileges> {
     let known = find(name)?;
     let own = &*name.database;
     let mut privileges =
@@ -72,9 +72,10 @@ pub fn look(name: &RoleName) -> Option<(Privileges, Vec<RoleName>)> {
         let actions: ActionSet = actions.iter().flat_map(|group| group.iter().copied()).collect();
         privileges.grant(resource, actions);
     }
-    let role =
-        |(role, database): &(&str, Option<&str>)| RoleName::new(*role, database.unwrap_or(own));
-    Some((privileges, known.roles.iter().map(role).collect()))
+    for (role, database) in known.roles {
+        privileges.grant_all(&look(&RoleName::new(*role, database.unwrap_or(own)))?);
+    }
+    Some(privileges)
 }
 
 fn collection_of(database: &str, collection: &str) -> ResourcePattern {
@@ -331,6 +332,8 @@ const CLUSTER_MONITOR: &[(Reach, Actions)] = &[
             Action::ListShards,
             Action::Netstat,
             Action::OperationMetrics,
+            Action::QueryStatsRead,
+            Action::QueryStatsReadTransformed,
             Action::ReplSetGetConfig,
             Action::ReplSetGetStatus,
             Action::ServerStatus,
@@ -354,6 +357,7 @@ const HOST_MANAGER: &[(Reach, Actions)] = &[
         &[&[
             Action::ApplicationMessage,
             Action::AuditConfigure,
+            Action::Compact,
             Action::ConnPoolSync,
             Action::DropConnections,
             Action::FlushRouterConfig,
@@ -395,8 +399,6 @@ const CLUSTER_MANAGER: &[(Reach, Actions)] = &[
             Action::ListSessions,
             Action::ListShards,
             Action::QuerySettings,
-            Action::QueryStatsRead,
-            Action::QueryStatsReadTransformed,
             Action::RemoveShard,
             Action::ReplSetConfigure,
             Action::ReplSetGetConfig,

@@ -41,7 +41,7 @@ pub fn resolve(
             )));
         }
         let (privileges, others) = match builtin::look(&name) {
-            Some(known) => known,
+            Some(privileges) => (privileges, Vec::new()),
             None => match look_up(&name)? {
                 Some(record) => {
                     if !record.restrictions.is_empty() {

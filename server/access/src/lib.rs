@@ -26,7 +26,7 @@ mod tests;
 mod user_record;
 
 pub use action::{ActionSet, PrivilegeAction};
-pub use builtin::{builtin_roles, is_builtin, look as builtin_role};
+pub use builtin::{builtin_roles, is_builtin};
 pub use demands::Demands;
 pub use granted::{GrantedRoles, ROLES_MAX, resolve};
 pub use identity_providers::{IdentityProvider, IdentityProviders};

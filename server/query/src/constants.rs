@@ -8,6 +8,7 @@ use crate::vocabulary::Vocabulary;
 use crate::workspace::Workspace;
 use quire_bson::Bson;
 use quire_collation::ValueOrder;
+use std::sync::Arc;
 
 /// What a query may know of the world. The leader resolves it once per command, so evaluating the
 /// same query over the same documents always gives the same result.
@@ -17,6 +18,9 @@ pub struct Constants {
     pub now_millis: i64,
     /// `$$CLUSTER_TIME`, seconds and increment, where there is a replica set.
     pub cluster_time: Option<(u32, u32)>,
+    /// `$$USER_ROLES`: those of the user who has sent the command, each as a document. What the catalogue keeps is
+    /// the same for all users, and has none.
+    pub user_roles: Option<Arc<[Bson]>>,
     /// The command's `let` variables, already evaluated; one may be missing.
     pub variables: Vec<(String, Option<Bson>)>,
     /// Names of variables that get their values with each run of what is parsed: as many
@@ -53,8 +57,8 @@ impl Constants {
         self.unbound.iter().rposition(|unbound| unbound == name)
     }
 
-    /// The same for a filter that a collection keeps: it may not bring scripts.
+    /// The same for a filter that a collection keeps: it may not bring scripts, nor ask for a user's roles.
     pub fn for_catalog(&self) -> Constants {
-        Constants { scripting: Scripting::InCatalog, ..self.clone() }
+        Constants { scripting: Scripting::InCatalog, user_roles: None, ..self.clone() }
     }
 }

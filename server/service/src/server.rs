@@ -401,6 +401,11 @@ impl<'a> Context<'a> {
         Some((time.time, time.increment))
     }
 
+    /// As they were when the command was let in; nobody has none.
+    fn user_roles(&self) -> Arc<[quire_bson::Bson]> {
+        self.client.login.current().map(|user| user.role_documents()).unwrap_or_default()
+    }
+
     /// What the query language may know of the world, with the command's `let` variables and the
     /// order in which it compares.
     pub fn constants(
@@ -422,6 +427,7 @@ impl<'a> Context<'a> {
         let mut constants = Constants {
             now_millis: self.operation.started_millis,
             cluster_time: self.cluster_time(),
+            user_roles: Some(self.user_roles()),
             variables: Vec::new(),
             unbound: Vec::new(),
             nesting: 0,

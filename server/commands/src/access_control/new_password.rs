@@ -24,7 +24,7 @@ pub struct NewPassword {
 impl NewPassword {
     pub fn take(arguments: &mut Arguments<'_>) -> Result<NewPassword> {
         let text = arguments.optional_str("pwd")?.map(|text| Zeroizing::new(text.to_owned()));
-        let is_digested = !arguments.optional_bool("digestPassword")?.unwrap_or(true);
+        let is_digested = !arguments.optional_flag("digestPassword")?.unwrap_or(true);
         let mechanisms =
             arguments.optional_array("mechanisms")?.map(read_mechanisms).transpose()?;
         if text.as_ref().is_some_and(|text| text.is_empty()) {
@@ -44,7 +44,6 @@ impl NewPassword {
     fn wanted(&self) -> Result<Vec<ScramMechanism>> {
         let wanted = match &self.mechanisms {
             Some(named) => named.clone(),
-            None if self.is_digested => vec![ScramMechanism::Sha1],
             None => ScramMechanism::ALL.to_vec(),
         };
         if self.is_digested && wanted.contains(&ScramMechanism::Sha256) {

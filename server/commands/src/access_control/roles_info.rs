@@ -115,7 +115,7 @@ fn describe(
     let whole = resolve(std::slice::from_ref(name), &mut |role| read_role(documents, role))?;
     let (own, roles) = match &made {
         Some(RoleRecord { privileges, roles, .. }) => (privileges.clone(), roles.clone()),
-        None => quire_access::builtin_role(name).unwrap_or_default(),
+        None => (whole.privileges.clone(), Vec::new()),
     };
     let mut b = DocBuilder::new();
     b.append_str("_id", &name.id());
@@ -124,9 +124,10 @@ fn describe(
         b.append_array("privileges", |list| append_privileges(list, &own));
     }
     b.append_array("roles", |list| append_role_names(list, &roles));
-    let restrictions = made.map(|made| made.restrictions).filter(|own| !own.is_empty());
-    if let Some(own) = restrictions.filter(|_| with_restrictions) {
+    if with_restrictions {
+        let own = made.map(|made| made.restrictions).unwrap_or_default();
         b.append("authenticationRestrictions", own.to_raw());
+        super::users_info::append_inherited_restrictions(&mut b, &whole);
     }
     b.append_array("inheritedRoles", |list| append_role_names(list, &whole.inherited));
     if with_privileges {

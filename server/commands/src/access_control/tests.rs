@@ -2,6 +2,7 @@
 
 mod intruders;
 mod readers;
+mod roles_shown;
 mod tokens;
 
 use quire_access::RoleName;

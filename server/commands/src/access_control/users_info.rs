@@ -2,7 +2,9 @@
 
 use super::demands;
 use super::stored::Principals;
-use quire_access::{UserName, UserRecord, append_privileges, append_role_names, resolve};
+use quire_access::{
+    GrantedRoles, UserName, UserRecord, append_privileges, append_role_names, resolve,
+};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::ValueOrder;
@@ -178,31 +180,29 @@ fn describe(context: &Context<'_>, user: RawDoc<'_>, shown: Shown) -> Result<Doc
             list.push(RawValue::String(mechanism.key()));
         }
     });
+    if shown.restrictions && user.get("authenticationRestrictions").is_none() {
+        b.append_array("authenticationRestrictions", |_| ());
+    }
     if shown.privileges || shown.restrictions {
-        append_inherited(context, &mut b, &UserRecord::read(user)?, shown)?;
+        append_inherited(context, &mut b, &UserRecord::read(user)?)?;
     }
     Ok(b.finish())
 }
 
 /// Appends what comes to a user by his roles.
-fn append_inherited(
-    context: &Context<'_>,
-    b: &mut DocBuilder,
-    user: &UserRecord,
-    shown: Shown,
-) -> Result<()> {
+fn append_inherited(context: &Context<'_>, b: &mut DocBuilder, user: &UserRecord) -> Result<()> {
     let documents = &context.server.group.documents;
     let granted = resolve(&user.roles, &mut |role| read_role(documents, role))?;
     b.append_array("inheritedRoles", |list| append_role_names(list, &granted.roles));
-    if shown.privileges {
-        b.append_array("inheritedPrivileges", |list| append_privileges(list, &granted.privileges));
-    }
-    if shown.restrictions {
-        b.append_array("inheritedAuthenticationRestrictions", |list| {
-            for restrictions in &granted.restrictions {
-                list.push(restrictions.to_raw());
-            }
-        });
-    }
+    b.append_array("inheritedPrivileges", |list| append_privileges(list, &granted.privileges));
+    append_inherited_restrictions(b, &granted);
     Ok(())
+}
+
+pub(super) fn append_inherited_restrictions(b: &mut DocBuilder, granted: &GrantedRoles) {
+    b.append_array("inheritedAuthenticationRestrictions", |list| {
+        for restrictions in &granted.restrictions {
+            list.push(restrictions.to_raw());
+        }
+    });
 }

@@ -34,7 +34,7 @@ pub fn validate_for_write(name: &str) -> Result<()> {
 }
 
 /// What the system alone gives a value to, for a whole command.
-const FIXED: [&str; 4] = ["NOW", "CLUSTER_TIME", "JS_SCOPE", "IS_MR"];
+const FIXED: [&str; 5] = ["NOW", "CLUSTER_TIME", "USER_ROLES", "JS_SCOPE", "IS_MR"];
 
 /// Refuses a command's own variable (`let`) for its name, or for a value that asks for a document:
 /// there is none yet.
@@ -104,6 +104,13 @@ pub(crate) fn constant(name: &str, constants: &Constants) -> Result<Value> {
                     number,
                     "Builtin variable '$$CLUSTER_TIME' is not available",
                 ));
+            }
+        },
+        "USER_ROLES" => match &constants.user_roles {
+            Some(roles) => Bson::Array(roles.to_vec()),
+            None => {
+                let message = "Builtin variable '$$USER_ROLES' is not available";
+                return Err(CommandError::location(51144, message));
             }
         },
         // What $$DESCEND, $$PRUNE and $$KEEP stand for is known to $redact only.

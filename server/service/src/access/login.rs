@@ -35,6 +35,11 @@ pub struct LoggedIn {
 }
 
 impl LoggedIn {
+    /// His roles as queries see them, and as they were looked up last.
+    pub(crate) fn role_documents(&self) -> Arc<[quire_bson::Bson]> {
+        self.rights.lock().1.role_documents.clone()
+    }
+
     pub(super) fn new(
         name: UserName,
         mechanism: &'static str,

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use quire_access::{
     PeerAddresses, Privileges, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
 };
-use quire_bson::RawValue;
+use quire_bson::{Bson, RawValue, bson};
 use quire_documents::{Documents, id_row_key};
 use quire_errors::Result;
 use quire_execution::local_failure;
@@ -31,6 +31,8 @@ pub struct AccessRights {
     pub roles: Vec<RoleName>,
     /// And those that come with them.
     pub all_roles: BTreeSet<RoleName>,
+    /// The same as queries see them.
+    pub(super) role_documents: Arc<[Bson]>,
     /// All of these have to be met: his own, and those of his roles.
     pub(super) restrictions: Vec<Restrictions>,
 }
@@ -118,9 +120,15 @@ fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
         id: user.id,
         privileges: granted.privileges,
         roles: user.roles,
+        role_documents: granted.roles.iter().map(role_document).collect(),
         all_roles: granted.roles,
         restrictions: granted.restrictions.into_iter().chain(own).collect(),
     })
+}
+
+/// An element of `$$USER_ROLES`.
+fn role_document(name: &RoleName) -> Bson {
+    bson!({ "_id": name.id(), "role": &*name.role, "db": &*name.database })
 }
 
 /// What is kept of a user.
