@@ -6,7 +6,7 @@ use super::selection::Selection;
 use super::time_series::check_update;
 use super::upsert::{Upserted, upsert};
 use crate::{CurrentRow, DocumentRules};
-use quire_bson::Bson;
+use quire_bson::{Bson, RawDoc, difference};
 use quire_documents::Collection;
 use quire_errors::Result;
 use quire_query::update::{Update, UpdateKind, UpdateOutcome};
@@ -63,10 +63,18 @@ impl Editor for Updating<'_> {
         }
         let manner = match update.kind() {
             UpdateKind::Replacement => WriteManner::Replaced,
+            UpdateKind::Pipeline if is_told_whole(before, doc.as_raw()) => WriteManner::Replaced,
             UpdateKind::Operators | UpdateKind::Pipeline => WriteManner::Updated { whole },
         };
         Ok(Edit::Write { doc, manner })
     }
+}
+
+/// Whether the oplog and change streams tell of what a pipeline has made as of a replacement. MongoDB does so unless
+/// what differs is shorter than the document, with the fields that an entry has around it.
+fn is_told_whole(before: RawDoc<'_>, after: RawDoc<'_>) -> bool {
+    const AROUND_BYTES: usize = 15;
+    difference::between(before, after).as_bytes().len() + AROUND_BYTES >= after.as_bytes().len()
 }
 
 /// Runs an update statement.

@@ -165,9 +165,14 @@ impl<'a> LoggedChange<'a> {
             b.append_doc("operationDescription", description.as_raw());
         }
         if let ChangeKind::Update { difference, .. } = self.kind {
-            b.append_with("updateDescription", |b| {
-                update_description::append(b, difference, expanded);
-            });
+            match options.raw_differences {
+                true => b.append_with("rawUpdateDescription", |b| {
+                    b.append_i32("$v", 2).append_doc("diff", difference);
+                }),
+                false => b.append_with("updateDescription", |b| {
+                    update_description::append(b, difference, expanded);
+                }),
+            };
         }
         if let (ChangeKind::Expanded { name: "modify", .. }, Some(before)) =
             (&self.kind, self.image)

@@ -52,6 +52,8 @@ pub struct StreamOptions {
     pub pre_image: PreImage,
     /// Changes of the catalogue are told too, and more of each change.
     pub expanded: bool,
+    /// What an update has changed is told as the oplog has it.
+    pub raw_differences: bool,
     pub whole_deployment: bool,
     /// How far the stream has come with catching up, empty where it has not begun; `None` where it must not.
     pub catch_up: Option<DocBuf>,
@@ -76,6 +78,7 @@ impl StreamOptions {
             post_image: choice(&mut arguments, "fullDocument", POST_IMAGES)?,
             pre_image: choice(&mut arguments, "fullDocumentBeforeChange", PRE_IMAGES)?,
             expanded: arguments.optional_bool("showExpandedEvents")?.unwrap_or(false),
+            raw_differences: arguments.optional_bool("showRawUpdateDescription")?.unwrap_or(false),
             whole_deployment: arguments.optional_bool("allChangesForCluster")?.unwrap_or(false),
             image_lifetime: None,
             names_kinds: false,
@@ -182,12 +185,14 @@ mod tests {
             "startAtOperationTime": BsonTime { time: 7, increment: 2 },
             "fullDocument": "updateLookup", "fullDocumentBeforeChange": "required",
             "showExpandedEvents": true, "allChangesForCluster": true, "catchUp": true,
+            "showRawUpdateDescription": true,
         });
         let expected = StreamOptions {
             start: StreamStart::At(Timestamp::new(7, 2)),
             post_image: PostImage::Current,
             pre_image: PreImage::Required,
             expanded: true,
+            raw_differences: true,
             whole_deployment: true,
             catch_up: Some(DocBuf::new()),
             image_lifetime: None,

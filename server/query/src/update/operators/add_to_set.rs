@@ -87,7 +87,7 @@ impl UpdateOperator for AddToSet {
             return Ok(OperatorChange::None);
         }
         items.extend(missing.into_iter().map(|(_, value)| Tree::Shared(value.clone())));
-        Ok(OperatorChange::Changed)
+        Ok(OperatorChange::Appended)
     }
 
     fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {

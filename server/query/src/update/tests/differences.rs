@@ -41,7 +41,7 @@ fn a_value_is_told_at_the_path_that_the_operator_named() {
         (list(), doc! { "$unset": { "a.1": 1 } }, doc! { "sa": { "a": true, "u1": Bson::Null } }),
         (list(), doc! { "$pop": { "a": 1 } }, doc! { "u": { "a": [1, 2] } }),
         (list(), doc! { "$pull": { "a": 3 } }, doc! { "u": { "a": [1, 2] } }),
-        (list(), doc! { "$addToSet": { "a": 4 } }, doc! { "u": { "a": [1, 2, 3, 4] } }),
+        (list(), doc! { "$addToSet": { "a": 4 } }, doc! { "sa": { "a": true, "u3": 4 } }),
     ] {
         assert_eq!(difference_of(&before, &change), expected, "{before} {change}");
     }

@@ -136,7 +136,9 @@ fn each_change_is_told_once_and_in_order() {
         insert(&rig, "c", [0]);
         let mut watcher = Watcher::open(&rig, "c", doc! {});
         assert!(watcher.first.is_empty(), "what happened before is not told");
-        rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": [1, 2, 3]}, {"_id": 2}]});
+        // What differs after a pipeline is told only where that is shorter than the document.
+        let first = doc! {"_id": 1, "a": [1, 2, 3], "text": "x".repeat(100)};
+        rig.ok("db", doc! {"insert": "c", "documents": [&first, {"_id": 2}]});
         insert(&rig, "other", [7]);
         update(&rig, 1, doc! {"$set": {"b.c": 5}, "$pop": {"a": 1}});
         let stages = [doc! {"$unset": "b"}, doc! {"$set": {"a": [1]}}];
@@ -147,8 +149,7 @@ fn each_change_is_told_once_and_in_order() {
         let key = doc! {"_id": 1};
         let expected = [
             doc! {
-                "operationType": "insert", "fullDocument": {"_id": 1, "a": [1, 2, 3]},
-                "documentKey": &key,
+                "operationType": "insert", "fullDocument": &first, "documentKey": &key,
             },
             doc! {
                 "operationType": "insert", "fullDocument": {"_id": 2}, "documentKey": {"_id": 2},
@@ -578,4 +579,52 @@ fn a_token_of_something_else_is_not_taken_for_a_place() {
         "aggregate": "c", "pipeline": [{"$changeStream": {"resumeAfter": foreign}}], "cursor": {},
     };
     assert_eq!(other.refused("db", command).0, 280);
+}
+
+#[test]
+fn a_pipeline_replaces_a_document_unless_what_differs_is_shorter() {
+    let rig = Rig::primary();
+    let documents =
+        [6, 7].map(|length| doc! {"_id": length, "z": 1, "p": "x".repeat(length as usize)});
+    rig.ok("db", doc! {"insert": "c", "documents": documents.to_vec()});
+    let mut watcher = Watcher::open(&rig, "c", doc! {});
+    for id in [6, 7] {
+        update(&rig, id, vec![doc! {"$set": {"z": 2}}]);
+    }
+    assert_eq!(watcher.names(), ["replace", "update"]);
+}
+
+#[test]
+fn what_is_added_to_a_set_is_told_by_its_place_and_raw_to_who_asks() {
+    let rig = Rig::primary();
+    rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": [5]}]});
+    let mut watcher = Watcher::open(&rig, "c", doc! {});
+    let mut raw = Watcher::open(&rig, "c", doc! {"showRawUpdateDescription": true});
+    update(&rig, 1, doc! {"$addToSet": {"a": 6}});
+    let told = watcher.all()[0].get_document("updateDescription").unwrap().clone();
+    assert_eq!(told.get_document("updatedFields").unwrap(), &doc! {"a.1": 6});
+    let expected = doc! {
+        "operationType": "update", "documentKey": {"_id": 1},
+        "rawUpdateDescription": {"$v": 2, "diff": {"sa": {"a": true, "u1": 6}}},
+    };
+    assert_eq!(plain(&raw.all()), [expected]);
+}
+
+#[test]
+fn nothing_is_told_of_the_temporary_collection_of_an_out_behind_its_new_name() {
+    let rig = Rig::primary();
+    insert(&rig, "c", [1]);
+    let mut watcher = Watcher::open(&rig, 1, doc! {"showExpandedEvents": true});
+    rig.ok("db", doc! {"aggregate": "c", "pipeline": [{"$out": "d"}], "cursor": {}});
+    assert_eq!(watcher.names(), ["create", "insert", "rename"]);
+}
+
+#[test]
+fn the_index_on_id_is_told_with_the_collation_of_its_collection() {
+    let rig = Rig::primary();
+    let mut watcher = Watcher::open(&rig, 1, doc! {"showExpandedEvents": true});
+    rig.ok("db", doc! {"create": "c", "collation": {"locale": "fr"}});
+    let told = watcher.all()[0].get_document("operationDescription").unwrap().clone();
+    let of_index = told.get_document("idIndex").unwrap().get_document("collation").unwrap();
+    assert_eq!(of_index, told.get_document("collation").unwrap());
 }

@@ -27,6 +27,10 @@ pub(super) fn of<'a>(content: &'a Effects, effect: &'a Effect) -> Option<Operati
                 b.append("dropTarget", RawValue::Binary { subtype: 4, bytes });
             }
         }),
+        // What `$out` has filled is temporary no more, which its new name tells.
+        Effect::ModifyCollection { id, .. } if is_renamed(content, *id) => {
+            Some(Operation::Note(DocBuf::from(&doc! { "msg": "a collection that stays" })))
+        }
         Effect::ModifyCollection { id, options } => on(content, *id, |b, target| {
             b.append_str("collMod", target.namespace.collection());
             if let Some(spec) = index_modified_with(content, *id) {
@@ -60,6 +64,11 @@ fn is_modified(content: &Effects, collection: CollectionId) -> bool {
     content.effects.iter().any(is_it)
 }
 
+fn is_renamed(content: &Effects, collection: CollectionId) -> bool {
+    let is_it = |effect: &Effect| matches!(effect, Effect::RenameCollection { id, .. } if *id == collection);
+    content.effects.iter().any(is_it)
+}
+
 /// The index that the command which has changed a collection has changed as well.
 fn index_modified_with(content: &Effects, modified: CollectionId) -> Option<&DocBuf> {
     content.effects.iter().find_map(|effect| match effect {
@@ -88,8 +97,11 @@ fn creation(namespace: &Namespace, options: &DocBuf, layout: Layout) -> DocBuf {
     let own = ["clusteredIndex", "timeseries"];
     let has_id_index = own.iter().all(|option| options.as_raw().get(option).is_none());
     if layout != Layout::View && has_id_index {
-        let on_id = DocBuf::from(&doc! { "v": 2, "key": { "_id": 1 }, "name": "_id_" });
-        o.append_doc("idIndex", on_id.as_raw());
+        let mut on_id = doc! { "v": 2, "key": { "_id": 1 }, "name": "_id_" };
+        if let Some(collation) = options.as_raw().get("collation") {
+            on_id.insert("collation", collation.to_bson());
+        }
+        o.append_doc("idIndex", DocBuf::from(&on_id).as_raw());
     }
     o.finish()
 }
