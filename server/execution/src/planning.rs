@@ -74,8 +74,11 @@ pub struct ChosenPlan {
 impl ChosenPlan {
     /// Whether another plan leads to the same rows or entries, if perhaps in another order.
     pub fn goes_the_way_of(&self, other: &ChosenPlan) -> bool {
-        let all_rows = |plan: &ChosenPlan| plan.explainable.walks_all_rows();
-        self.summary == other.summary || (all_rows(self) && all_rows(other))
+        self.summary == other.summary || (self.walks_all_rows() && other.walks_all_rows())
+    }
+
+    pub fn walks_all_rows(&self) -> bool {
+        self.explainable.walks_all_rows()
     }
 }
 
@@ -204,6 +207,7 @@ pub fn choose_as_asked(
         namespace: &namespace,
         clustered: collection.layout == Layout::ById,
         natural_by_id: collection.arrivals.is_none(),
+        near_without_index: collection.time_series().is_some(),
         hint,
         min: plan_request.min,
         max: plan_request.max,

@@ -178,6 +178,7 @@ pub fn prepare(
     // Rings tell no record ids and no index keys, and `min` and `max` draw none.
     let is_nearest = filter.is_near()
         && sort.is_by_distance()
+        && !choice.walks_all_rows()
         && !request.show_record_id
         && !tells_places(constants)
         && request.min.or(request.max).is_none();

@@ -346,7 +346,11 @@ fn prepare_parsed(
             (choice, rest) = (in_order, sorted);
         }
     }
-    let is_nearest = filter.is_near() && sort.is_by_distance() && !tells_places(constants);
+    // Without an index each ring would be a walk through all documents.
+    let is_nearest = filter.is_near()
+        && sort.is_by_distance()
+        && !choice.walks_all_rows()
+        && !tells_places(constants);
     let is_sorted = choice.sorted || is_nearest;
     let provided = if is_sorted { Provided::Sort } else { Provided::Filter };
     let pipeline = front.remaining(provided).then(rest);

@@ -56,6 +56,7 @@ impl ExplainablePlan {
             namespace: "",
             clustered: *clustered,
             natural_by_id: *natural_by_id,
+            near_without_index: false,
             hint: None,
             min: None,
             max: None,

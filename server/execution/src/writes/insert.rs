@@ -4,7 +4,7 @@
 //! log should carry go there together.
 
 use super::submit::{Put, ends_command, put};
-use super::time_series::check_measurement;
+use super::time_series::{check_measurement, with_sorted_meta};
 use super::{CommitBacklog, WriteContext};
 use crate::concurrency::ENTRY_BYTES_AIM;
 use crate::{ChangeVerdict, DocumentRules, RowChange, rules_of};
@@ -210,11 +210,12 @@ impl Inserting<'_, '_> {
     ) -> Result<RowChange> {
         check_capped(collection, doc)?;
         check_measurement(collection, doc.as_raw())?;
+        let doc = with_sorted_meta(collection, doc.as_raw()).map_or_else(|| doc.clone(), Arc::new);
         if !self.writer.bypass_validation {
             rules.validate(collection, None, doc.as_raw(), self.writer.constants)?;
         }
         let partial = rules.partial_of(doc.as_raw())?;
-        Ok(RowChange::Insert { doc: doc.clone(), partial })
+        Ok(RowChange::Insert { doc, partial })
     }
 
     fn note(&mut self, positions: Vec<usize>, verdicts: Vec<ChangeVerdict>) {

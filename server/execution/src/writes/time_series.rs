@@ -4,7 +4,7 @@
 //! it was, for all that were of the same. Deletes are free.
 
 use super::UpdateStatement;
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_documents::{Collection, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::update::UpdateKind;
@@ -18,6 +18,52 @@ pub(super) fn check_measurement(collection: &Collection, doc: RawDoc<'_>) -> Res
             "'{time_field}' must be present and contain a valid BSON UTC datetime value"
         ))),
     }
+}
+
+/// A measurement whose description has its fields in the order of their names, if it has them in another. As in
+/// MongoDB, measurements are of the same in whatever order a client names what of.
+pub(super) fn with_sorted_meta(collection: &Collection, doc: RawDoc<'_>) -> Option<DocBuf> {
+    let meta_field = collection.time_series()?.meta_field?;
+    if is_sorted(doc.get(meta_field)?) {
+        return None;
+    }
+    let mut sorted = DocBuilder::new();
+    for field in doc {
+        match field.key() == meta_field {
+            true => append_sorted(&mut sorted, field),
+            false => _ = sorted.append_element(field),
+        }
+    }
+    Some(sorted.finish())
+}
+
+fn is_sorted(value: RawValue<'_>) -> bool {
+    match value {
+        RawValue::Document(fields) if !fields.iter().is_sorted_by_key(RawElement::key_bytes) => {
+            false
+        }
+        RawValue::Document(inner) | RawValue::Array(inner) => {
+            inner.iter().all(|element| is_sorted(element.value()))
+        }
+        _ => true,
+    }
+}
+
+fn append_sorted(out: &mut DocBuilder, element: RawElement<'_>) {
+    let (RawValue::Document(inner) | RawValue::Array(inner)) = element.value() else {
+        out.append_element(element);
+        return;
+    };
+    let is_array = matches!(element.value(), RawValue::Array(_));
+    let mut elements: Vec<RawElement<'_>> = inner.iter().collect();
+    if !is_array {
+        elements.sort_by_key(|field| field.key_bytes());
+    }
+    let mut sorted = DocBuilder::new();
+    elements.into_iter().for_each(|element| append_sorted(&mut sorted, element));
+    let sorted = sorted.finish();
+    let kind = if is_array { RawValue::Array } else { RawValue::Document };
+    out.append(element.key(), kind(sorted.as_raw()));
 }
 
 /// Refuses an update that would change more than may be changed.

@@ -35,6 +35,7 @@ pub(super) struct Question<'q> {
     pub(super) indexes: &'q [IndexDescription],
     pub(super) clustered: bool,
     pub(super) natural_by_id: bool,
+    near_without_index: bool,
     wanted: Option<u64>,
     needed: Option<&'q NeededFields>,
     any_order: bool,
@@ -115,6 +116,7 @@ impl<'q> Question<'q> {
             indexes,
             clustered,
             natural_by_id: clustered && natural_by_id,
+            near_without_index: options.near_without_index,
             wanted,
             // To count all documents takes no index.
             needed: options.needed.filter(|needed| !needed.is_empty()),
@@ -213,7 +215,9 @@ impl<'q> Question<'q> {
                 target: Target::Index { at, index, scan, apart: 0, told: None },
             })
         });
-        let way = ways.min_by_key(QueryWay::preference).ok_or_else(place::unanswerable)?;
+        let way = ways.min_by_key(QueryWay::preference);
+        let rows = || self.near_without_index.then(|| self.collection(conditions));
+        let way = way.or_else(rows).ok_or_else(place::unanswerable)?;
         if let Target::Index { index, .. } = &way.target {
             place::check_center(near.question(), &index.spec)?;
         }

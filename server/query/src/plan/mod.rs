@@ -142,6 +142,8 @@ pub struct PlanOptions<'a> {
     /// The natural order of a clustered collection is that of `_id`, and so is that of equal keys in its
     /// indexes.
     pub natural_by_id: bool,
+    /// What is near is found without an index too, as in a time series.
+    pub near_without_index: bool,
     pub hint: Option<&'a Hint>,
     pub min: Option<RawDoc<'a>>,
     pub max: Option<RawDoc<'a>>,

@@ -46,6 +46,7 @@ fn partial(key: Document, filter: Document) -> IndexDescription {
 
 pub(super) fn options() -> PlanOptions<'static> {
     PlanOptions {
+        near_without_index: false,
         namespace: "test.c",
         clustered: true,
         natural_by_id: true,

@@ -264,3 +264,23 @@ proptest! {
         prop_assert!(valid.get_bool("valid").unwrap(), "{}", valid);
     }
 }
+
+#[test]
+fn measurements_are_of_the_same_in_whatever_order_that_is_named() {
+    let rig = rig();
+    let of = [doc! {"b": [{"z": 1, "y": 2}], "a": 1}, doc! {"a": 1, "b": [{"y": 2, "z": 1}]}];
+    let documents = of.clone().map(|of| doc! {"at": at(0), "of": of, "x": {"z": 1, "y": 2}});
+    rig.ok("db", doc! {"insert": "s", "documents": documents.to_vec()});
+    assert_eq!(count(&rig, doc! {"of": &of[1], "x": {"z": 1, "y": 2}}), 2);
+}
+
+#[test]
+fn what_was_measured_nearby_is_found_without_an_index() {
+    let rig = rig();
+    let documents = [4, 9, 3].map(|x| doc! {"at": at(0), "where": [x, 0]});
+    rig.ok("db", doc! {"insert": "s", "documents": documents.to_vec()});
+    let near = doc! {"near": [0, 0], "key": "where", "distanceField": "far", "maxDistance": 5};
+    let pipeline = vec![doc! {"$geoNear": near}, doc! {"$project": {"_id": 0, "far": 1}}];
+    let found = rig.ok("db", doc! {"aggregate": "s", "pipeline": pipeline, "cursor": {}});
+    assert_eq!(first_batch(&found), [doc! {"far": 3.0}, doc! {"far": 4.0}]);
+}
