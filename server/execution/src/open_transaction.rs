@@ -255,7 +255,8 @@ fn to_be_asked_for_again(error: CommandError) -> CommandError {
     error.with_label("RetryableWriteError")
 }
 
-fn refuse_capped(collection: &Collection) -> Result<()> {
+/// Refuses the collections that no transaction writes to.
+pub(crate) fn refuse_capped(collection: &Collection) -> Result<()> {
     if collection.time_series().is_some() {
         return Err(CommandError::new(
             Code::OperationNotSupportedInTransaction,

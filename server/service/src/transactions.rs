@@ -225,7 +225,7 @@ pub async fn abort(context: &Context<'_>) -> Result<()> {
 
 /// Refuses a database whose documents no transaction reads or writes.
 pub fn check_database(database: &str) -> Result<()> {
-    if !["admin", "config", "local"].contains(&database) {
+    if !["config", "local"].contains(&database) {
         return Ok(());
     }
     let message = format!("Cannot run command against the '{database}' database in a transaction.");
@@ -234,16 +234,13 @@ pub fn check_database(database: &str) -> Result<()> {
 
 /// Refuses a collection whose documents no transaction reads.
 pub fn check_read(database: &str, collection: &str) -> Result<()> {
-    match collection {
-        "system.views" => {
-            Err(CommandError::location(51071, "Cannot query system.views within a transaction"))
-        }
-        "system.profile" => Err(CommandError::new(
-            Code::OperationNotSupportedInTransaction,
-            format!("Cannot run command against '{database}.{collection}' in a transaction."),
-        )),
-        _ => Ok(()),
+    if !["system.views", "system.profile"].contains(&collection) {
+        return Ok(());
     }
+    let message = format!(
+        "Cannot run command against the '{database}.{collection}' collection in a transaction."
+    );
+    Err(CommandError::new(Code::OperationNotSupportedInTransaction, message))
 }
 
 /// Refuses a collection to which no transaction writes.

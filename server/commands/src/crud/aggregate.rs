@@ -184,6 +184,9 @@ fn batch_size(cursor: Option<RawValue<'_>>, explained: bool) -> Result<Option<u6
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let request = AggregateRequest::read(context.body(), false)?;
+    if context.transaction.is_some() {
+        sources::check_in_transaction(request.pipeline, request.explain)?;
+    }
     if request.explain {
         if context.generic.write_concern.is_some() {
             return Err(CommandError::failed_to_parse(
@@ -191,9 +194,6 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             ));
         }
         return explain::aggregate_by_option(context, &request).await;
-    }
-    if context.transaction.is_some() {
-        sources::check_in_transaction(request.pipeline)?;
     }
     if context.operation.is_write && !context.server.takes_writes() {
         if context.server.keeps_for_itself(context.database()) {

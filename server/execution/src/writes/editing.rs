@@ -87,6 +87,14 @@ enum Attempt {
     Replan,
 }
 
+/// Refuses what may not be done to the collection, also where no row is meant.
+fn check(writer: &WriteContext<'_>, editor: &dyn Editor, collection: &Collection) -> Result<()> {
+    if writer.transaction.is_some() {
+        crate::open_transaction::refuse_capped(collection)?;
+    }
+    editor.check(collection)
+}
+
 /// Edits the first row that the selection means. `None` when there is none.
 pub(super) async fn edit_one(
     writer: &WriteContext<'_>,
@@ -95,7 +103,7 @@ pub(super) async fn edit_one(
 ) -> Result<Option<Edited>> {
     loop {
         let Some(collection) = writer.collection()? else { return Ok(None) };
-        editor.check(&collection)?;
+        check(writer, editor, &collection)?;
         let attempt = match selection.only_row(&collection) {
             Some(row_key) => edit_by_key(writer, &collection, row_key, editor).await?,
             // Whoever names a row would have room for the search too.
@@ -254,7 +262,7 @@ pub(super) async fn edit_all(
         let matched = u64::from(edited.is_some());
         return Ok(Tally { matched, modified: u64::from(modified) });
     }
-    editor.check(&collection)?;
+    check(writer, editor, &collection)?;
     let own = CommitBacklog::default();
     let backlog = writer.backlog.unwrap_or(&own);
     let Some((search, collection)) = Search::begin(writer, selection, false).await? else {

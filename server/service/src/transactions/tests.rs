@@ -436,7 +436,7 @@ fn whoever_alters_a_collection_waits_for_the_transactions_in_it() {
     writer.ok(all("d"));
     rig.ok("db", doc! { "drop": "d" });
     reader.ok(all("d"));
-    assert_eq!(writer.refused(insert("d", 1)), (246, true));
+    assert_eq!(writer.refused(insert("d", 1)), (112, true));
 }
 
 #[test]
@@ -686,7 +686,7 @@ fn what_may_not_run_within_is_refused_and_leaves_the_transaction_as_it_is() {
         ("config", doc! { "find": "c" }, 263),
         ("local", doc! { "insert": "c", "documents": [{}] }, 263),
         ("db", doc! { "find": "system.profile" }, 263),
-        ("db", doc! { "find": "system.views" }, 51071),
+        ("db", doc! { "find": "system.views" }, 263),
         ("db", doc! { "delete": "system.js", "deletes": [{ "q": {}, "limit": 0 }] }, 50791),
         ("db", doc! { "findAndModify": "system.js", "query": {}, "remove": true }, 50781),
         ("db", doc! { "find": "c", "readConcern": { "level": "local" } }, 72),
@@ -704,6 +704,27 @@ fn what_may_not_run_within_is_refused_and_leaves_the_transaction_as_it_is() {
 }
 
 #[test]
+fn a_capped_collection_refuses_statements_that_mean_no_document_too() {
+    let rig = rig();
+    rig.ok("db", doc! { "create": "capped", "capped": true, "size": 4096 });
+    let update = doc! { "update": "capped", "updates": [{ "q": {}, "u": { "$set": { "a": 1 } } }] };
+    let reply = rig.run("db", Session::new(&rig, 1).statement(update));
+    let error = reply.get_array("writeErrors").unwrap()[0].as_document().unwrap();
+    assert_eq!(error.get_i32("code").unwrap(), 263);
+}
+
+#[test]
+fn collections_of_admin_are_written_as_others() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    rig.ok("admin", session.statement(insert("own", 1)));
+    let count = || rig.ok("admin", doc! { "count": "own" }).get_i32("n").unwrap();
+    assert_eq!(count(), 0);
+    session.end("commitTransaction");
+    assert_eq!(count(), 1);
+}
+
+#[test]
 fn neither_views_nor_cursors_that_wait_for_more_belong_to_transactions() {
     let rig = rig();
     rig.ok("db", doc! { "create": "capped", "capped": true, "size": 4096 });
@@ -712,6 +733,8 @@ fn neither_views_nor_cursors_that_wait_for_more_belong_to_transactions() {
         (doc! { "create": "view", "viewOn": "c" }, 263),
         (doc! { "find": "capped", "tailable": true }, 72),
         (doc! { "find": "c", "readOnce": true }, 263),
+        (doc! { "aggregate": "c", "pipeline": [], "explain": true }, 263),
+        (doc! { "aggregate": "c", "pipeline": [{ "$unionWith": "c" }], "cursor": {} }, 263),
         (doc! { "aggregate": "c", "pipeline": [{ "$changeStream": {} }], "cursor": {} }, 263),
     ];
     for (id, (command, code)) in (1..).zip(refused) {

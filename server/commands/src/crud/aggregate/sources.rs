@@ -181,21 +181,26 @@ pub fn check_elsewhere(stages: RawDoc<'_>) -> Result<()> {
 }
 
 /// Refuses what no transaction does: it reads documents alone, and writes what its client sends.
-pub fn check_in_transaction(stages: RawDoc<'_>) -> Result<()> {
+pub fn check_in_transaction(stages: RawDoc<'_>, is_explained: bool) -> Result<()> {
     let is_refused = |name: &&str| {
         *name == STAGE || *name != "$documents" && SOURCES.iter().any(|(known, ..)| known == name)
     };
     let source = name_of(stages.nth(0)).filter(is_refused);
     let sink = name_of(stages.iter().last()).filter(|_| fills_sink(stages));
-    source.or(sink).map_or(Ok(()), |name| {
-        Err(CommandError::new(
-            Code::OperationNotSupportedInTransaction,
-            format!(
-                "Operation not permitted in transaction :: caused by :: Aggregation stage {name} cannot run \
-                 within a multi-document transaction"
-            ),
-        ))
-    })
+    let union =
+        stages.iter().find_map(|stage| name_of(Some(stage)).filter(|it| *it == "$unionWith"));
+    let what = match source.or(sink).or(union) {
+        _ if is_explained => "Explain for the aggregate command".to_owned(),
+        Some(name) => format!("Aggregation stage {name}"),
+        None => return Ok(()),
+    };
+    Err(CommandError::new(
+        Code::OperationNotSupportedInTransaction,
+        format!(
+            "Operation not permitted in transaction :: caused by :: {what} cannot run within a \
+             multi-document transaction"
+        ),
+    ))
 }
 
 /// Only what is committed is told.

@@ -409,7 +409,7 @@ fn a_collection_that_was_altered_ends_the_transactions_that_write_there() {
     let id = primary.collection("a").id;
     primary.plan(vec![Effect::DropCollection { id }]);
     primary.apply();
-    assert_eq!(code(primary.set_in(&mut transaction, 1, 1)), Code::SnapshotUnavailable);
+    assert_eq!(code(primary.set_in(&mut transaction, 1, 1)), Code::WriteConflict);
     let other = insert(doc! { "_id": 5, "u": "w" });
     let mut transaction = primary.begin();
     assert_eq!(primary.write_in(&mut transaction, "b", other).unwrap(), "accepted");

@@ -284,7 +284,7 @@ fn check_same(catalog: &Catalog, then: &Collection) -> Result<(), BatchRefusal> 
         return Ok(());
     }
     Err(BatchRefusal::Error(CommandError::new(
-        Code::SnapshotUnavailable,
+        Code::WriteConflict,
         format!(
             "Unable to write to collection '{}' due to catalog changes; please retry the operation",
             then.namespace
