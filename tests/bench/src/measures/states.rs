@@ -144,7 +144,7 @@ impl Measure for CollectionResets {
 
     fn summary(&self) -> &'static str {
         "to drop 25 collections and make them again with 4 indexes each, 1,000 times, by one connection with a \
-         command for each drop and each making"
+         command for each making, and one for each drop or for all"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -152,33 +152,59 @@ impl Measure for CollectionResets {
         let mut facts = Vec::new();
         for (place, words) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
             let quired = Quired::start(&launch.with(words), &options.directory, "resets")?;
-            let fact = Fact::new(place, resets(quired.address)?.as_secs_f64(), "s");
-            facts.push(fact.reaching(FactBound::AtMost(5.0)));
+            for (how, reset) in [("each", drop_each as Reset), ("their database", drop_database)] {
+                let took = repeated(quired.address, reset)?.as_secs_f64();
+                let fact = Fact::new(format!("{place}, by dropping {how}"), took, "s");
+                facts.push(fact.reaching(FactBound::AtMost(5.0)));
+            }
             // What is left of it where neither end has to wake another processor. No goal: nobody runs tests so.
             let together = resets_on_one_processor(&quired)?.as_secs_f64();
-            facts.push(Fact::new(format!("{place}, on one processor"), together, "s"));
+            facts.push(Fact::new(
+                format!("{place}, by dropping each, on one processor"),
+                together,
+                "s",
+            ));
+            let pings = repeated(quired.address, ping_as_often)?.as_secs_f64();
+            facts.push(Fact::new(format!("{place}, as many pings"), pings, "s"));
         }
         Ok(facts)
     }
 }
 
-fn resets(address: SocketAddr) -> TestResult<Duration> {
+/// What a test suite does between two tests.
+type Reset = fn(&mut BenchClient) -> TestResult<()>;
+
+fn repeated(address: SocketAddr, reset: Reset) -> TestResult<Duration> {
     let mut client = BenchClient::connect(address)?;
     make(&mut client)?;
     let begun = Instant::now();
     for _ in 0..DROPPED_TIMES {
-        for number in 0..DROPPED {
-            client.command(SHOP, doc! { "drop": collection(number) })?;
-        }
-        make(&mut client)?;
+        reset(&mut client)?;
     }
     Ok(begun.elapsed())
+}
+
+fn drop_each(client: &mut BenchClient) -> TestResult<()> {
+    for number in 0..DROPPED {
+        client.command(SHOP, doc! { "drop": collection(number) })?;
+    }
+    make(client)
+}
+
+fn drop_database(client: &mut BenchClient) -> TestResult<()> {
+    client.command(SHOP, doc! { "dropDatabase": 1 })?;
+    make(client)
+}
+
+/// What the round trips of [`drop_each`] take by themselves.
+fn ping_as_often(client: &mut BenchClient) -> TestResult<()> {
+    (0..2 * DROPPED).try_for_each(|_| client.command(SHOP, doc! { "ping": 1 }).map(drop))
 }
 
 fn resets_on_one_processor(quired: &Quired) -> TestResult<Duration> {
     let pinned = Pinned::new(vec![quired.process_id()])?;
     let (processor, address) = (pinned.processor(), quired.address);
-    let reset = || place_this_thread(&processor).and_then(|()| resets(address));
+    let reset = || place_this_thread(&processor).and_then(|()| repeated(address, drop_each));
     let ended = std::thread::scope(|scope| scope.spawn(reset).join());
     ended.map_err(|_| TestFailure::new("the thread that resets panicked"))?
 }
