@@ -45,6 +45,8 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
 # For which other machines packages are made beside this one's kind, as in ALSO_FOR=aarch64: see deploy/cross.
 ALSO_FOR ?=
+# A folder of questions with MongoDB's answers. `make test` asks them where it is there: see tests/drivers/answers.
+ANSWERS ?= $(wildcard ../shared/conformance/answers)
 FUZZ_SECONDS ?= 60
 # For `make sim`: how long, or a seed to run again with a line for everything that happens.
 SIM_SECONDS ?= 60
@@ -158,6 +160,7 @@ test-drivers: prepare-test
 	tests/drivers/run readme
 	QUIRE_GUARDED=yes tests/drivers/run node
 	PYTHONDONTWRITEBYTECODE=1 python3 -m unittest discover tests/answers
+	$(if $(ANSWERS),tests/drivers/run answers "$(ANSWERS)",@echo "NOT TESTED without ANSWERS: MongoDB's recorded answers")
 
 # deploy/docker-compose.yml as it stands, with nodes taken away; left out where no Docker engine is up.
 test-deploy: prepare-test
