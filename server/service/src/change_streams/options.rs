@@ -64,6 +64,11 @@ pub struct StreamOptions {
 }
 
 impl StreamOptions {
+    /// Whether events have the form that most streams ask for, and share.
+    pub(super) fn tell_plainly(&self) -> bool {
+        !self.expanded && !self.raw_differences
+    }
+
     pub fn parse(options: RawValue<'_>) -> Result<StreamOptions> {
         let RawValue::Document(options) = options else {
             return Err(CommandError::location(

@@ -245,7 +245,7 @@ impl ChangeStream {
         let comes_later = || self.catch_up.as_ref().is_some_and(|place| !place.has_passed(change));
         if is_passed && self.is_told(change) && !comes_later() {
             let images = EventImages::of(change, &self.options, moment)?;
-            let is_plain = images.are_unwanted() && !self.options.expanded;
+            let is_plain = images.are_unwanted() && self.options.tell_plainly();
             let event = if is_plain { plain() } else { change.document(&self.options, &images) };
             made.push(match &self.catch_up {
                 Some(place) => place.mark_event(event.as_raw(), &change.token_at(change.place)),
