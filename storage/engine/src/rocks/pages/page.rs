@@ -114,8 +114,8 @@ impl PageDraft {
         (&self.bytes[key..value], &self.bytes[value..end])
     }
 
-    /// Has the processor fetch the end of an entry, and the beginning of the one behind it. Who
-    /// looks at another entry meanwhile does not wait for that.
+    /// Has the processor fetch the end of an entry, and the beginning of the one behind it. Who looks at another
+    /// entry meanwhile does not wait for that.
     #[inline]
     fn fetch(&self, place: Option<&EntryPlace>) {
         let end = place.map_or(0, |place| place.end as usize);

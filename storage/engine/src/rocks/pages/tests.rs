@@ -209,6 +209,20 @@ fn pages_stay_within_their_part_of_the_memory_and_give_it_back() {
 }
 
 #[test]
+fn lookups_get_no_more_pages_than_there_is_room_for() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = engine(&directory, 16 << 10);
+    put_rows(&engine, 0..20_000);
+    let keys: Vec<_> = (0..20_000_u32).map(|row| key(IDS[0], &row.to_be_bytes())).collect();
+    for _ in 0..5 {
+        assert!(looked_up(&*engine.snapshot(), ROWS, &keys).iter().all(Option::is_some));
+    }
+    let taken = engine.store.pages.bytes();
+    let most = engine.store.options.cache_capacity() / 4 + (32 << 10);
+    assert!(taken > 0 && taken <= most, "{taken} of {most} bytes");
+}
+
+#[test]
 fn nothing_is_kept_of_what_is_being_written() {
     let mut batch = Batch::new();
     batch.put(ROWS, &key(IDS[0], &500_u32.to_be_bytes()), &[]);
