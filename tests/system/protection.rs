@@ -2,11 +2,12 @@
 //! too, and what is written is nobody else's to read.
 
 use crate::{Fresh, directory, listing};
-use quire_bson::doc;
-use quire_tests::{Daemon, DaemonLaunch, TestLogin};
+use quire_bson::{Document, doc};
+use quire_tests::{Daemon, DaemonLaunch, PATIENCE, TestLogin};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 const WAITING_FOR_CONNECTIONS: &str = "\"id\":23016,";
 const NO_EFFECT: &str = "\"id\":7100030,";
@@ -214,6 +215,47 @@ fn a_server_can_be_started_with_its_first_user() {
     let daemon = named("other", "another").start();
     assert!(daemon.connect().log_in(TestLogin::of_user("other", "another")).is_err());
     assert_eq!(daemon.connect().log_in(first), Ok(()));
+}
+
+/// As testcontainers and many compose files do it with MongoDB's image.
+#[test]
+fn the_first_user_initiates_his_set_and_stays_logged_in() {
+    let (data, keys) = (directory(), directory());
+    let file = keys.path().join("key");
+    fs::write(&file, "c2VjcmV0").expect("written");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o400)).expect("ours");
+    let daemon = DaemonLaunch::on(data.path())
+        .with(&["--replSet", "rs0", "--keyFile"])
+        .with(&[&file])
+        .variable("MONGO_INITDB_ROOT_USERNAME", "root")
+        .variable("MONGO_INITDB_ROOT_PASSWORD", "correct horse")
+        .start();
+    let first = TestLogin::of_user("root", "correct horse");
+    assert!(daemon.connect().log_in(TestLogin::of_user("other", "correct horse")).is_err());
+    assert!(daemon.connect().log_in(TestLogin::of_user("root", "a guess")).is_err());
+    let mut root = daemon.connect();
+    assert_eq!(root.log_in(first), Ok(()));
+    root.ok("admin", doc! { "replSetInitiate": {} });
+    let mut until = |command: Document, holds: fn(&Document) -> bool| {
+        let ends = Instant::now() + PATIENCE;
+        while !holds(&root.ok("admin", command.clone())) {
+            assert!(Instant::now() < ends, "{command}");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    };
+    until(doc! { "hello": 1 }, |reply| matches!(reply.get_bool("isWritablePrimary"), Ok(true)));
+    // Most likely before the server has made him.
+    until(doc! { "createUser": "other", "pwd": "another", "roles": ["root"] }, |_| true);
+    until(doc! { "usersInfo": "root" }, |reply| {
+        reply.get_array("users").is_ok_and(|found| !found.is_empty())
+    });
+    assert_eq!(daemon.connect().log_in(first), Ok(()));
+    // From here on he is a user like any other.
+    let mut other = daemon.connect();
+    assert_eq!(other.log_in(TestLogin::of_user("other", "another")), Ok(()));
+    other.ok("admin", doc! { "dropUser": "root" });
+    assert_eq!(root.fails("test", doc! { "find": "c" }).0, UNAUTHORIZED);
+    assert!(daemon.connect().log_in(first).is_err());
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! What a new server begins with: a user, and what the scripts beside it set up.
 //!
 //! Owns when that is done: while there is nothing yet. A server of its own does it before it lets anybody in, or
-//! does not start; in a set it is for the first primary.
+//! does not start; in a set it is for the first primary, and the user can log in before there is one.
 
 mod scripts;
 
@@ -12,6 +12,7 @@ use quire_config::exit::FAILURE;
 use quire_config::{FirstStart, FirstUser};
 use quire_dispatch::Response;
 use quire_protocol::Request;
+use quire_service::access::{expect_first_user, lacks_first_user};
 use quire_service::{Client, Server};
 use scripts::InitScripts;
 use std::fs::File;
@@ -48,6 +49,10 @@ pub(crate) async fn provide(
     let beginning = Beginning { server, shutdown, user, scripts };
     if beginning.server.replica_set.as_ref().is_none_or(|set| set.is_lone()) {
         return beginning.make_alone(data).await.map_err(failed);
+    }
+    if let Some(user) = beginning.user.as_ref().filter(|_| beginning.lacks_user()) {
+        expect_first_user(&beginning.server, &user.name, user.password.reveal())
+            .map_err(|error| failed(format!("The first user cannot be created: {error}")))?;
     }
     tokio::spawn(async move {
         let shutdown = beginning.shutdown.clone();
@@ -91,16 +96,14 @@ impl Beginning {
                     "The set cannot be given what it is to begin with yet"
                 );
                 tokio::time::sleep(AGAIN_AFTER).await;
-            } else {
+            } else if !self.lacks_user() {
                 return;
             }
         }
     }
 
-    /// Whether there is neither a user nor a role, and should be one.
     fn lacks_user(&self) -> bool {
-        let awaited = || self.server.access.awaits_first_user(&self.server.group.documents);
-        self.user.is_some() && awaited().unwrap_or(true)
+        self.user.is_some() && lacks_first_user(&self.server).unwrap_or(true)
     }
 
     /// Whether there is nothing but what servers keep for themselves, and scripts to change that.

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `login` | who a connection is, and how far it has come with saying so |
 //! | `rights` | what a user may do now, as the documents of `admin` say |
+//! | `first_user` | who may log in before a new set can have his document |
 //! | `members` | the name and the keys of other members |
 //! | `attempts` | slowing down who guesses |
 //! | `control` | all of that together, as a server has it |
@@ -25,6 +26,7 @@ mod authorizing;
 mod certificate;
 mod cluster_time;
 mod control;
+mod first_user;
 mod login;
 mod members;
 mod own;
@@ -38,6 +40,7 @@ pub use authorizing::{authorize, limits_of, may, may_go_on, rights_of};
 pub use certificate::enter_by_certificate;
 pub use cluster_time::hear_time;
 pub use control::AccessControl;
+pub use first_user::{expect_first_user, lacks_first_user};
 pub use login::{LoggedIn, LoginState, PresentedCertificate};
 pub use members::MemberKeys;
 pub use own::{adopt_session, is_own, own_digest, owner, session_of};

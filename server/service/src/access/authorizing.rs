@@ -1,5 +1,6 @@
 //! Holding requests against the rights of their clients.
 
+use super::first_user::{current_rights, lacks_first_user};
 use super::rights::AccessRights;
 use super::sasl::ends;
 use crate::client::Client;
@@ -41,6 +42,10 @@ pub fn authorize(
         let message = format!("Command {} requires authentication", command.name);
         return Err(CommandError::new(Code::Unauthorized, message));
     };
+    if rights.is_expected {
+        // Who has to make him is noted before he can make other users.
+        lacks_first_user(server)?;
+    }
     let login = client.login.current();
     let user = login.as_ref().map(|login| &login.name);
     let mut demands = Demands::default();
@@ -70,9 +75,14 @@ pub fn rights_of(server: &Server, client: &Client) -> Result<Option<Arc<AccessRi
     if version >= documents.server_data_version() {
         return Ok(Some(before));
     }
-    let (version, rights) =
-        server.access.rights.look(documents, &user.name, user.granted.as_deref())?;
-    let is_he = |now: &Arc<AccessRights>| now.are_of_same_user(&before) && now.admit(ends(client));
+    let (version, rights) = current_rights(server, &user.name, user.granted.as_deref())?;
+    let is_he = |now: &Arc<AccessRights>| {
+        let is_same = match before.is_expected {
+            true => now.is_expected || server.access.expected.is_made_here(),
+            false => now.are_of_same_user(&before),
+        };
+        is_same && now.admit(ends(client))
+    };
     match rights.filter(is_he) {
         Some(now) => {
             *user.rights.lock() = (version, now.clone());

@@ -5,7 +5,8 @@ use super::members::MemberKeys;
 use super::provider_keys::ProviderKeys;
 use super::rights::{KnownRights, any_exist};
 use crate::parameters::Parameters;
-use quire_access::UserName;
+use parking_lot::Mutex;
+use quire_access::{UserName, UserRecord};
 use quire_documents::Documents;
 use quire_errors::Result;
 use std::sync::OnceLock;
@@ -17,12 +18,29 @@ pub struct AccessControl {
     /// Whether anybody is refused anything.
     is_enforced: bool,
     pub(super) members: MemberKeys,
+    pub(super) expected: ExpectedUser,
     pub(super) rights: KnownRights,
     pub(super) attempts: LoginAttempts,
     /// Those that the parameters name, which are settled at the start.
     provider_keys: OnceLock<ProviderKeys>,
     /// There is a user or a role, or there was one since the start.
     has_users: AtomicBool,
+}
+
+/// Who may log in before his document is there: see `first_user`.
+#[derive(Default)]
+pub(super) struct ExpectedUser {
+    /// Forgotten when it has served, so that he does not come back when his document is removed.
+    pub(super) record: Mutex<Option<UserRecord>>,
+    /// This member has led the set while there was no user. So it makes him, also if he has made others by then.
+    pub(super) is_made_here: AtomicBool,
+}
+
+impl ExpectedUser {
+    /// Whether the user of his name is he. One that comes from another member may have another password by now.
+    pub(super) fn is_made_here(&self) -> bool {
+        self.is_made_here.load(Ordering::SeqCst)
+    }
 }
 
 impl AccessControl {
@@ -47,7 +65,7 @@ impl AccessControl {
     }
 
     /// Whether the first user is still to be made.
-    pub fn awaits_first_user(&self, documents: &Documents) -> Result<bool> {
+    pub(super) fn awaits_first_user(&self, documents: &Documents) -> Result<bool> {
         if self.has_users.load(Ordering::Relaxed) {
             return Ok(false);
         }

@@ -26,6 +26,8 @@ const KEPT_MAX: usize = 1000;
 pub struct AccessRights {
     /// Tells him from an earlier user of the same name.
     pub(super) id: Option<[u8; 16]>,
+    /// He is the first user, whose document is still to be written.
+    pub(super) is_expected: bool,
     pub privileges: Privileges,
     /// The roles that he was given.
     pub roles: Vec<RoleName>,
@@ -103,7 +105,7 @@ impl KnownRights {
     }
 }
 
-fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
+pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
     let granted = resolve(&user.roles, &mut |name| read_role(documents, name))?;
     // Whoever vouches for users without a document names groups of which most mean nothing here.
     for missing in granted.missing.iter().filter(|_| user.id.is_some()) {
@@ -118,6 +120,7 @@ fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
     let own = Some(user.restrictions).filter(|own| !own.is_empty());
     Ok(AccessRights {
         id: user.id,
+        is_expected: false,
         privileges: granted.privileges,
         roles: user.roles,
         role_documents: granted.roles.iter().map(role_document).collect(),

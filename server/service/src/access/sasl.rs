@@ -4,6 +4,7 @@
 //! fails is told nothing but that: a name that nobody has looks like any other until the end.
 
 use super::attempts::TooFast;
+use super::first_user::{current_rights, expected_record};
 use super::login::{LoggedIn, SaslConversation, SaslStep};
 use super::members::MemberKeys;
 use super::rights::{AccessRights, read_user};
@@ -180,7 +181,10 @@ pub(super) fn credentials(
     if server.access.is_member(user) {
         return server.access.members.credentials(mechanism, &salt(server, mechanism));
     }
-    let known = read_user(&server.group.documents, user)?;
+    let known = match expected_record(server, user)? {
+        Some(expected) => Some(expected),
+        None => read_user(&server.group.documents, user)?,
+    };
     if let Some(own) = known.as_ref().and_then(|known| known.credentials_for(mechanism)) {
         return Ok(vec![own.clone()]);
     }
@@ -222,8 +226,7 @@ pub(super) fn look_up(
     if server.access.is_member(user) {
         return Ok((u64::MAX, MemberKeys::rights()));
     }
-    let documents = &server.group.documents;
-    let (version, rights) = server.access.rights.look(documents, user, granted)?;
+    let (version, rights) = current_rights(server, user, granted)?;
     let rights = rights.filter(|rights| rights.admit(ends(client)));
     let why = "he is gone, or may not come from there";
     Ok((version, rights.ok_or_else(|| refuse((server, client), user, mechanism, why))?))
