@@ -1,0 +1,38 @@
+"""The modules of testcontainers for MongoDB start the image, whose name is all that they are told.
+
+QUIRE_IMAGE is the server alone; QUIRE_IMAGE_MONGOSH has a shell too.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+from testcontainers.community.mongodb import MongoDbContainer
+
+HERE = Path(__file__).parent
+NODE = ["node", f"{HERE}/client.js"]
+JAVA = ["java", "-cp", f"{os.environ['QUIRE_CLIENT_JAVA']}/lib/*", f"{HERE}/java/Client.java"]
+
+
+def test_python() -> None:
+    with MongoDbContainer(os.environ["QUIRE_IMAGE"]) as container, container.get_connection_client() as client:
+        with client.start_session() as session:
+            session.with_transaction(lambda session: client.test.things.insert_one({}, session=session))
+        assert client.test.things.count_documents({}) == 1
+
+
+@pytest.mark.parametrize(
+    ("client", "image", "words"),
+    [
+        pytest.param(JAVA, "QUIRE_IMAGE", [], id="Java"),
+        pytest.param(JAVA, "QUIRE_IMAGE_MONGOSH", ["set"], id="Java, replica set"),
+        pytest.param(NODE, "QUIRE_IMAGE_MONGOSH", [], id="Node"),
+        pytest.param(NODE, "QUIRE_IMAGE_MONGOSH", ["alice"], id="Node, with a user"),
+    ],
+)
+def test_others(client: list[str], image: str, words: list[str]) -> None:
+    done = subprocess.run([*client, os.environ[image], *words], capture_output=True, text=True, timeout=180)
+    assert (done.returncode, done.stdout) == (0, "1 committed\n"), done.stderr
