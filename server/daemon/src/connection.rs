@@ -30,6 +30,7 @@ use quire_service::{Answer, Behaviour, Client, QueueTurn, Server};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
@@ -48,6 +49,9 @@ const REPLY_BYTES_KEPT: usize = 64 << 10;
 
 /// Longer bodies are sent from where they were written, instead of being copied behind their header.
 const BODY_BYTES_COPIED_MAX: usize = 8 << 10;
+
+/// While so many transactions are open, requests of others wait for most workers.
+const BURST_TRANSACTIONS_MIN: u64 = 16;
 
 /// How long a client may read nothing of a long reply while memory is short.
 const UNREAD_MAX: Duration = Duration::from_secs(20);
@@ -427,6 +431,9 @@ impl<S: Socket> ServedConnection<S> {
             if let Some(kept) = kept {
                 self.out.truncate(kept);
             }
+            if self.is_answered_in_burst(request) {
+                tokio::task::yield_now().await;
+            }
             self.send(body.filter(|_| kept.is_none()).unwrap_or_default()).await?;
             if kept.is_some() {
                 return Err(Ended::HungUp);
@@ -436,6 +443,14 @@ impl<S: Socket> ServedConnection<S> {
             }
             reply_to = reply_to.following(id);
         }
+    }
+
+    /// Whether a reply lets the requests go first that wait for this worker. A reply wakes its client, who may take
+    /// the worker's processor or have to wake another one; replies that leave together share that. It pays for
+    /// the short statements of many transactions, and costs finds of a few clients.
+    fn is_answered_in_burst(&self, request: &Request) -> bool {
+        let open = self.server.checkouts.transactions.open.load(Ordering::Relaxed);
+        open >= BURST_TRANSACTIONS_MIN && request.body().get("autocommit").is_some()
     }
 
     /// Runs a request while watching for the client's end, unless a version is shown that did not.
