@@ -84,7 +84,7 @@ help:
 	@echo "make sim     simulate a replica set under fresh seeds for $(SIM_SECONDS) seconds; SEED=n for one"
 	@echo "make kill-loop         kill the server under load $(KILL_ROUNDS) times and look for losses"
 	@echo "make image   build the Docker image quire; deploy/docker-compose.yml makes three nodes of it"
-	@echo "make image-mongosh    the same with a shell and mongosh, as quire-mongosh, for testcontainers"
+	@echo "make image-mongosh    the same with a shell and mongosh, as quire-mongosh:8.0, for testcontainers"
 	@echo "make packages    put the server into packages for npm, pip, Maven, Go, cargo, dpkg and rpm, in $(PACKAGES)"
 	@echo "make chaos             kill, pause and cut off members of a set under load for $(CHAOS_SECONDS) seconds;"
 	@echo "                       CHAOS_SECONDS= and CHAOS_SEED= choose others"
@@ -178,8 +178,9 @@ image:
 	DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag quire \
 		--build-arg QUIRE_REVISION=$(QUIRE_REVISION) .
 
+# testcontainers for Node reads MongoDB's version from the tag.
 image-mongosh: image
-	docker build --tag quire-mongosh - <deploy/mongosh.Dockerfile
+	docker build --tag quire-mongosh:8.0 - <deploy/mongosh.Dockerfile
 
 # The data goes beside the builds: a temporary directory may be in memory, where no flush costs.
 # PostgreSQL and etcd are measured too where they are installed (Debian: postgresql, etcd-server).
