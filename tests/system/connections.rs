@@ -14,7 +14,7 @@ const IDLE_BYTES_MAX: u64 = 6 << 10;
 const OTHER_DESCRIPTORS: u64 = 200;
 
 /// Looks again until it is so; what changes by itself after a while has no signal of its own.
-fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T, String>) -> T {
+pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T, String>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
         match look() {

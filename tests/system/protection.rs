@@ -1,13 +1,14 @@
 //! Protection that is asked for: what is not there stops the server, a secret that cannot be used does so
 //! too, and what is written is nobody else's to read.
 
+use crate::connections::eventually;
+use crate::operators::keys::key_file;
 use crate::{Fresh, directory, listing};
-use quire_bson::{Document, doc};
-use quire_tests::{Daemon, DaemonLaunch, PATIENCE, TestLogin};
+use quire_bson::doc;
+use quire_tests::{Daemon, DaemonLaunch, TestLogin};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 const WAITING_FOR_CONNECTIONS: &str = "\"id\":23016,";
 const NO_EFFECT: &str = "\"id\":7100030,";
@@ -221,9 +222,7 @@ fn a_server_can_be_started_with_its_first_user() {
 #[test]
 fn the_first_user_initiates_his_set_and_stays_logged_in() {
     let (data, keys) = (directory(), directory());
-    let file = keys.path().join("key");
-    fs::write(&file, "c2VjcmV0").expect("written");
-    fs::set_permissions(&file, fs::Permissions::from_mode(0o400)).expect("ours");
+    let file = key_file(keys.path(), "key", "c2VjcmV0");
     let daemon = DaemonLaunch::on(data.path())
         .with(&["--replSet", "rs0", "--keyFile"])
         .with(&[&file])
@@ -236,18 +235,19 @@ fn the_first_user_initiates_his_set_and_stays_logged_in() {
     let mut root = daemon.connect();
     assert_eq!(root.log_in(first), Ok(()));
     root.ok("admin", doc! { "replSetInitiate": {} });
-    let mut until = |command: Document, holds: fn(&Document) -> bool| {
-        let ends = Instant::now() + PATIENCE;
-        while !holds(&root.ok("admin", command.clone())) {
-            assert!(Instant::now() < ends, "{command}");
-            std::thread::sleep(Duration::from_millis(1));
-        }
-    };
-    until(doc! { "hello": 1 }, |reply| matches!(reply.get_bool("isWritablePrimary"), Ok(true)));
+    eventually("a primary", || {
+        let reply = root.ok("admin", doc! { "hello": 1 });
+        reply
+            .get_bool("isWritablePrimary")
+            .is_ok_and(|is| is)
+            .then_some(())
+            .ok_or(reply.to_string())
+    });
     // Most likely before the server has made him.
-    until(doc! { "createUser": "other", "pwd": "another", "roles": ["root"] }, |_| true);
-    until(doc! { "usersInfo": "root" }, |reply| {
-        reply.get_array("users").is_ok_and(|found| !found.is_empty())
+    root.ok("admin", doc! { "createUser": "other", "pwd": "another", "roles": ["root"] });
+    eventually("his document", || {
+        let reply = root.ok("admin", doc! { "usersInfo": "root" });
+        reply.get_array("users").expect("users").first().map(drop).ok_or(reply.to_string())
     });
     assert_eq!(daemon.connect().log_in(first), Ok(()));
     // From here on he is a user like any other.

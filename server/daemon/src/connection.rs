@@ -50,7 +50,7 @@ const REPLY_BYTES_KEPT: usize = 64 << 10;
 /// Longer bodies are sent from where they were written, instead of being copied behind their header.
 const BODY_BYTES_COPIED_MAX: usize = 8 << 10;
 
-/// While so many transactions are open, requests of others wait for most workers.
+/// From so many open transactions on, their statements are answered in bursts.
 const BURST_TRANSACTIONS_MIN: u64 = 16;
 
 /// How long a client may read nothing of a long reply while memory is short.

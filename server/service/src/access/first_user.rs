@@ -1,7 +1,7 @@
 //! The user that a member was started with, while its set cannot have him yet.
 //!
 //! Owns that he can log in before his document is there. Only a primary can write that, and whoever sets up
-//! MongoDB's image logs in as him to initiate the set. A member that joins a set with users never knows him.
+//! MongoDB's image logs in as him to initiate the set. A member that joins a set knows him until its users arrive.
 
 use super::rights::{AccessRights, read_user, rights};
 use super::sasl::salt;
