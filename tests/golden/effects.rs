@@ -169,7 +169,7 @@ impl Store {
         self.documents.view().get_row(target.id, &row_key, &mut see).unwrap();
         let (seen, difference) = made.unwrap_or_else(|| panic!("{json}: there is no such row"));
         let (bytes, id) = (doc.as_bytes().len(), id_alone(doc.as_raw()).unwrap());
-        let row = UpdatedRow::Patched { seen, bytes, id };
+        let row = UpdatedRow::Patched { seen, bytes, id, made: None };
         let (collection, partial) = (target.id, Vec::new());
         Effect::UpdateRow { collection, row_key, revision, difference, partial, row }
     }

@@ -8,9 +8,11 @@ mod writer;
 
 use crate::directory;
 use ledger::WriteLedger;
-use quire_bson::{Document, doc};
+use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::{Connection, Daemon, DaemonLaunch, Random, figure};
 use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
 use std::sync::mpsc;
 use std::time::Duration;
 use writer::CrashWriter;
@@ -156,4 +158,47 @@ fn index_names(connection: &mut Connection) -> BTreeSet<String> {
     let indexes = connection.documents(DATABASE, doc! { "listIndexes": COLLECTION });
     let name = |index: &Document| index.get_str("name").expect("a name").to_owned();
     indexes.iter().map(name).collect()
+}
+
+/// Who proposes an update holds its document, so only a replay shows whether the log has enough to make it.
+#[test]
+fn a_lone_server_logs_only_what_differs_of_a_kilobyte_and_makes_it_again_after_a_kill() {
+    let data = directory();
+    let launch = DaemonLaunch::on(data.path());
+    let daemon = launch.start();
+    let mut client = daemon.connect();
+    let text = format!("the text begins {}", "x".repeat(1000));
+    let insert = doc! { "insert": COLLECTION, "documents": [{ "_id": 1, "text": &text }] };
+    client.ok(DATABASE, insert);
+    let push = |n: i32| {
+        let statement = doc! { "q": { "_id": 1 }, "u": { "$push": { "list": n } } };
+        doc! { "update": COLLECTION, "updates": [statement] }
+    };
+    let in_transaction = |mut command: Document| {
+        let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![7; 16] };
+        command.extend(doc! { "lsid": { "id": id }, "txnNumber": 1_i64, "autocommit": false });
+        command
+    };
+    client.ok(DATABASE, push(1));
+    let mut first = in_transaction(push(2));
+    first.insert("startTransaction", true);
+    client.ok(DATABASE, first);
+    client.ok(DATABASE, in_transaction(push(3)));
+    client.ok("admin", in_transaction(doc! { "commitTransaction": 1 }));
+    client.ok(DATABASE, push(4));
+    daemon.kill();
+
+    assert_eq!(occurrences(data.path(), b"the text begins"), 1);
+    let daemon = launch.start();
+    let found = daemon.connect().documents(DATABASE, doc! { "find": COLLECTION });
+    assert_eq!(found, [doc! { "_id": 1, "text": text, "list": [1, 2, 3, 4] }]);
+}
+
+/// How often these bytes stand in a file, or in all below a directory.
+fn occurrences(path: &Path, wanted: &[u8]) -> usize {
+    let Ok(entries) = fs::read_dir(path) else {
+        let bytes = fs::read(path).expect("a file");
+        return bytes.windows(wanted.len()).filter(|window| *window == wanted).count();
+    };
+    entries.map(|entry| occurrences(&entry.expect("an entry").path(), wanted)).sum()
 }

@@ -389,6 +389,11 @@ impl Replica {
         self.shared.epoch()
     }
 
+    /// Whether the set has no other member, not even one that does not vote.
+    pub fn is_alone(&self) -> bool {
+        self.shared.is_alone.load(Ordering::Relaxed)
+    }
+
     /// True while proposals are taken.
     pub fn is_writable(&self) -> bool {
         self.refusal().is_none()

@@ -83,6 +83,8 @@ pub(crate) struct ReplicaShared {
     pub(crate) meter: Arc<WorkMeter>,
     pub(crate) seen_step: Mutex<SeenStep>,
     view: Mutex<MemberView>,
+    /// Of the view, for those who ask with each write.
+    pub(crate) is_alone: AtomicBool,
     machine: Arc<dyn StateMachine>,
     pub(crate) transport: Arc<dyn Transport>,
     observer: Arc<dyn Observer>,
@@ -162,6 +164,7 @@ impl ReplicaShared {
             idle: Condvar::new(),
             pulse: Condvar::new(),
             view: Mutex::new(member.view().clone()),
+            is_alone: AtomicBool::new(member.view().is_alone()),
             meter: member.meter().clone(),
             seen_step: Mutex::new(SeenStep::none()),
             counters: TurnCounters::of(&member),
@@ -337,6 +340,7 @@ impl ReplicaShared {
         self.counters.note(&member);
         if settled.changed || settled.progressed {
             *self.view.lock() = member.view().clone();
+            self.is_alone.store(member.view().is_alone(), Ordering::Relaxed);
         }
         drop(member);
         let more = self.deliver(settled, writable, refusal);

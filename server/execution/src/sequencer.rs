@@ -31,7 +31,7 @@ use crate::wait::Signal;
 use long_turns::LongTurns;
 use parking_lot::{Mutex, MutexGuard};
 use quire_consensus::{Payload, Replica, Submitted};
-use quire_documents::{Collection, CollectionId, Documents, Effect, Effects};
+use quire_documents::{Collection, CollectionId, Documents, Effect, Effects, LeftOutFrom};
 use quire_errors::Result;
 use quire_log::{Bytes, StateMachine};
 use reaching::BatchPlace;
@@ -168,7 +168,8 @@ impl Sequencer {
     ) -> Result<Sequenced, BatchRefusal> {
         let read_at = self.documents.applied().timestamp;
         let live = self.documents.live();
-        let mut writes = [PreparedWrites::new(&live, read_at, collection, changes)?];
+        let mut writes =
+            [PreparedWrites::new(&live, read_at, collection, changes, self.left_out_from())?];
         let (record, gate) = recording.map(|r| (r.record, r.gate)).unzip();
         let mode = if options.ordered { BatchMode::Ordered } else { BatchMode::Unordered };
         let batch = WriteBatch { writes: &mut writes, mode, record };
@@ -263,6 +264,10 @@ impl Sequencer {
     /// without a thread.
     pub async fn past_long_turns(&self) {
         self.long_turns.passed().await;
+    }
+
+    fn left_out_from(&self) -> LeftOutFrom {
+        if self.replica.is_alone() { LeftOutFrom::ALONE } else { LeftOutFrom::WITH_OTHERS }
     }
 
     /// The core, which has heard how far the log is.

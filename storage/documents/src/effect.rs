@@ -43,7 +43,7 @@ pub use document::SharedDoc;
 pub use forked::ForkedCollection;
 pub use names::{CollectionName, EntryNames};
 pub use part::TransactionPart;
-pub use updating::{RowDifference, UpdatedRow, id_alone};
+pub use updating::{LeftOutFrom, RowDifference, UpdatedRow, id_alone};
 
 /// The payload of an entry of kind [`quire_log::EntryKind::Effects`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -32,8 +32,8 @@ pub use catalog::{
 };
 pub use counts::CollectionCounts;
 pub use effect::{
-    CollectionName, Effect, Effects, EntryNames, ForkedCollection, Malformed, PriorRow,
-    RowDifference, TransactionPart, UpdatedRow, id_alone,
+    CollectionName, Effect, Effects, EntryNames, ForkedCollection, LeftOutFrom, Malformed,
+    PriorRow, RowDifference, TransactionPart, UpdatedRow, id_alone,
 };
 pub use fingerprint::Fingerprint;
 pub use ids::{CollectionId, IndexId};

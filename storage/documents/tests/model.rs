@@ -323,7 +323,7 @@ impl Leader {
             }
             _ => {
                 let (seen, bytes) = (before.revision, doc.as_bytes().len());
-                UpdatedRow::Patched { seen, bytes, id: id_alone(doc.as_raw()).unwrap() }
+                UpdatedRow::Patched { seen, bytes, id: id_alone(doc.as_raw()).unwrap(), made: None }
             }
         };
         Effect::UpdateRow { collection, row_key, revision, difference, partial, row }

@@ -45,7 +45,7 @@ pub(crate) fn apply_update(times: u32) -> Result<(), String> {
             revision: Timestamp(seen + 1),
             difference: DocBuf::from(&doc! { "u": { "n": seen.cast_signed() } }),
             partial: Vec::new(),
-            row: UpdatedRow::Patched { seen: Timestamp(seen), bytes, id: id.clone() },
+            row: UpdatedRow::Patched { seen: Timestamp(seen), bytes, id: id.clone(), made: None },
         }])?;
     }
     follower.end()

@@ -15,7 +15,7 @@ use crate::lists::{
 use crate::planted::Planted;
 use quire_bson::{DocBuf, RawDoc};
 use quire_consensus::{Lost, Member, Membership, Ticket};
-use quire_documents::{Collection, Documents, Effect};
+use quire_documents::{Collection, Documents, Effect, LeftOutFrom};
 use quire_errors::{Code, CommandError};
 use quire_execution::concurrency::{
     BatchMode, ConcurrencyControl, EntrySizes, Lookup, PlannedEntry, PreparedWrites, Progress,
@@ -39,6 +39,11 @@ pub struct Primary {
     open: BTreeMap<u32, OpenTransfer>,
     planted: Option<Planted>,
     sizes: EntrySizes,
+}
+
+/// Every other session has its documents left out of the log, as if they were long.
+fn left_out_from(session: u32) -> LeftOutFrom {
+    if session.is_multiple_of(2) { LeftOutFrom(0) } else { LeftOutFrom::WITH_OTHERS }
 }
 
 /// A statement that was evaluated and has yet to be put in order.
@@ -173,7 +178,9 @@ impl Primary {
             *seen = self.look_up(&into.lists, row_key)?.row.ok_or(Delay::Overtaken)?;
         }
         let (live, as_of) = (self.documents.live(), self.control.progress().applied);
-        let prepare = |collection, changes| PreparedWrites::new(&live, as_of, collection, changes);
+        let prepare = |collection, changes| {
+            PreparedWrites::new(&live, as_of, collection, changes, left_out_from(session))
+        };
         let mut writes = [prepare(&into.lists, vec![list])?, prepare(&into.notes, notes)?];
         let batch =
             WriteBatch { writes: &mut writes, mode: BatchMode::Atomic, record: Some(record) };

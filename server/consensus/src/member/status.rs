@@ -36,6 +36,12 @@ pub struct MemberView {
     pub peers: Arc<Vec<PeerProgress>>,
 }
 
+impl MemberView {
+    pub(crate) fn is_alone(&self) -> bool {
+        self.membership.members().all(|member| member == self.node)
+    }
+}
+
 /// A copy of the state that is on its way here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InstallProgress {

@@ -10,8 +10,8 @@ use crate::known::rules_of;
 use quire_bson::DocBuf;
 use quire_bson::difference::WholeValues;
 use quire_documents::{
-    Collection, CollectionId, Effect, Effects, IndexId, ReadView, SessionKey, StatementResult,
-    Statements,
+    Collection, CollectionId, Effect, Effects, IndexId, LeftOutFrom, ReadView, SessionKey,
+    StatementResult, Statements,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -156,9 +156,10 @@ impl<'a> PreparedWrites<'a> {
         read_at: Timestamp,
         collection: &'a Collection,
         changes: Vec<RowChange>,
+        left_out_from: LeftOutFrom,
     ) -> Result<PreparedWrites<'a>> {
         let rules = rules_of(collection)?;
-        let mut changes = unique::prepare(collection, &rules, changes)?;
+        let mut changes = unique::prepare(collection, &rules, changes, left_out_from)?;
         unique::look_for_rows(read, read_at, collection, &mut changes)?;
         Ok(PreparedWrites { collection, changes })
     }

@@ -10,8 +10,8 @@ use super::{BatchRefusal, ConcurrencyControl, CurrentRow, ENTRY_BYTES_AIM, RowCh
 use crate::known::rules_of;
 use quire_bson::DocBuf;
 use quire_documents::{
-    Capped, Collection, CollectionCounts, CollectionId, Direction, Effect, Layout, Range, ReadView,
-    Row, UpdatedRow,
+    Capped, Collection, CollectionCounts, CollectionId, Direction, Effect, Layout, LeftOutFrom,
+    Range, ReadView, Row, UpdatedRow,
 };
 use quire_errors::Result;
 use std::ops::{Bound, ControlFlow};
@@ -162,7 +162,7 @@ impl ConcurrencyControl {
         let delete = |(row_key, seen)| RowChange::Delete { row_key, seen };
         let changes = oldest.rows.into_iter().map(delete).collect();
         let rules = rules_of(collection)?;
-        for change in unique::prepare(collection, &rules, changes)? {
+        for change in unique::prepare(collection, &rules, changes, LeftOutFrom::WITH_OTHERS)? {
             draft.effects.extend(change.image(collection));
             let revision = self.next_timestamp(draft.now_millis);
             let (accepted, effect) = change.into_effect(collection, revision);

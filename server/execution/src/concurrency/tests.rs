@@ -8,8 +8,8 @@ use super::{
 };
 use quire_bson::{DocBuf, Document, RawValue, doc};
 use quire_documents::{
-    Collection, CollectionId, Documents, Effect, Effects, Layout, Namespace, SessionKey,
-    StatementResult, id_row_key,
+    Collection, CollectionId, Documents, Effect, Effects, Layout, LeftOutFrom, Namespace,
+    SessionKey, StatementResult, id_row_key,
 };
 use quire_engine::MemoryEngine;
 use quire_keys::KeySpace;
@@ -122,7 +122,14 @@ impl Primary {
         let mut writes: Vec<PreparedWrites<'_>> = named
             .iter()
             .map(|(collection, changes)| {
-                PreparedWrites::new(&live, read_at, collection, changes.clone()).unwrap()
+                PreparedWrites::new(
+                    &live,
+                    read_at,
+                    collection,
+                    changes.clone(),
+                    LeftOutFrom::WITH_OTHERS,
+                )
+                .unwrap()
             })
             .collect();
         self.catch_up();

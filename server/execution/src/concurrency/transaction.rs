@@ -19,8 +19,8 @@ use super::{ChangeVerdict, ConcurrencyControl, Lookup, RowChange, arrivals};
 use crate::known::rules_of;
 use crate::local_failure;
 use quire_documents::{
-    Catalog, Collection, CollectionId, Effect, Layout, Namespace, ReadView, SessionKey,
-    UncommittedState,
+    Catalog, Collection, CollectionId, Effect, Layout, LeftOutFrom, Namespace, ReadView,
+    SessionKey, UncommittedState,
 };
 use quire_errors::Result;
 use quire_log::Timestamp;
@@ -63,6 +63,7 @@ pub struct Transaction {
     log_bytes: usize,
     /// What its commit keeps beside these until it is applied.
     left_out_bytes: usize,
+    left_out_from: LeftOutFrom,
 }
 
 /// One change, as it is to be admitted again.
@@ -209,7 +210,7 @@ impl Transaction {
         let collection = &collection.clone();
         let (rules, count) = (rules_of(collection)?, changes.len());
         let mut verdicts = Vec::with_capacity(count);
-        for change in unique::prepare(collection, &rules, changes)? {
+        for change in unique::prepare(collection, &rules, changes, self.left_out_from)? {
             let verdict = self.write_one(collection, change)?;
             let holds = matches!(verdict, ChangeVerdict::Accepted);
             verdicts.push(verdict);
@@ -297,6 +298,7 @@ impl ConcurrencyControl {
         &mut self,
         state: UncommittedState,
         (session, number): (SessionKey, i64),
+        left_out_from: LeftOutFrom,
     ) -> Transaction {
         Transaction {
             id: self.claims.next_id(),
@@ -314,6 +316,7 @@ impl ConcurrencyControl {
             last: MADE_UP,
             log_bytes: 0,
             left_out_bytes: 0,
+            left_out_from,
         }
     }
 }

@@ -6,8 +6,8 @@ use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{
     Collection, CollectionId, Direction, Effect, Index, IndexId, IndexKeys, IndexPlace, KeyError,
-    Layout, PriorRow, Range, ReadView, RowDifference, TextError, UpdatedRow, id_alone, keys_of,
-    values_of,
+    Layout, LeftOutFrom, PriorRow, Range, ReadView, RowDifference, TextError, UpdatedRow, id_alone,
+    keys_of, values_of,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -41,10 +41,11 @@ pub(super) fn prepare(
     collection: &Collection,
     rules: &DocumentRules,
     changes: Vec<RowChange>,
+    left_out_from: LeftOutFrom,
 ) -> Result<Vec<PreparedChange>> {
     let mut prepared = Vec::with_capacity(changes.len());
     for change in changes {
-        prepared.push(prepare_one(collection, rules, change)?);
+        prepared.push(prepare_one(collection, rules, change, left_out_from)?);
     }
     Ok(prepared)
 }
@@ -53,11 +54,15 @@ fn prepare_one(
     collection: &Collection,
     rules: &DocumentRules,
     change: RowChange,
+    left_out_from: LeftOutFrom,
 ) -> Result<PreparedChange> {
     let difference = match &change {
-        RowChange::Update { seen, doc, whole, .. } => {
-            Some(RowDifference::between(seen.doc.as_raw(), doc.as_raw(), whole.as_ref()))
-        }
+        RowChange::Update { seen, doc, whole, .. } => Some(RowDifference::between(
+            seen.doc.as_raw(),
+            doc.as_raw(),
+            whole.as_ref(),
+            left_out_from,
+        )),
         _ => None,
     };
     let (row_key, seen, doc, partial) = match change {
@@ -214,7 +219,8 @@ impl PreparedChange {
                 let row = match difference.suffices_with {
                     Some(id) => {
                         let bytes = doc.as_bytes().len();
-                        UpdatedRow::Patched { seen: seen.revision, bytes, id }
+                        let made = Some((doc.into(), before));
+                        UpdatedRow::Patched { seen: seen.revision, bytes, id, made }
                     }
                     None => UpdatedRow::Whole { doc: doc.into(), before },
                 };

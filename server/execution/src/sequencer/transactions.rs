@@ -49,7 +49,7 @@ impl Sequencer {
         state: UncommittedState,
         name: (SessionKey, i64),
     ) -> Transaction {
-        self.lock().control.begin_transaction(state, name)
+        self.lock().control.begin_transaction(state, name, self.left_out_from())
     }
 
     /// Claims what a transaction has written since the last time.

@@ -210,7 +210,7 @@ fn read_updated(
 ) -> Result<UpdatedRow, Malformed> {
     if !input.flag()? {
         let (seen, bytes) = (input.revision()?, input.len()?);
-        return Ok(UpdatedRow::Patched { seen, bytes, id: input.doc()? });
+        return Ok(UpdatedRow::Patched { seen, bytes, id: input.doc()?, made: None });
     }
     let doc = payload.doc(input)?;
     let before = PriorRow { bytes: input.len()?, arrival: input.revision()? };

@@ -293,7 +293,7 @@ fn write_updated(out: &mut ShapeWriter, row: &UpdatedRow) {
             out.raw(doc.as_bytes());
             write_prior(out, *before);
         }
-        UpdatedRow::Patched { seen, bytes, id } => {
+        UpdatedRow::Patched { seen, bytes, id, .. } => {
             out.flag(false);
             out.revision(*seen);
             out.len(*bytes);

@@ -64,7 +64,7 @@ fn updated_row() -> impl Strategy<Value = UpdatedRow> {
             UpdatedRow::Whole { doc, before: PriorRow { bytes, arrival } }
         }),
         (revision(), 0..20_000_usize, document())
-            .prop_map(|(seen, bytes, id)| UpdatedRow::Patched { seen, bytes, id }),
+            .prop_map(|(seen, bytes, id)| UpdatedRow::Patched { seen, bytes, id, made: None }),
     ]
 }
 

@@ -1,6 +1,6 @@
 //! What an update leaves in the log: what differs, and the new document only where it is small.
 //!
-//! Owns that choice. A document that is left out is made again by each member of the row that it has,
+//! Owns that choice. A document that is left out is made again by each other member of the row that it has,
 //! which has to be read for it; one that stands in the log costs its bytes there, on the way to other
 //! members and on their disks.
 
@@ -9,9 +9,18 @@ use quire_bson::difference::{self, WholeValues};
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_log::Timestamp;
 
-/// From this length on a document is left out: a disk writes so much at once, however little it is. Of a
-/// document of 4,200 bytes 0.4 KiB are written then instead of 4.5, by every member (`tests/bench`).
-const LEFT_OUT_BYTES_MIN: usize = 4 << 10;
+/// The length from which on a document is left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeftOutFrom(pub usize);
+
+impl LeftOutFrom {
+    /// A disk writes so much at once, however little it is. Of a document of 4,200 bytes 0.4 KiB are written then
+    /// instead of 4.5, by every member (`tests/bench`).
+    pub const WITH_OTHERS: LeftOutFrom = LeftOutFrom(4 << 10);
+
+    /// Without other members no row is read for it but after a crash. What is shorter takes less than its entry.
+    pub const ALONE: LeftOutFrom = LeftOutFrom(512);
+}
 
 /// Where the new document of an updated row comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,8 +28,9 @@ pub enum UpdatedRow {
     /// It stands beside the difference, with what was in its place.
     Whole { doc: SharedDoc, before: PriorRow },
     /// It is made of the row that is there, which has the revision `seen`, and is `bytes` long then. Its
-    /// `_id` stands alone in a document, for the oplog's readers.
-    Patched { seen: Timestamp, bytes: usize, id: DocBuf },
+    /// `_id` stands alone in a document, for the oplog's readers. `made` is in no entry: who proposes the
+    /// effect has the new document, and knows what was in its place.
+    Patched { seen: Timestamp, bytes: usize, id: DocBuf, made: Option<(SharedDoc, PriorRow)> },
 }
 
 /// What an update changes of a document.
@@ -39,12 +49,13 @@ impl RowDifference {
         before: RawDoc<'_>,
         after: RawDoc<'_>,
         whole: Option<&WholeValues>,
+        left_out_from: LeftOutFrom,
     ) -> RowDifference {
         let document = match whole {
             Some(whole) => difference::by_operators(before, after, whole),
             None => difference::between(before, after),
         };
-        let may_be_left_out = after.as_bytes().len() >= LEFT_OUT_BYTES_MIN;
+        let may_be_left_out = after.as_bytes().len() >= left_out_from.0;
         let id = if may_be_left_out { id_alone(after) } else { None };
         let suffices_with = id.filter(|_| {
             let made = difference::apply(before, document.as_raw());
@@ -63,7 +74,7 @@ pub fn id_alone(doc: RawDoc<'_>) -> Option<DocBuf> {
 
 #[cfg(test)]
 mod tests {
-    use super::RowDifference;
+    use super::{LeftOutFrom, RowDifference};
     use quire_bson::{DocBuf, DocBuilder, RawValue};
 
     /// A long document with these fields, and an array whose items have these names.
@@ -87,7 +98,12 @@ mod tests {
             (&plain, document(&[("a", 1), ("a", 1)], &["0"]), false),
             (&document(&[], &["7"]), document(&[], &["0", "1"]), false),
         ] {
-            let difference = RowDifference::between(before.as_raw(), after.as_raw(), None);
+            let difference = RowDifference::between(
+                before.as_raw(),
+                after.as_raw(),
+                None,
+                LeftOutFrom::WITH_OTHERS,
+            );
             assert_eq!(difference.suffices_with.is_some(), is_left_out, "{difference:?}");
         }
     }

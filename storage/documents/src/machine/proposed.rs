@@ -4,7 +4,7 @@
 //! known by those very bytes, in their place in memory. What never comes back, because it was refused or
 //! lost, is forgotten with the next entry that does.
 
-use crate::effect::Effects;
+use crate::effect::{Effect, Effects};
 use parking_lot::Mutex;
 use quire_log::{Bytes, Entry, Timestamp};
 use std::collections::VecDeque;
@@ -30,15 +30,21 @@ struct Kept {
 impl Kept {
     fn pop(&mut self) -> Option<Effects> {
         let (_, payload, effects) = self.entries.pop_front()?;
-        self.bytes = self.bytes.saturating_sub(payload.len().saturating_add(ENTRY_BYTES));
+        self.bytes = self.bytes.saturating_sub(bytes_of(&payload, &effects));
         Some(effects)
     }
+}
+
+/// With the documents that the effects have and the payload has not.
+fn bytes_of(payload: &Bytes, effects: &Effects) -> usize {
+    let left_out = effects.effects.iter().map(Effect::left_out_bytes);
+    left_out.fold(payload.len().saturating_add(ENTRY_BYTES), usize::saturating_add)
 }
 
 impl ProposedEffects {
     pub(super) fn keep(&self, timestamp: Timestamp, payload: Bytes, effects: Effects) {
         let mut kept = self.kept.lock();
-        let bytes = kept.bytes.saturating_add(payload.len()).saturating_add(ENTRY_BYTES);
+        let bytes = kept.bytes.saturating_add(bytes_of(&payload, &effects));
         if bytes <= BYTES_MAX {
             kept.bytes = bytes;
             kept.entries.push_back((timestamp, payload, effects));

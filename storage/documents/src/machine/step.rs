@@ -131,7 +131,8 @@ impl<'a> Step<'a> {
             }
             Effect::UpdateRow { collection, row_key, revision, difference, partial, row } => {
                 match row {
-                    UpdatedRow::Whole { doc, before } => {
+                    UpdatedRow::Whole { doc, before }
+                    | UpdatedRow::Patched { made: Some((doc, before)), .. } => {
                         let new = new_row(*revision, doc);
                         self.replace(*collection, row_key, new, partial, Some(*before))
                     }

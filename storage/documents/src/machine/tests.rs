@@ -87,7 +87,12 @@ fn patch((seen, before): (u64, Document), revision: u64, after: Document) -> Eff
         revision: Timestamp(revision),
         difference: difference::between(before.as_raw(), after.as_raw()),
         partial: vec![],
-        row: UpdatedRow::Patched { seen: Timestamp(seen), bytes: after.as_bytes().len(), id },
+        row: UpdatedRow::Patched {
+            seen: Timestamp(seen),
+            bytes: after.as_bytes().len(),
+            id,
+            made: None,
+        },
     }
 }
 
@@ -221,6 +226,26 @@ fn the_very_entry_that_was_proposed_here_is_not_read_again() {
     documents.keep_proposed(another.timestamp, same_bytes, kept(-2));
     documents.apply(&[another]).unwrap();
     assert_eq!(rows(&documents.view()), [doc! { "_id": -1 }, doc! { "_id": 2 }]);
+}
+
+/// So that it shows, the document that is known is not the one that the difference makes.
+#[test]
+fn a_document_that_is_left_out_is_not_made_again_by_who_proposed_it() {
+    let (before, after) = (doc! { "_id": 1, "n": 1 }, doc! { "_id": 1, "n": 2 });
+    let (_, documents) =
+        applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, before.clone())]);
+    let mut update = patch((1, before.clone()), 2, after);
+    let own = entry(2, vec![update.clone()]);
+    let Effect::UpdateRow { row: UpdatedRow::Patched { made, .. }, .. } = &mut update else {
+        panic!("{update:?}")
+    };
+    let known = doc! { "_id": 1, "n": -2 };
+    let prior = crate::PriorRow { bytes: buf(before).as_bytes().len(), arrival: Timestamp(1) };
+    *made = Some((buf(known.clone()).into(), prior));
+    let effects = Effects { effects: vec![update], ..Effects::default() };
+    documents.keep_proposed(own.timestamp, own.payload.clone(), effects);
+    documents.apply(&[own]).unwrap();
+    assert_eq!(rows(&documents.view()), [known]);
 }
 
 /// A few bytes in the log may write megabytes, so a step may take several batches. What became of the

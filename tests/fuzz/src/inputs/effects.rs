@@ -177,7 +177,7 @@ fn updated_row(choices: &mut Choices<'_>) -> UpdatedRow {
     let doc = document(choices);
     if choices.one_in(2) {
         let (bytes, seen) = (doc.as_bytes().len(), revision(choices));
-        return UpdatedRow::Patched { seen, bytes, id: doc };
+        return UpdatedRow::Patched { seen, bytes, id: doc, made: None };
     }
     let (bytes, arrival) = (choices.pick(&[10, 0, usize::MAX]), revision(choices));
     UpdatedRow::Whole { doc: doc.into(), before: PriorRow { bytes, arrival } }

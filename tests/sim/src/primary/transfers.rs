@@ -4,7 +4,7 @@
 //! Owns no rule either: what a transaction sees, claims and commits is the affair of the core. As in the server
 //! it is over when anything of it fails, when its time is up, and when writes are lost.
 
-use super::{Delay, Primary, edited, millis};
+use super::{Delay, Primary, edited, left_out_from, millis};
 use crate::checks::{OperationId, SeenLists};
 use crate::lists::{
     Statement, Written, account_with, all_money, keys_beside, list_key, list_with, note_key,
@@ -102,7 +102,8 @@ impl Primary {
             return Ok(TransferStep::Done);
         }
         let state = UncommittedState::over(&view).map_err(|_| Delay::Busy)?;
-        let transaction = self.control.begin_transaction(state, statement.name());
+        let transaction =
+            self.control.begin_transaction(state, statement.name(), left_out_from(id.0));
         let seen = SeenLists::new();
         let mut open = OpenTransfer { id, key, begun: seconds, into, transaction, steps: 0, seen };
         self.look(&mut open, keys_beside(key).chain([key]));
@@ -235,7 +236,7 @@ impl Primary {
         self.end(open);
         let state = UncommittedState::over(&self.documents.view()).map_err(|_| Delay::Busy)?;
         let name = Statement::of_transaction(open.id).name();
-        open.transaction = self.control.begin_transaction(state, name);
+        open.transaction = self.control.begin_transaction(state, name, left_out_from(open.id.0));
         Ok(seen)
     }
 }

@@ -6,8 +6,8 @@ use crate::concurrency::{
 };
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::{
-    Direction, Effect, Layout, Namespace, Range, ReadView, SessionKey, StatementResult,
-    UncommittedState,
+    Direction, Effect, Layout, LeftOutFrom, Namespace, Range, ReadView, SessionKey,
+    StatementResult, UncommittedState,
 };
 use quire_errors::Code;
 use std::ops::ControlFlow;
@@ -48,7 +48,7 @@ impl Primary {
     fn begin(&mut self) -> Transaction {
         self.catch_up();
         let state = UncommittedState::over(&self.documents.view()).unwrap();
-        self.control.begin_transaction(state, (SESSION, 3))
+        self.control.begin_transaction(state, (SESSION, 3), LeftOutFrom::WITH_OTHERS)
     }
 
     /// Writes in a transaction, and claims what it writes.

@@ -116,7 +116,7 @@ fn events_that_are_longer_than_their_changes_are_not_kept() {
             revision,
             difference: DocBuf::from(&doc! {within: {"u": changed}}),
             partial: Vec::new(),
-            row: UpdatedRow::Patched { seen: revision, bytes: 9, id },
+            row: UpdatedRow::Patched { seen: revision, bytes: 9, id, made: None },
         }
     };
     let names = EntryNames { collections: vec![known], indexes: Vec::new() };
