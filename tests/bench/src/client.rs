@@ -43,7 +43,7 @@ impl BenchClient {
         self.run(DocBuf::from(&command).as_raw(), &[])
     }
 
-    /// Sends a command whose reply nobody waits for.
+    /// Sends a command, and does not wait for its reply.
     pub(crate) fn send(&mut self, database: &str, mut command: Document) -> TestResult<()> {
         command.insert("$db", database);
         self.write(DocBuf::from(&command).as_raw(), &[])
@@ -64,6 +64,11 @@ impl BenchClient {
         sequences: &[(&str, &[RawDoc<'_>])],
     ) -> TestResult<Document> {
         self.write(body, sequences)?;
+        self.receive()
+    }
+
+    /// Gives the successful reply to what was sent.
+    pub(crate) fn receive(&mut self) -> TestResult<Document> {
         let reply = self.reply()?;
         let reply = reply.body();
         let ok = reply.get("ok").and_then(as_exact_i64) == Some(1);
@@ -117,7 +122,7 @@ impl BenchClient {
                 return ClientReply::decode(message, DecodeLimits::default())
                     .map_err(|fault| TestFailure::new(fault.to_string()));
             }
-            let mut received = [0; 65_536];
+            let mut received = [0; 4096];
             let length = self.stream.read(&mut received).map_err(TestFailure::during("a reply"))?;
             if length == 0 {
                 return Err(TestFailure::new("the server closed the connection"));

@@ -143,8 +143,8 @@ impl Measure for CollectionResets {
     }
 
     fn summary(&self) -> &'static str {
-        "to drop 25 collections and make them again with 4 indexes each, 1,000 times, by one connection with a \
-         command for each making, and one for each drop or for all"
+        "to drop 25 collections and make them again with 4 indexes each, 1,000 times, with a command for each \
+         making, and one for each drop or for all: by one connection in turn, and by 25 at once"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -157,6 +157,9 @@ impl Measure for CollectionResets {
                 let fact = Fact::new(format!("{place}, by dropping {how}"), took, "s");
                 facts.push(fact.reaching(FactBound::AtMost(5.0)));
             }
+            let at_once = resets_at_once(quired.address)?.as_secs_f64();
+            let fact = Fact::new(format!("{place}, by dropping each, all at once"), at_once, "s");
+            facts.push(fact.reaching(FactBound::AtMost(5.0)));
             // What is left of it where neither end has to wake another processor. No goal: nobody runs tests so.
             let together = resets_on_one_processor(&quired)?.as_secs_f64();
             facts.push(Fact::new(
@@ -186,7 +189,7 @@ fn repeated(address: SocketAddr, reset: Reset) -> TestResult<Duration> {
 
 fn drop_each(client: &mut BenchClient) -> TestResult<()> {
     for number in 0..DROPPED {
-        client.command(SHOP, doc! { "drop": collection(number) })?;
+        client.command(SHOP, dropping(number))?;
     }
     make(client)
 }
@@ -201,6 +204,23 @@ fn ping_as_often(client: &mut BenchClient) -> TestResult<()> {
     (0..2 * DROPPED).try_for_each(|_| client.command(SHOP, doc! { "ping": 1 }).map(drop))
 }
 
+/// As `Promise.all` has a driver do it: one thread sends over a pool of connections, and then awaits all replies.
+fn resets_at_once(address: SocketAddr) -> TestResult<Duration> {
+    let pool = (0..DROPPED).map(|_| BenchClient::connect(address));
+    let mut pool = pool.collect::<TestResult<Vec<_>>>()?;
+    let mut for_all = |command: fn(u64) -> Document| {
+        (0..).zip(&mut pool).try_for_each(|(number, client)| client.send(SHOP, command(number)))?;
+        pool.iter_mut().try_for_each(|client| client.receive().map(drop))
+    };
+    for_all(making)?;
+    let begun = Instant::now();
+    for _ in 0..DROPPED_TIMES {
+        for_all(dropping)?;
+        for_all(making)?;
+    }
+    Ok(begun.elapsed())
+}
+
 fn resets_on_one_processor(quired: &Quired) -> TestResult<Duration> {
     let pinned = Pinned::new(vec![quired.process_id()])?;
     let (processor, address) = (pinned.processor(), quired.address);
@@ -210,10 +230,14 @@ fn resets_on_one_processor(quired: &Quired) -> TestResult<Duration> {
 }
 
 fn make(client: &mut BenchClient) -> TestResult<()> {
-    for number in 0..DROPPED {
-        let indexes = DROPPED_FIELDS.map(|field| doc! { "key": { field: 1 }, "name": field });
-        let command = doc! { "createIndexes": collection(number), "indexes": indexes.to_vec() };
-        client.command(SHOP, command)?;
-    }
-    Ok(())
+    (0..DROPPED).try_for_each(|number| client.command(SHOP, making(number)).map(drop))
+}
+
+fn dropping(number: u64) -> Document {
+    doc! { "drop": collection(number) }
+}
+
+fn making(number: u64) -> Document {
+    let indexes = DROPPED_FIELDS.map(|field| doc! { "key": { field: 1 }, "name": field });
+    doc! { "createIndexes": collection(number), "indexes": indexes.to_vec() }
 }
