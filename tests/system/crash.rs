@@ -8,11 +8,9 @@ mod writer;
 
 use crate::directory;
 use ledger::WriteLedger;
-use quire_bson::{Binary, BinarySubtype, Document, doc};
+use quire_bson::{Binary, BinarySubtype, DocBuf, Document, as_exact_i64, doc};
 use quire_tests::{Connection, Daemon, DaemonLaunch, Random, figure};
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::Path;
 use std::sync::mpsc;
 use std::time::Duration;
 use writer::CrashWriter;
@@ -167,7 +165,7 @@ fn a_lone_server_logs_only_what_differs_of_a_kilobyte_and_makes_it_again_after_a
     let launch = DaemonLaunch::on(data.path());
     let daemon = launch.start();
     let mut client = daemon.connect();
-    let text = format!("the text begins {}", "x".repeat(1000));
+    let text = "x".repeat(1000);
     let insert = doc! { "insert": COLLECTION, "documents": [{ "_id": 1, "text": &text }] };
     client.ok(DATABASE, insert);
     let push = |n: i32| {
@@ -179,6 +177,7 @@ fn a_lone_server_logs_only_what_differs_of_a_kilobyte_and_makes_it_again_after_a
         command.extend(doc! { "lsid": { "id": id }, "txnNumber": 1_i64, "autocommit": false });
         command
     };
+    let before = log_bytes(&mut client);
     client.ok(DATABASE, push(1));
     let mut first = in_transaction(push(2));
     first.insert("startTransaction", true);
@@ -186,19 +185,16 @@ fn a_lone_server_logs_only_what_differs_of_a_kilobyte_and_makes_it_again_after_a
     client.ok(DATABASE, in_transaction(push(3)));
     client.ok("admin", in_transaction(doc! { "commitTransaction": 1 }));
     client.ok(DATABASE, push(4));
+    let logged = log_bytes(&mut client) - before;
+    assert!(logged < 1000, "four updates take {logged} bytes");
     daemon.kill();
 
-    assert_eq!(occurrences(data.path(), b"the text begins"), 1);
     let daemon = launch.start();
     let found = daemon.connect().documents(DATABASE, doc! { "find": COLLECTION });
     assert_eq!(found, [doc! { "_id": 1, "text": text, "list": [1, 2, 3, 4] }]);
 }
 
-/// How often these bytes stand in a file, or in all below a directory.
-fn occurrences(path: &Path, wanted: &[u8]) -> usize {
-    let Ok(entries) = fs::read_dir(path) else {
-        let bytes = fs::read(path).expect("a file");
-        return bytes.windows(wanted.len()).filter(|window| *window == wanted).count();
-    };
-    entries.map(|entry| occurrences(&entry.expect("an entry").path(), wanted)).sum()
+fn log_bytes(client: &mut Connection) -> i64 {
+    let figures = DocBuf::from(&client.ok("local", doc! { "collStats": "oplog.rs" }));
+    figures.as_raw().get("size").and_then(as_exact_i64).expect("a size")
 }

@@ -235,7 +235,7 @@ fn a_document_that_is_left_out_is_not_made_again_by_who_proposed_it() {
     let (_, documents) =
         applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, before.clone())]);
     let mut update = patch((1, before.clone()), 2, after);
-    let own = entry(2, vec![update.clone()]);
+    let own = entry(3, vec![update.clone()]);
     let Effect::UpdateRow { row: UpdatedRow::Patched { made, .. }, .. } = &mut update else {
         panic!("{update:?}")
     };
