@@ -29,10 +29,6 @@ QUIRE_REVISION ?= $(shell git log -1 --format=%H -- Cargo.toml Cargo.lock config
 	2>/dev/null)
 export QUIRE_REVISION
 
-# The daemon is built in a profile of its own, which takes minutes to link, and runs on every Linux.
-BUILD_QUIRED := static="$$(deploy/static)" && \
-	cargo rustc --profile dist --locked -p quired --bin quired -- $$static
-
 # For the driver suites; a path to another build tests that one.
 QUIRE_BIN ?= $(CARGO_TARGET_DIR)/dist/quired
 export QUIRE_BIN
@@ -68,7 +64,8 @@ REV ?=
 BENCH_ARGS ?=
 
 .PHONY: help try run build install uninstall test test-rust test-drivers bench bench-compare chaos failover sim \
-	lint fmt fuzz kill-loop idle-connections prepare prepare-test test-deploy image image-mongosh packages
+	lint fmt fuzz kill-loop idle-connections prepare prepare-test test-deploy image image-mongosh packages \
+	hot-functions
 
 help:
 	@echo "make try     build in minutes, and start the server on 127.0.0.1:27017 with its data in memory"
@@ -78,6 +75,7 @@ help:
 	@echo "make install    put it on the path, as $(PREFIX)/bin/quired; make uninstall takes it away"
 	@echo "make bench   measure the server beside its yardsticks; WORKLOAD=find-by-id for one workload"
 	@echo "make bench-compare REV=main~10    the same beside the server of another revision"
+	@echo "make hot-functions     find anew which functions the linker puts side by side; needs perf"
 	@echo "make lint    formatting, clippy and dependency rules"
 	@echo "make fmt     format the code"
 	@echo "make fuzz    run every fuzz target for $(FUZZ_SECONDS) seconds"
@@ -100,7 +98,7 @@ prepare-test:
 	@deploy/rocksdb
 
 build: prepare
-	$(BUILD_QUIRED)
+	deploy/build
 
 # For trying: without RocksDB, which takes longer to compile than all the rest, so that nothing is kept.
 try:
@@ -128,7 +126,7 @@ test: prepare-test test-rust test-drivers test-deploy
 
 # The tests of whole servers start the daemon that ships, so it is built first.
 test-rust: prepare-test
-	$(BUILD_QUIRED)
+	deploy/build
 	cargo test --release --locked --workspace --features quire-documents/rocks
 
 # Kills the server under its writers, KILL_ROUNDS times, and prints what that gave.
@@ -142,7 +140,7 @@ idle-connections: build
 		--test system -- an_idle_connection_costs_little --nocapture
 
 test-drivers: prepare-test
-	$(BUILD_QUIRED)
+	deploy/build
 	tests/drivers/run python
 	tests/drivers/run older_python
 	tests/drivers/run node
@@ -165,7 +163,7 @@ test-drivers: prepare-test
 
 # deploy/docker-compose.yml as it stands, with nodes taken away; left out where no Docker engine is up.
 test-deploy: prepare-test
-	$(BUILD_QUIRED)
+	deploy/build
 	tests/deploy/run
 
 # Nothing is published from here.
@@ -185,7 +183,7 @@ image-mongosh: image
 # The data goes beside the builds: a temporary directory may be in memory, where no flush costs.
 # PostgreSQL and etcd are measured too where they are installed (Debian: postgresql, etcd-server).
 bench: prepare
-	$(BUILD_QUIRED)
+	deploy/build
 	cargo build --release --locked -p quire-bench
 	"$(CARGO_TARGET_DIR)/release/quire-bench" --quired "$(QUIRE_BIN)" \
 		--directory "$(QUIRE_CACHE)/bench" $(WORKLOAD:%=--workload %) $(BENCH_ARGS)
@@ -193,13 +191,17 @@ bench: prepare
 # The other revision is built in a tree and a target directory of its own, both in the cache.
 bench-compare: prepare
 	@test -n "$(REV)" || { echo "make bench-compare REV=<revision>" >&2; exit 2; }
-	$(BUILD_QUIRED)
+	deploy/build
 	cargo build --release --locked -p quire-bench
 	tests/bench/compare "$(REV)" "$(QUIRE_BIN)" $(WORKLOAD:%=--workload %) $(BENCH_ARGS)
 
+hot-functions: build
+	cargo build --release --locked -p quire-bench
+	tests/bench/hot-functions "$(CARGO_TARGET_DIR)/release/quire-bench" "$(QUIRE_BIN)" "$(QUIRE_CACHE)/bench"
+
 # Three processes, stock clients, and faults. Data goes to a real disk, as for `make bench`.
 chaos: prepare
-	$(BUILD_QUIRED)
+	deploy/build
 	cargo build --release --locked -p quire-chaos
 	"$(CARGO_TARGET_DIR)/release/quire-chaos" chaos --quired "$(QUIRE_BIN)" \
 		--directory "$(QUIRE_CACHE)/chaos" --seconds $(CHAOS_SECONDS) \
@@ -207,7 +209,7 @@ chaos: prepare
 
 # Beside etcd, when it is installed (Debian: etcd-server).
 failover: prepare
-	$(BUILD_QUIRED)
+	deploy/build
 	cargo build --release --locked -p quire-chaos
 	"$(CARGO_TARGET_DIR)/release/quire-chaos" failover --quired "$(QUIRE_BIN)" \
 		--directory "$(QUIRE_CACHE)/chaos" --rounds $(ROUNDS)

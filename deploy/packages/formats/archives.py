@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import gzip
 import io
+import shutil
+import subprocess
 import tarfile
 import zipfile
 from pathlib import Path
@@ -15,14 +18,20 @@ def is_program(content: bytes) -> bool:
     return content[:4] == b"\x7fELF" or content[:2] == b"#!"
 
 
+def gzipped(content: bytes) -> bytes:
+    """Debian's libdeflate-tools make it 3 % smaller, where they are installed."""
+    if better := shutil.which("libdeflate-gzip"):
+        return subprocess.run([better, "-12", "-c"], input=content, stdout=subprocess.PIPE, check=True).stdout
+    return gzip.compress(content, compresslevel=9, mtime=0)
+
+
 def write_zip(target: Path, files: dict[str, bytes]) -> None:
-    with zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED, compresslevel=9) as archive:
+    with zipfile.ZipFile(target, "w") as archive:
         for path, content in files.items():
             entry = zipfile.ZipInfo(path, TIME)
-            entry.compress_type = zipfile.ZIP_DEFLATED
             mode = 0o755 if is_program(content) else 0o644
             entry.external_attr = (0o100000 | mode) << 16
-            archive.writestr(entry, content)
+            archive.writestr(entry, content, zipfile.ZIP_DEFLATED, compresslevel=9)
     print(target)
 
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import gzip
 from pathlib import Path
 
-from formats.archives import tar
+from formats.archives import gzipped, tar
 from formats.server import LICENCE, NAME, PACKAGES, SUMMARY, VERSION, Server, tree, unpacked
 
 MANIFEST = f"""\
@@ -25,5 +24,5 @@ def write(target: Path, servers: list[Server]) -> None:
     files = {"Cargo.toml": MANIFEST.encode(), "LICENSE": LICENCE, **tree(PACKAGES / "cargo"), **unpacked(servers)}
     packed = tar({f"{NAME}-{VERSION}/{path}": content for path, content in files.items()})
     name = target / f"{NAME}-{VERSION}.crate"
-    name.write_bytes(gzip.compress(packed, compresslevel=9, mtime=0))
+    name.write_bytes(gzipped(packed))
     print(name)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gzip
 import hashlib
 import json
 import re
@@ -12,7 +11,7 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from formats.archives import tar
+from formats.archives import gzipped, tar
 from formats.server import NAME, ROOT, VERSION, Server
 from formats.system import directories
 
@@ -30,7 +29,7 @@ def _write(target: Path, server: Server) -> None:
     root = _root(server)
     folders = {f"{path}/": 0 for path in directories(root)}
     content = tar(root, {**folders, "data/": OWNER, "data/db/": OWNER})
-    layer = gzip.compress(content, compresslevel=9, mtime=0)
+    layer = gzipped(content)
     configuration = {
         "architecture": server.machine.debian,
         "os": "linux",

@@ -3,11 +3,10 @@ that has the binary and is installed where it runs."""
 
 from __future__ import annotations
 
-import gzip
 import json
 from pathlib import Path
 
-from formats.archives import tar
+from formats.archives import gzipped, tar
 from formats.server import LICENCE, MACHINES, NAME, PACKAGES, SUMMARY, VERSION, Server, tree
 
 COMMON = {"version": VERSION, "license": "Apache-2.0"}
@@ -45,5 +44,5 @@ def _pack(target: Path, manifest: dict[str, object], files: dict[str, bytes]) ->
     files = {"package.json": json.dumps(manifest, indent=2).encode() + b"\n", "LICENSE": LICENCE, **files}
     packed = tar({f"package/{path}": content for path, content in files.items()})
     name = target / f"{manifest['name']}-{VERSION}.tgz"
-    name.write_bytes(gzip.compress(packed, compresslevel=9, mtime=0))
+    name.write_bytes(gzipped(packed))
     print(name)

@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import platform
+import re
 import shutil
 import subprocess
 import sys
@@ -60,6 +61,19 @@ def test_rpm_installs_it(built: Path, root: Path) -> None:
     run("rpm", "--root", root, "--nodeps", "--noscripts", "--install", package)
     holds_the_server(root)
     run("rpm", "--root", root, "--verify", "--nodeps", "quired")
+
+
+def test_no_download_is_larger_than_12_megabytes(built: Path) -> None:
+    sizes = {path.name: path.stat().st_size for path in built.rglob("*") if path.is_file()}
+    assert {name: size for name, size in sizes.items() if size > 12_000_000} == {}
+
+
+def test_most_of_the_hot_functions_are_in_the_server_side_by_side() -> None:
+    lines = (PACKAGES.parent / "hot-functions.txt").read_text().splitlines()
+    listed = {line for line in lines if line.startswith("_ZN")}
+    table = [line.split() for line in run("objdump", "--syms", os.environ["QUIRE_BIN"]).splitlines()]
+    placed = {re.sub(r"17h[0-9a-f]{16}E.*", "17h*", line[-1]) for line in table if ".text.hot" in line}
+    assert len(listed & placed) >= 0.75 * len(listed), "the list has aged: run `make hot-functions`"
 
 
 def test_scripts_of_packages_are_sound() -> None:
