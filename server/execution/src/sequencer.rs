@@ -280,8 +280,7 @@ impl Sequencer {
 
 /// What goes into the log, with the documents that it does without, because what is pending keeps them.
 fn payload_of(content: &Effects, bytes: Bytes) -> Payload {
-    let left_out = content.effects.iter().map(Effect::left_out_bytes);
-    Payload::with_more(bytes, left_out.fold(0, usize::saturating_add))
+    Payload::with_more(bytes, content.left_out_bytes())
 }
 
 /// In the order that [`Progress`] asks for.

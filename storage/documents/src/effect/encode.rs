@@ -76,6 +76,11 @@ impl Effects {
         }
         out.seal().into()
     }
+
+    /// How long the documents are that they leave out.
+    pub fn left_out_bytes(&self) -> usize {
+        self.effects.iter().map(Effect::left_out_bytes).fold(0, usize::saturating_add)
+    }
 }
 
 impl Effect {

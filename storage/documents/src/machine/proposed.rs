@@ -4,7 +4,7 @@
 //! known by those very bytes, in their place in memory. What never comes back, because it was refused or
 //! lost, is forgotten with the next entry that does.
 
-use crate::effect::{Effect, Effects};
+use crate::effect::Effects;
 use parking_lot::Mutex;
 use quire_log::{Bytes, Entry, Timestamp};
 use std::collections::VecDeque;
@@ -37,8 +37,7 @@ impl Kept {
 
 /// With the documents that the effects have and the payload has not.
 fn bytes_of(payload: &Bytes, effects: &Effects) -> usize {
-    let left_out = effects.effects.iter().map(Effect::left_out_bytes);
-    left_out.fold(payload.len().saturating_add(ENTRY_BYTES), usize::saturating_add)
+    payload.len().saturating_add(effects.left_out_bytes()).saturating_add(ENTRY_BYTES)
 }
 
 impl ProposedEffects {
