@@ -73,7 +73,7 @@ impl RequestWriter {
             }
             BenchAction::InsertOrder => {
                 let store = &self.stream.store;
-                let order = business::document(store.next_number(), store.records);
+                let order = business::document(store.next_order(), store.records);
                 let body = self.write_command("insert", Dataset::Orders);
                 request(&body, &[("documents", &[order.as_raw()])], out);
             }

@@ -185,7 +185,7 @@ impl StatementValues {
             }
             BenchAction::InsertOrder => {
                 let store = &self.stream.store;
-                let id = store.next_number();
+                let id = store.next_order();
                 let mut json = Vec::new();
                 append_json(&mut json, business::document(id, store.records).as_raw());
                 vec![SqlValue::Number(id), SqlValue::Text(json)]

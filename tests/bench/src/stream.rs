@@ -25,16 +25,23 @@ pub(crate) struct Store {
     pub(crate) records: u64,
     /// The next number behind those that were loaded.
     tail: AtomicU64,
+    /// The same of orders, which are in another collection: readers of the newest documents must find no gap.
+    tail_of_orders: AtomicU64,
     zipf: Arc<Zipf>,
 }
 
 impl Store {
     pub(crate) fn new(records: u64, zipf: Arc<Zipf>) -> Arc<Store> {
-        Arc::new(Store { records, tail: AtomicU64::new(records), zipf })
+        let (tail, tail_of_orders) = (AtomicU64::new(records), AtomicU64::new(records));
+        Arc::new(Store { records, tail, tail_of_orders, zipf })
     }
 
     pub(crate) fn next_number(&self) -> i64 {
         self.tail.fetch_add(1, Ordering::Relaxed).cast_signed()
+    }
+
+    pub(crate) fn next_order(&self) -> i64 {
+        self.tail_of_orders.fetch_add(1, Ordering::Relaxed).cast_signed()
     }
 
     /// Any of the loaded documents.
@@ -74,6 +81,7 @@ mod tests {
         let mut random = LoadRandom::new(1);
         for _ in 0..1000 {
             store.next_number();
+            store.next_order();
             let below = |id: i64, bound: i64| (0..bound).contains(&id);
             assert!(below(store.uniform(&mut random), 5000));
             assert!(below(store.popular(&mut random), 5000));
