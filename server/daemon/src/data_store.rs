@@ -34,6 +34,8 @@ pub(crate) fn open(
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
     // A row is looked up by its key before every write of it, and by finds.
     options.looked_up = &["rows"];
+    // The position in the log, counts and the records of sessions change with every write.
+    options.rewritten = &["meta", "sessions"];
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);
     }

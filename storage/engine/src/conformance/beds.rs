@@ -98,7 +98,8 @@ pub(super) mod rocks {
 
     impl Disk {
         pub(in super::super) fn data() -> Disk {
-            let options = RocksOptions::data("", SPACE_NAMES);
+            let mut options = RocksOptions::data("", SPACE_NAMES);
+            (options.looked_up, options.rewritten) = (&["first", "second"], &["second", "third"]);
             // Small enough for a few short entries.
             Disk::with(RocksOptions { page_bytes: 64, ..options })
         }

@@ -15,6 +15,13 @@ enum Change {
     DeleteRange(Vec<u8>, Vec<u8>),
 }
 
+impl Change {
+    fn key(&self) -> &[u8] {
+        let (Change::Put(key, _) | Change::Delete(key) | Change::DeleteRange(key, _)) = self;
+        key
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Write(Vec<(Space, Change)>, bool),
@@ -94,6 +101,13 @@ fn entries_of(model: &Model) -> Vec<Entries> {
     model.iter().map(|entries| entries.clone().into_iter().collect()).collect()
 }
 
+/// Looks up each key that was changed so far, one by one.
+fn look_up(from: &dyn Read, changed: &[(Space, Vec<u8>)], model: &Model) {
+    for (space, key) in changed {
+        assert_eq!(from.get(*space, key).unwrap().as_ref(), model[usize::from(space.0)].get(key));
+    }
+}
+
 fn borrowed(bound: &Bound<Vec<u8>>) -> Bound<&[u8]> {
     bound.as_ref().map(Vec::as_slice)
 }
@@ -101,20 +115,25 @@ fn borrowed(bound: &Bound<Vec<u8>>) -> Bound<&[u8]> {
 fn run(bed: &mut impl Bed, steps: &[Step]) {
     let mut engine = bed.open();
     let mut model = Model::default();
-    let mut snapshots: Vec<(Arc<dyn Read>, Vec<Entries>)> = Vec::new();
+    let mut snapshots: Vec<(Arc<dyn Read>, Model)> = Vec::new();
+    let mut changed = Vec::new();
     for step in steps {
         match step {
             Step::Write(changes, synced) => {
                 let durability = if *synced { Durability::Synced } else { Durability::Unsynced };
                 engine.write(&batch_of(changes), durability).unwrap();
                 apply(&mut model, changes);
+                changed
+                    .extend(changes.iter().map(|(space, change)| (*space, change.key().to_vec())));
+                look_up(&*engine, &changed, &model);
+                snapshots.iter().for_each(|(then, model)| look_up(&**then, &changed, model));
             }
             Step::Flush => engine.flush().unwrap(),
             Step::Reopen => {
                 snapshots.clear();
                 engine = bed.reopen(engine);
             }
-            Step::Snapshot => snapshots.push((engine.snapshot(), entries_of(&model))),
+            Step::Snapshot => snapshots.push((engine.snapshot(), model.clone())),
             Step::Scan(space, lower, upper, back) => {
                 let range = KeyRange { lower: borrowed(lower), upper: borrowed(upper) };
                 let direction = if *back { Direction::Backward } else { Direction::Forward };
@@ -133,7 +152,7 @@ fn run(bed: &mut impl Bed, steps: &[Step]) {
     }
     assert_eq!(everything(&*engine), entries_of(&model));
     for (snapshot, expected) in &snapshots {
-        assert_eq!(&everything(&**snapshot), expected);
+        assert_eq!(everything(&**snapshot), entries_of(expected));
     }
     let engine = {
         snapshots.clear();

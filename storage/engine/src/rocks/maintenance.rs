@@ -131,7 +131,7 @@ impl Store {
             name: if self.options.memory_files.is_some() { "rocksdb in memory" } else { "rocksdb" },
             disk_bytes: sum(properties::LIVE_SST_FILES_SIZE),
             memtable_bytes: sum(properties::CUR_SIZE_ALL_MEM_TABLES),
-            cache_bytes: (self.cache.get_usage() + self.pages.bytes()) as u64,
+            cache_bytes: (self.cache.get_usage() + self.pages.bytes() + self.values.bytes()) as u64,
             cache_capacity_bytes: self.options.cache_capacity() as u64,
             pending_compaction_bytes: sum(properties::ESTIMATE_PENDING_COMPACTION_BYTES),
             running_compactions: whole(properties::NUM_RUNNING_COMPACTIONS),

@@ -14,6 +14,7 @@
 mod failure;
 mod instance;
 mod maintenance;
+mod memory_shares;
 mod options;
 mod pages;
 mod read;
@@ -21,6 +22,7 @@ mod seeking;
 #[cfg(test)]
 mod tests;
 mod tuning;
+mod value_cache;
 
 pub use options::{MemoryFileSystem, RocksOptions};
 
@@ -30,6 +32,7 @@ use crate::{
 };
 use failure::explain;
 use instance::RocksInstance;
+use memory_shares::MemoryShares;
 use parking_lot::Mutex;
 use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, DB, FlushOptions, ReadOptions, ReadTier,
@@ -38,6 +41,7 @@ use rocksdb::{
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use value_cache::ValueCache;
 
 /// What RocksDB adds to each record of a batch, at most: a tag, the space and two lengths.
 const RECORD_OVERHEAD_BYTES: usize = 16;
@@ -53,6 +57,7 @@ struct Store {
     options: RocksOptions,
     cache: Cache,
     pages: pages::PageCache,
+    values: ValueCache,
     live_reads: ReadOptions,
     durable_reads: ReadOptions,
     synced_writes: WriteOptions,
@@ -71,12 +76,10 @@ impl RocksEngine {
         let database = tuning::database(&options, &cache);
         let db = DB::open_cf_descriptors(&database, &options.path, families).map_err(explain)?;
 
-        let pages = pages::PageCache::new(
-            options.page_bytes,
-            options.spaces.len(),
-            cache.clone(),
-            options.cache_capacity(),
-        );
+        let memory = Arc::new(MemoryShares::new(cache.clone(), options.cache_capacity()));
+        let pages = pages::PageCache::new(options.page_bytes, options.spaces.len(), memory.clone());
+        let is_cached = options.spaces.iter().map(|name| options.looked_up.contains(name));
+        let values = ValueCache::new(is_cached, memory);
         let mut durable_reads = ReadOptions::default();
         durable_reads.set_read_tier(ReadTier::Persisted);
         let mut synced_writes = WriteOptions::default();
@@ -89,6 +92,7 @@ impl RocksEngine {
             options,
             cache,
             pages,
+            values,
             live_reads: ReadOptions::default(),
             durable_reads,
             synced_writes,
@@ -150,10 +154,12 @@ impl Store {
             self.log_has_unsynced.store(true, Ordering::Release);
         }
         let touched = self.pages.begin_write(batch);
-        let written = self.db.write_opt(translated, write_options);
+        let latest = || self.db.latest_sequence_number();
+        let written =
+            self.values.write(batch, latest, || self.db.write_opt(translated, write_options));
         // One that failed ends, too: what RocksDB shows of it by now is all that it ever will, for behind half a
         // batch it takes no other.
-        self.pages.end_write(&touched, self.db.latest_sequence_number());
+        self.pages.end_write(&touched, latest());
         written.map_err(explain)?;
         if !self.options.wal && durability == Durability::Synced {
             self.flush()?;

@@ -24,8 +24,10 @@ pub struct RocksOptions {
     /// from one version to the next, never taken away.
     pub spaces: &'static [&'static str],
     /// Those of them in which single keys are looked up all the time, most of which are not there or
-    /// rest on disk: their memory tables have a filter in front.
+    /// rest on disk: their memory tables have a filter in front, and values that are updated are cached.
     pub looked_up: &'static [&'static str],
+    /// Those in which few keys are written again and again: their memory tables remember where each one is.
+    pub rewritten: &'static [&'static str],
     /// Whether batches go through RocksDB's own log; see [`super`] for what follows from it.
     pub wal: bool,
     /// Whether the values are worth a slower compression where they rest for long.
@@ -50,6 +52,7 @@ impl RocksOptions {
             path: path.into(),
             spaces,
             looked_up: &[],
+            rewritten: &[],
             wal: false,
             pack_old_data: true,
             cache_bytes: 256 << 20,

@@ -35,12 +35,12 @@ mod walk;
 pub(super) use lookup::PageLookup;
 pub(super) use page::PageAnswer;
 
+use super::memory_shares::MemoryShares;
 use crate::{Batch, KeyRange, Space};
 use area::PageArea;
 use area_set::{AREAS, AreaSet, SPACES_MOST, area_of};
 use page::{PageDraft, ScanPage};
 use parking_lot::Mutex;
-use rocksdb::Cache;
 use room::PageRoom;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -76,13 +76,13 @@ pub(super) struct PagedWrite {
 }
 
 impl PageCache {
-    /// For a store with so many spaces, whose blocks and pages may take `total` bytes together.
-    pub(super) fn new(page_bytes: usize, spaces: usize, blocks: Cache, total: usize) -> PageCache {
+    /// For a store with so many spaces.
+    pub(super) fn new(page_bytes: usize, spaces: usize, memory: Arc<MemoryShares>) -> PageCache {
         let spaces = if page_bytes == 0 { 0 } else { spaces.min(SPACES_MOST) };
         PageCache {
             page_bytes,
             areas: (0..spaces * AREAS).map(PageArea::numbered).collect(),
-            room: PageRoom::new(blocks, total),
+            room: PageRoom::new(memory),
             queue: Mutex::default(),
             without_room: AtomicUsize::new(0),
             writes: AtomicU64::new(0),

@@ -1,8 +1,8 @@
 //! Reading the live store and snapshots of it.
 //!
 //! Both go through the same three functions; they differ in the read options, and readers of snapshots may
-//! find what they look for in [`super::pages`]. Values are shown to the caller where they are kept, in a
-//! block, memory table or page.
+//! find what they look for in [`super::pages`]. A single key may be in [`super::value_cache`]. Values are shown to
+//! the caller where they are kept, in a block, memory table, page or that cache.
 
 use super::failure::explain;
 use super::pages::{PageAnswer, PageLookup};
@@ -84,19 +84,23 @@ impl Snapshot {
 }
 
 impl Store {
+    /// `as_of` is the sequence number that `reads` see, or the latest one.
     fn get_with(
         &self,
-        reads: &ReadOptions,
+        (reads, as_of): (&ReadOptions, u64),
         space: Space,
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        let family = self.family(space)?;
-        let value = self.db.get_pinned_cf_opt(family, key, reads).map_err(explain)?;
-        if let Some(value) = &value {
-            visit(value);
+        if let Some(cached) = self.values.get(space, key, as_of) {
+            visit(cached.value());
+        } else {
+            let stored = self.db.get_pinned_cf_opt(self.family(space)?, key, reads);
+            let Some(value) = stored.map_err(explain)? else { return Ok(false) };
+            visit(&value);
         }
-        Ok(value.is_some())
+        self.values.note_found(space, key);
+        Ok(true)
     }
 
     fn get_many(
@@ -200,7 +204,8 @@ impl Read for RocksEngine {
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        self.store.get_with(&self.store.live_reads, space, key, visit)
+        let latest = self.store.db.latest_sequence_number();
+        self.store.get_with((&self.store.live_reads, latest), space, key, visit)
     }
 
     fn get_many(
@@ -251,7 +256,8 @@ impl Read for Snapshot {
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        self.borrow_owner().get_with(&self.borrow_dependent().reads, space, key, visit)
+        let Moment { snapshot, reads } = self.borrow_dependent();
+        self.borrow_owner().get_with((reads, snapshot.sequence_number()), space, key, visit)
     }
 
     fn get_many(

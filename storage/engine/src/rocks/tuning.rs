@@ -32,6 +32,9 @@ const REST_BEFORE_PACKING: &str = "bottommost_file_compaction_delay=600";
 /// take no room to speak of: without a bound they would stay there while a test suite drops its collections again and
 /// again. The crate has this, too, only as text.
 const DELETED_RANGES_IN_MEMORY: &str = "memtable_max_range_deletions=1000";
+/// A new version of a key goes right before the last one, without a search from the top. That takes 250 bytes for each
+/// key in a memory table. The crate has this, too, only as text.
+const REMEMBER_PLACES_OF_KEYS: &str = "memtable_insert_with_hint_prefix_extractor=capped:64";
 /// The first format with checksums of blocks that depend on their place in the file, so that a block
 /// written to the wrong place is noticed.
 const TABLE_FORMAT: i32 = 6;
@@ -134,6 +137,9 @@ pub(super) fn space(
         let named =
             format!("{KEEP_WHAT_IS_WRITTEN};{REST_BEFORE_PACKING};{DELETED_RANGES_IN_MEMORY}");
         space = space.get_options_from_string(named)?;
+    }
+    if options.rewritten.contains(&name) {
+        space = space.get_options_from_string(REMEMBER_PLACES_OF_KEYS)?;
     }
     // Each space may fill the common allowance alone; the instance's manager bounds their sum.
     space.set_write_buffer_size(options.memtable_bytes);

@@ -1,23 +1,16 @@
 //! How much memory pages take, and that the cache of blocks has so much less.
 
-use parking_lot::Mutex;
-use rocksdb::Cache;
+use crate::rocks::memory_shares::{Borrower, MemoryShares};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Of the memory of both: what pages may take while blocks do not need it, and what they may always take.
+/// Of the memory for reads: what pages may take while blocks do not need it, and what they may always take.
 const PART_MOST: usize = 4;
 const PART_ALWAYS: usize = 16;
-/// The cache of blocks changes its size in steps of this part of both, not with every page.
-const STEP_PART: usize = 64;
 
 pub(super) struct PageRoom {
-    blocks: Cache,
-    /// What pages and blocks may take together.
-    total: usize,
+    memory: Arc<MemoryShares>,
     taken: Arc<AtomicUsize>,
-    /// How much smaller the cache of blocks is than that.
-    ceded: Mutex<usize>,
 }
 
 /// What a page takes, for as long as anybody has it.
@@ -33,8 +26,8 @@ impl Drop for PageCharge {
 }
 
 impl PageRoom {
-    pub(super) fn new(blocks: Cache, total: usize) -> PageRoom {
-        PageRoom { blocks, total, taken: Arc::default(), ceded: Mutex::default() }
+    pub(super) fn new(memory: Arc<MemoryShares>) -> PageRoom {
+        PageRoom { memory, taken: Arc::default() }
     }
 
     pub(super) fn taken(&self) -> usize {
@@ -43,10 +36,7 @@ impl PageRoom {
 
     /// What pages may take now.
     pub(super) fn most(&self) -> usize {
-        let for_blocks = self.total.saturating_sub(*self.ceded.lock());
-        // The cache is full a little before it has all that it may have.
-        let are_full = self.blocks.get_usage() >= for_blocks - for_blocks / 16;
-        self.total / if are_full { PART_ALWAYS } else { PART_MOST }
+        self.memory.total() / if self.memory.blocks_are_full() { PART_ALWAYS } else { PART_MOST }
     }
 
     pub(super) fn charge(&self, bytes: usize) -> PageCharge {
@@ -56,12 +46,6 @@ impl PageRoom {
 
     /// To be called when there are more pages or fewer: the cache of blocks gets what they leave.
     pub(super) fn share(&self) {
-        let step = (self.total / STEP_PART).max(1);
-        let mut ceded = self.ceded.lock();
-        let wanted = self.taken().next_multiple_of(step).min(self.total);
-        if *ceded != wanted {
-            *ceded = wanted;
-            self.blocks.clone().set_capacity(self.total - wanted);
-        }
+        self.memory.lend(Borrower::Pages, self.taken());
     }
 }
