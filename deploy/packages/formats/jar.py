@@ -6,8 +6,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import zipfile
 from pathlib import Path
 
+from formats.archives import write_zip
 from formats.server import LICENCE, NAME, PACKAGES, VERSION, Server, tree, unpacked
 
 
@@ -27,5 +29,6 @@ def write(target: Path, servers: list[Server]) -> None:
             file.write_bytes(content)
         subprocess.run(["mvn", "--batch-mode", "--quiet", "package"], cwd=place, check=True)
         name = target / f"{NAME}-{VERSION}.jar"
-        shutil.copyfile(Path(place, "target", name.name), name)
-    print(name)
+        # Packed once more, and tighter.
+        with zipfile.ZipFile(Path(place, "target", name.name)) as jar:
+            write_zip(name, {file.filename: jar.read(file) for file in jar.infolist() if not file.is_dir()})
