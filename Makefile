@@ -65,7 +65,7 @@ BENCH_ARGS ?=
 
 .PHONY: help try run build install uninstall test test-rust test-drivers bench bench-compare chaos failover sim \
 	lint fmt fuzz kill-loop idle-connections prepare prepare-test test-deploy image image-mongosh packages \
-	hot-functions
+	hot-functions pgo
 
 help:
 	@echo "make try     build in minutes, and start the server on 127.0.0.1:27017 with its data in memory"
@@ -75,6 +75,7 @@ help:
 	@echo "make install    put it on the path, as $(PREFIX)/bin/quired; make uninstall takes it away"
 	@echo "make bench   measure the server beside its yardsticks; WORKLOAD=find-by-id for one workload"
 	@echo "make bench-compare REV=main~10    the same beside the server of another revision"
+	@echo "make pgo     make anew the profile by which the compiler optimises, and then the hot functions"
 	@echo "make hot-functions     find anew which functions the linker puts side by side; needs perf"
 	@echo "make lint    formatting, clippy and dependency rules"
 	@echo "make fmt     format the code"
@@ -194,6 +195,12 @@ bench-compare: prepare
 	deploy/build
 	cargo build --release --locked -p quire-bench
 	tests/bench/compare "$(REV)" "$(QUIRE_BIN)" $(WORKLOAD:%=--workload %) $(BENCH_ARGS)
+
+# The compiler decides by the profile which functions are left, so they are found anew behind it.
+pgo: prepare
+	cargo build --release --locked -p quire-bench
+	deploy/pgo/train "$(CARGO_TARGET_DIR)/release/quire-bench" "$(QUIRE_CACHE)/bench"
+	$(MAKE) hot-functions
 
 hot-functions: build
 	cargo build --release --locked -p quire-bench
