@@ -4,7 +4,7 @@ mod messages;
 
 use crate::Fresh;
 use messages::{AbuseOutcome, CASES};
-use quire_bson::doc;
+use quire_bson::{Document, doc};
 use quire_protocol::MessageFlags;
 use quire_tests::{Connection, Random, message};
 
@@ -195,4 +195,29 @@ fn mutated_messages_are_answered_or_end_their_connection() {
     fresh.daemon.assert_well("mutated messages");
     let after = fresh.daemon.resident_bytes();
     assert!(after < before + GROWTH_MAX, "from {before} to {after} bytes");
+}
+
+/// A document passes all stages of a pipeline, and of those within it, on one stack.
+#[test]
+fn the_longest_pipelines_have_room_on_the_stack() {
+    let mut fresh = Fresh::start();
+    let mut connection = fresh.daemon.connect();
+    connection.ok("deep", doc! { "insert": "one", "documents": [{ "_id": 1 }] });
+    let adding = |count: i32| -> Vec<Document> {
+        (0..count).map(|n| doc! { "$addFields": { "sum": { "$add": ["$_id", n] } } }).collect()
+    };
+    let join = doc! { "$lookup": { "from": "one", "as": "joined", "pipeline": adding(1000) } };
+    let union = doc! { "$unionWith": { "coll": "one", "pipeline": adding(1000) } };
+    let script = doc! { "body": "function() { return 1 }", "args": [], "lang": "js" };
+    let scripted = doc! { "$addFields": { "made": { "$function": script } } };
+    for (name, pipeline, documents) in [
+        ("plain", adding(1000), 1),
+        ("a join at the end", [adding(999), vec![join.clone()]].concat(), 1),
+        ("a union at the beginning", [vec![union], adding(999)].concat(), 2),
+        ("a join behind a script", [adding(998), vec![scripted, join]].concat(), 1),
+    ] {
+        let aggregate = doc! { "aggregate": "one", "pipeline": pipeline, "cursor": {} };
+        assert_eq!(connection.documents("deep", aggregate).len(), documents, "{name}");
+        fresh.daemon.assert_well(name);
+    }
 }

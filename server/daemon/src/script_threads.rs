@@ -4,6 +4,7 @@
 //! no more than so many run at once. The connection goes on watching its socket: when it ends, the
 //! client's operations are told to stop, and the script is interrupted.
 
+use crate::compute_threads::STACK_BYTES;
 use crate::logging::in_context;
 use quire_bson::as_exact_i64;
 use quire_dispatch::Response;
@@ -17,9 +18,6 @@ use tokio::sync::{Semaphore, oneshot};
 
 /// How many run at once; the others wait. Each may take its engine's limit of memory.
 const RUNNING_MAX: usize = 64;
-
-/// The stack of a thread: what the engine may use of it, and the server's own share below.
-const STACK_BYTES: usize = 4 << 20;
 
 pub(crate) struct ScriptThreads {
     permits: Arc<Semaphore>,

@@ -65,6 +65,7 @@ pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("worker")
+        .thread_stack_size(crate::compute_threads::STACK_BYTES)
         .build()
         .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
     let outcome = runtime.block_on(run(settings, logging.clone(), (started, umask)));
