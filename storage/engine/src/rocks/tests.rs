@@ -324,3 +324,19 @@ fn statistics_follow_the_data() {
     assert!(stats.cache_bytes > 0 && stats.cache_capacity_bytes == 7 << 17);
     assert_eq!(stats.background_errors, 0);
 }
+
+#[test]
+fn memory_tables_remember_the_places_of_keys_only_where_those_are_rewritten() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = RocksOptions { rewritten: &["marks"], ..data(&directory) };
+    drop(RocksEngine::open(options.clone()).unwrap());
+    let files = std::fs::read_dir(&options.path).unwrap().map(|file| file.unwrap().path());
+    let newest = files.filter(|path| name(path).starts_with("OPTIONS")).max().unwrap();
+    let settings = std::fs::read_to_string(newest).unwrap();
+    let remembering: Vec<&str> = settings
+        .split("[CFOptions \"")
+        .filter(|space| space.contains("with_hint_prefix_extractor=rocksdb.CappedPrefix"))
+        .filter_map(|space| space.split('"').next())
+        .collect();
+    assert_eq!(remembering, ["marks"]);
+}

@@ -150,3 +150,17 @@ fn beside_several_writers_a_snapshot_has_one_moment_in_the_cache_and_in_rocksdb(
     compare();
     assert!(cached(&engine, ROWS, b"key").is_some());
 }
+
+#[test]
+fn a_value_that_the_whole_cache_has_no_room_for_takes_the_older_one_away() {
+    let memory = MemoryShares::new(rocksdb::Cache::new_lru_cache(0), MEMORY_PART << 10);
+    let cache = ValueCache::new([true].into_iter(), Arc::new(memory));
+    cache.note_found(ROWS, b"key");
+    let write = |value: &[u8], latest: u64| {
+        cache.write(&batch_of(ROWS, b"key", value), || latest, || Ok::<_, ()>(())).unwrap();
+    };
+    write(b"short", 0);
+    assert!(cache.get(ROWS, b"key", 1).is_some());
+    write(&[0; 4 << 10], 1);
+    assert!(cache.get(ROWS, b"key", 2).is_none());
+}
