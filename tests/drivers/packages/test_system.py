@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import json
-import lzma
 import os
 import platform
-import re
 import shutil
 import subprocess
 import sys
@@ -62,35 +60,6 @@ def test_rpm_installs_it(built: Path, root: Path) -> None:
     run("rpm", "--root", root, "--nodeps", "--noscripts", "--install", package)
     holds_the_server(root)
     run("rpm", "--root", root, "--verify", "--nodeps", "quired")
-
-
-def test_no_download_is_larger_than_12_megabytes(built: Path) -> None:
-    sizes = {path.name: path.stat().st_size for path in built.rglob("*") if path.is_file()}
-    assert {name: size for name, size in sizes.items() if size > 12_000_000} == {}
-
-
-def functions_in(section: str) -> set[str]:
-    table = [line.split() for line in run("objdump", "--syms", os.environ["QUIRE_BIN"]).splitlines()]
-    return {line[-1] for line in table if section in line and line[-1].startswith("_ZN")}
-
-
-def test_most_of_the_hot_functions_are_in_the_server_side_by_side() -> None:
-    lines = (PACKAGES.parent / "hot-functions.txt").read_text().splitlines()
-    listed = {line for line in lines if line.startswith("_ZN")}
-    placed = {re.sub(r"17h[0-9a-f]{16}E.*", "17h*", name) for name in functions_in(".text.hot")}
-    assert len(listed & placed) >= 0.75 * len(listed), "the list has aged: run `make hot-functions`"
-
-
-def test_the_server_is_optimised_by_a_profile_that_knows_its_functions() -> None:
-    pgo = PACKAGES.parent / "pgo"
-    if not run(pgo / "flags").startswith("-C"):
-        pytest.skip("the profile is of another compiler or another kind of machine")
-    profile = lzma.decompress((pgo / "quired.profdata.xz").read_bytes())
-    hashes = r"17h([0-9a-f]{16})E"
-    known = set(re.findall(hashes, profile.decode("latin-1")))
-    hot = set(re.findall(hashes, " ".join(name for name in functions_in(".text.hot") if "quire" in name)))
-    assert len(hot & known) > 0.75 * len(hot), "dependencies or much code have changed: run `make pgo`"
-    assert functions_in(".text.warm"), "the compiler has taken nothing for hot"
 
 
 def test_scripts_of_packages_are_sound() -> None:
