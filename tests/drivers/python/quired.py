@@ -34,6 +34,7 @@ class Quired:
         listen: Sequence[str] = LOOPBACK,
         is_guarded: bool = guard.IS_UP,
     ) -> None:
+        self.program = os.environ["QUIRE_BIN"]
         self.flags = list(flags)
         self.is_guarded = is_guarded
         self.listen = listen
@@ -69,7 +70,7 @@ class Quired:
         assert self._process is None, "the server is running already"
         self._announced = queue.Queue()
         command = [
-            os.environ["QUIRE_BIN"],
+            self.program,
             *("--dbpath", self.directory),
             *("--port", str(self.port)),
             *self.listen,
