@@ -21,7 +21,7 @@ const OPERATIONS: u64 = 500;
 /// Two sets at once would only be slow.
 static TURN: Mutex<()> = Mutex::new(());
 
-fn run(time: Duration, log_forgets: bool) {
+fn run(time: Duration, log_forgets: bool, secured: bool) {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     let chaos = Chaos {
         quired: binary(),
@@ -29,6 +29,7 @@ fn run(time: Duration, log_forgets: bool) {
         time,
         seed: figure("CHAOS_SEED", SEED),
         log_forgets,
+        secured,
     };
     let report = block_on(chaos.run()).unwrap_or_else(|failure| panic!("no verdict: {failure}"));
     assert!(report.findings.is_empty(), "{report}");
@@ -37,10 +38,15 @@ fn run(time: Duration, log_forgets: bool) {
 
 #[test]
 fn a_set_under_faults_loses_nothing_doubles_nothing_and_reads_nothing_stale() {
-    run(TIME, false);
+    run(TIME, false, false);
+}
+
+#[test]
+fn faults_lose_nothing_with_key_file_users_and_tls() {
+    run(TIME, false, true);
 }
 
 #[test]
 fn streams_catch_up_under_faults_where_the_log_has_forgotten_their_place() {
-    run(FORGETFUL_TIME, true);
+    run(FORGETFUL_TIME, true, false);
 }

@@ -23,6 +23,7 @@ programmes:
   --seconds S        chaos: how long (900)
   --seed N           chaos: which faults, and what clients do (from the clock)
   --forgetful        chaos: logs forget at once, and change streams catch up
+  --secured          chaos: run with a key file, users and TLS
   --rounds N         failover: how often each kind (50)
   --without-etcd     failover: do not measure etcd beside it
 ";
@@ -35,6 +36,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
         time: Duration::from_secs(900),
         seed: SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()),
         log_forgets: false,
+        secured: false,
     };
     let mut rounds = 50;
     let mut with_etcd = true;
@@ -46,6 +48,10 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
             }
             "--forgetful" => {
                 chaos.log_forgets = true;
+                continue;
+            }
+            "--secured" => {
+                chaos.secured = true;
                 continue;
             }
             "--help" | "-h" => return Ok(ChaosInvocation::Help),

@@ -6,6 +6,7 @@
 use crate::member::{ClusterMember, MemberAnswer, MemberHello};
 use crate::node::{ChaosNode, NodeLaunch};
 use crate::proxy::{self, NodeProcesses, ProxyLinks};
+use crate::security::ClusterSecurity;
 use mongodb::bson::doc;
 use quire_tests::{TestFailure, TestResult, free_port};
 use std::path::{Path, PathBuf};
@@ -30,6 +31,7 @@ pub(crate) struct Cluster {
     public_ports: Vec<u16>,
     links: ProxyLinks,
     processes: NodeProcesses,
+    security: Option<ClusterSecurity>,
     /// Nodes whose disks are told to fail.
     failing_disks: [bool; NODES],
     /// The configuration is not the one that the set began with.
@@ -50,10 +52,12 @@ impl Cluster {
         directory: &Path,
         network: Network,
         parameters: &[&str],
+        security: Option<ClusterSecurity>,
     ) -> TestResult<Cluster> {
         let flags = ["--replSet", SET, "--bind_ip", "127.0.0.1", "--nounixsocket"];
         let parameters = parameters.iter().flat_map(|parameter| ["--setParameter", parameter]);
-        let flags = flags.into_iter().chain(parameters).map(str::to_owned).collect();
+        let flags = flags.into_iter().chain(parameters).map(str::to_owned);
+        let flags = flags.chain(security.iter().flat_map(ClusterSecurity::server_flags)).collect();
         let launch = NodeLaunch { binary: PathBuf::from(binary), flags };
         let own_ports = free_ports();
         let links = ProxyLinks::sound();
@@ -71,21 +75,30 @@ impl Cluster {
         for (index, port) in own_ports.iter().enumerate() {
             nodes.push(ChaosNode::new(&launch, *port, directory, &format!("node{index}"))?);
         }
-        let members =
-            own_ports.iter().map(|port| ClusterMember::at(*port)).collect::<TestResult<_>>()?;
+        let members = own_ports.iter().map(|port| ClusterMember::at(*port, security.as_ref()));
+        let members = members.collect::<TestResult<_>>()?;
         let mut cluster = Cluster {
             nodes,
             members,
             public_ports,
             links,
             processes,
+            security,
             failing_disks: [false; NODES],
             is_reconfigured: false,
         };
         cluster.start_all().await?;
         cluster.initiate().await?;
-        cluster.wait_until_whole().await?;
+        let primary = cluster.wait_until_whole().await?;
+        if cluster.security.is_some() {
+            cluster.members[primary].run("admin", ClusterSecurity::create_user()).await?;
+            cluster.wait_until_whole().await?;
+        }
         Ok(cluster)
+    }
+
+    pub(crate) fn security(&self) -> Option<&ClusterSecurity> {
+        self.security.as_ref()
     }
 
     pub(crate) fn links(&self) -> &ProxyLinks {

@@ -19,6 +19,7 @@ mod nemesis;
 mod node;
 mod proxy;
 mod scratch;
+mod security;
 mod workload;
 
 pub use chaos::{Chaos, ChaosReport};

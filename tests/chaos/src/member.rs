@@ -3,6 +3,7 @@
 //! Owns direct connections of the harness itself. They go to the node's own port, past its proxy: the
 //! harness sees what is there even while nobody else can.
 
+use crate::security::ClusterSecurity;
 use mongodb::Client;
 use mongodb::bson::{Document, doc};
 use mongodb::error::ErrorKind;
@@ -40,8 +41,8 @@ pub(crate) fn address(port: u16) -> ServerAddress {
 }
 
 impl ClusterMember {
-    pub(crate) fn at(port: u16) -> TestResult<ClusterMember> {
-        let options = ClientOptions::builder()
+    pub(crate) fn at(port: u16, security: Option<&ClusterSecurity>) -> TestResult<ClusterMember> {
+        let mut options = ClientOptions::builder()
             .hosts(vec![address(port)])
             .direct_connection(true)
             .retry_writes(false)
@@ -49,6 +50,9 @@ impl ClusterMember {
             .connect_timeout(Duration::from_secs(2))
             .server_selection_timeout(Duration::from_secs(2))
             .build();
+        if let Some(security) = security {
+            security.configure_harness(&mut options);
+        }
         let client =
             Client::with_options(options).map_err(TestFailure::during("a direct client"))?;
         Ok(ClusterMember { client, port })

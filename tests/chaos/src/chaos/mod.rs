@@ -11,6 +11,7 @@ pub use report::ChaosReport;
 use crate::cluster::{Cluster, Network};
 use crate::nemesis::{self, ChaosFault, Deck, FaultKind};
 use crate::scratch::Scratch;
+use crate::security::ClusterSecurity;
 use crate::workload::{
     CREWS, Clients, Crew, CrewAtWork, CrewShared, DATABASE, FORGETFUL_CREWS, Harvest,
     client_of_the_set,
@@ -31,6 +32,8 @@ pub struct Chaos {
     pub seed: u64,
     /// Members forget their logs at once, and need copies of each other's state; streams catch up.
     pub log_forgets: bool,
+    /// Members use a key file, clients authenticate, and all connections use TLS.
+    pub secured: bool,
 }
 
 /// How long writes may stay away when everything is healed.
@@ -54,7 +57,9 @@ impl Chaos {
             true => (FORGETFUL, FORGETFUL_CREWS),
             false => (PARAMETERS, CREWS),
         };
-        let cluster = Cluster::start(&self.quired, scratch.path(), network, parameters).await;
+        let security = self.secured.then(ClusterSecurity::new).transpose()?;
+        let cluster =
+            Cluster::start(&self.quired, scratch.path(), network, parameters, security).await;
         let mut cluster = cluster.map_err(TestFailure::during(kept(&scratch)))?;
         let shared = CrewShared::new();
         let at_work = start_working(&cluster, crews, &shared, &mut random).await;
@@ -95,6 +100,9 @@ impl Chaos {
         tokio::time::sleep(Duration::from_secs(1)).await;
         while begun.elapsed() < self.time || !report.every_kind_was_seen() {
             let (kind, fault) = drawn.pop().unwrap_or_else(|| deck.draw());
+            if kind == FaultKind::LoseDisk {
+                shared.begin_resync();
+            }
             self.one(cluster, random, report, kind, fault).await?;
             tokio::time::sleep(random.between(Duration::from_millis(700), hold_most)).await;
             if kind != FaultKind::LoseDisk && random.chance(25) {
@@ -117,6 +125,9 @@ impl Chaos {
                 // The next disk may only go when all members have everything again.
                 let what = format!("a member that was taken away did not return: {failure}");
                 report.findings.push(what);
+            }
+            if kind == FaultKind::LoseDisk {
+                shared.end_resync();
             }
             tokio::time::sleep(random.between(Duration::from_millis(200), hold_most / 2)).await;
             if !report.findings.is_empty() {
@@ -185,13 +196,13 @@ async fn start_working(
     shared: &CrewShared,
     random: &mut Random,
 ) -> TestResult<Vec<CrewAtWork>> {
-    let database = client_of_the_set(cluster.public_ports())?.database(DATABASE);
+    let database = client_of_the_set(cluster)?.database(DATABASE);
     for crew in crews {
         crew.prepare(&database).await?;
     }
     // Reads from secondaries count on it.
     cluster.wait_until_whole().await?;
-    let clients = Clients::new(cluster.public_ports())?;
+    let clients = Clients::new(cluster)?;
     Ok(crews.iter().map(|crew| crew.start(&clients, shared, random)).collect())
 }
 

@@ -51,7 +51,7 @@ impl Failover {
 
     async fn measure(&self, scratch: &Scratch) -> TestResult<FailoverStats> {
         let mut cluster =
-            Cluster::start(&self.quired, scratch.path(), Network::Direct, &[]).await?;
+            Cluster::start(&self.quired, scratch.path(), Network::Direct, &[], None).await?;
         let writer = FailoverWriter::start(cluster.public_ports())?;
         let (mut first_writes, mut crash_gaps) = (Figure::default(), Figure::default());
         let (mut step_downs, mut terminations) = (Figure::default(), Figure::default());

@@ -3,7 +3,7 @@
 //! Owns the clients' options. Retries are off, for a retry that succeeds hides what happened to the
 //! first attempt.
 
-use crate::cluster::SET;
+use crate::cluster::{Cluster, SET};
 use crate::member;
 use mongodb::Client;
 use mongodb::options::{Acknowledgment, ClientOptions, WriteConcern};
@@ -27,10 +27,11 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    pub(crate) fn new(ports: &[u16]) -> TestResult<Clients> {
-        let of_the_set = (0..2).map(|_| client_of_the_set(ports)).collect::<TestResult<_>>()?;
+    pub(crate) fn new(cluster: &Cluster) -> TestResult<Clients> {
+        let of_the_set = (0..2).map(|_| client_of_the_set(cluster)).collect::<TestResult<_>>()?;
         let of_one_node =
-            ports.iter().map(|port| client_of_one_node(*port)).collect::<TestResult<_>>()?;
+            cluster.public_ports().iter().map(|port| client_of_one_node(cluster, *port));
+        let of_one_node = of_one_node.collect::<TestResult<_>>()?;
         Ok(Clients { of_the_set, of_one_node })
     }
 
@@ -44,7 +45,8 @@ impl Clients {
 }
 
 /// A client of the whole set, as applications configure it: majority writes.
-pub(crate) fn client_of_the_set(ports: &[u16]) -> TestResult<Client> {
+pub(crate) fn client_of_the_set(cluster: &Cluster) -> TestResult<Client> {
+    let ports = cluster.public_ports();
     let options = ClientOptions::builder()
         .hosts(ports.iter().map(|port| member::address(*port)).collect::<Vec<_>>())
         .repl_set_name(SET.to_owned())
@@ -55,11 +57,11 @@ pub(crate) fn client_of_the_set(ports: &[u16]) -> TestResult<Client> {
         .server_selection_timeout(Duration::from_secs(3))
         .write_concern(majority())
         .build();
-    Client::with_options(options).map_err(TestFailure::during("a client of the set"))
+    connect(cluster, options)
 }
 
 /// A client that believes in one node, primary or not.
-fn client_of_one_node(port: u16) -> TestResult<Client> {
+fn client_of_one_node(cluster: &Cluster, port: u16) -> TestResult<Client> {
     let options = ClientOptions::builder()
         .hosts(vec![member::address(port)])
         .direct_connection(true)
@@ -70,7 +72,14 @@ fn client_of_one_node(port: u16) -> TestResult<Client> {
         .server_selection_timeout(Duration::from_secs(1))
         .write_concern(majority())
         .build();
-    Client::with_options(options).map_err(TestFailure::during("a client of one node"))
+    connect(cluster, options)
+}
+
+fn connect(cluster: &Cluster, mut options: ClientOptions) -> TestResult<Client> {
+    if let Some(security) = cluster.security() {
+        security.configure_worker(&mut options);
+    }
+    Client::with_options(options).map_err(TestFailure::during("creating a client"))
 }
 
 fn majority() -> WriteConcern {

@@ -33,20 +33,40 @@ const DUPLICATE_KEY: i32 = 11000;
 /// How an error begins that no fault explains.
 const UNEXPECTED: &str = "unexpected: ";
 
-/// Codes that a set under such treatment may answer with: not primary, stepping down, shutting down,
-/// interrupted, out of time, write concern not satisfied, a cursor or a past state that went with its
-/// member, the log of a member that got a copy and knows nothing from before it.
-const EXPECTED: &[i32] = &[
-    10107, 13435, 13436, 11000, 189, 91, 11600, 11602, 50, 262, 64, 100, 134, 11601, 43, 239, 234,
-    286,
+/// Codes that faults explain in any workload: not primary, stepping down, shutting down, interrupted, timed
+/// out, write or read concern not satisfied, and a cursor that was lost with its member.
+const EXPECTED: &[i32] =
+    &[10107, 13435, 13436, 189, 91, 11600, 11602, 50, 262, 64, 100, 134, 11601, 43];
+
+/// Codes that are expected only in the named workloads.
+const EXPECTED_IN: &[(i32, &[&str])] = &[
+    // Concurrent upserts, and inserts that compete for a unique value.
+    (
+        DUPLICATE_KEY,
+        &["tallies", "registers", "unique values", "transfers", "lists", "sessions", "copies"],
+    ),
+    // SnapshotTooOld: the second read went to a member that restarted after the first.
+    (239, &["snapshots"]),
+    // RetryChangeStream and ChangeStreamHistoryLost: the member's state was replaced by a copy.
+    (234, &["changes", "copies"]),
+    (286, &["changes", "copies"]),
 ];
 
+/// WriteConflict and NoSuchTransaction.
+const ABORTS_TRANSACTION: &[i32] = &[112, 251];
+
+/// Whether a fault or a concurrent transaction explains this error of a transaction.
+pub(crate) fn is_expected_in_transaction(error: &Error) -> bool {
+    ABORTS_TRANSACTION.iter().any(|code| refused_with(error, *code))
+        || !told_by("", error).starts_with(UNEXPECTED)
+}
+
 impl<T> WorkloadOutcome<T> {
-    pub(crate) fn of(result: mongodb::error::Result<T>) -> WorkloadOutcome<T> {
+    pub(crate) fn of(workload: &str, result: mongodb::error::Result<T>) -> WorkloadOutcome<T> {
         match result {
             Ok(value) => WorkloadOutcome::Ok(value),
             Err(error) => {
-                let told = told_by(&error);
+                let told = told_by(workload, &error);
                 if surely_not_done(&error) {
                     WorkloadOutcome::Failed(told)
                 } else {
@@ -112,24 +132,24 @@ fn surely_not_done(error: &Error) -> bool {
 }
 
 /// A word or a code, and never what differs between two errors of one sort.
-fn told_by(error: &Error) -> String {
+fn told_by(workload: &str, error: &Error) -> String {
     match error.kind.as_ref() {
-        ErrorKind::Command(refusal) => coded("command", refusal.code, &refusal.message),
+        ErrorKind::Command(refusal) => coded(workload, "command", refusal.code, &refusal.message),
         ErrorKind::Write(WriteFailure::WriteError(refusal)) => {
-            coded("write", refusal.code, &refusal.message)
+            coded(workload, "write", refusal.code, &refusal.message)
         }
         ErrorKind::Write(WriteFailure::WriteConcernError(refusal)) => {
-            coded("write concern", refusal.code, &refusal.message)
+            coded(workload, "write concern", refusal.code, &refusal.message)
         }
         ErrorKind::InsertMany(refusals) => {
             let concern = refusals.write_concern_error.iter().map(|e| (e.code, &e.message));
             let errors = refusals.write_errors.iter().flatten().map(|e| (e.code, &e.message));
-            coded_first("insert many", errors.chain(concern), error)
+            coded_first(workload, "insert many", errors.chain(concern), error)
         }
         ErrorKind::BulkWrite(refusals) => {
             let concern = refusals.write_concern_errors.iter().map(|e| (e.code, &e.message));
             let errors = refusals.write_errors.values().map(|e| (e.code, &e.message));
-            coded_first("bulk", errors.chain(concern), error)
+            coded_first(workload, "bulk", errors.chain(concern), error)
         }
         ErrorKind::ServerSelection { .. } => "no server to be found".to_owned(),
         ErrorKind::ConnectionPoolCleared { .. } => "connections given up".to_owned(),
@@ -140,6 +160,7 @@ fn told_by(error: &Error) -> String {
 
 /// The first of several refusals; without one the cause is the error's source.
 fn coded_first<'e>(
+    workload: &str,
     what: &str,
     mut refusals: impl Iterator<Item = (i32, &'e String)>,
     error: &Error,
@@ -149,14 +170,16 @@ fn coded_first<'e>(
         boxed.or_else(|| source.downcast_ref::<Error>())
     });
     match (refusals.next(), source) {
-        (Some((code, message)), _) => coded(what, code, message),
-        (None, Some(source)) => told_by(source),
+        (Some((code, message)), _) => coded(workload, what, code, message),
+        (None, Some(source)) => told_by(workload, source),
         (None, None) => format!("{UNEXPECTED}{error}"),
     }
 }
 
-fn coded(what: &str, code: i32, message: &str) -> String {
-    if EXPECTED.contains(&code) {
+fn coded(workload: &str, what: &str, code: i32, message: &str) -> String {
+    let applies =
+        |(expected, names): &(i32, &[&str])| *expected == code && names.contains(&workload);
+    if EXPECTED.contains(&code) || EXPECTED_IN.iter().any(applies) {
         format!("{what} error {code}")
     } else {
         format!("{UNEXPECTED}{what} error {code}: {message}")

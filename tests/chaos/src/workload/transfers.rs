@@ -100,7 +100,7 @@ async fn transfer(worker: &mut Worker) -> TransferEvent {
     let moving = async move {
         let mut session = client.start_session().await?;
         match unless_transient(write(&mut session, &wanted, turn, token).await)? {
-            Some(()) => Ok(commit(&mut session).await),
+            Some(()) => commit(&mut session).await,
             None => Ok(ClientKnowledge::Refused),
         }
     };

@@ -4,6 +4,7 @@
 
 use super::{OutcomeCounts, WorkloadOutcome};
 use mongodb::bson::Document;
+use mongodb::error::ErrorKind;
 use mongodb::{Client, Collection, Database};
 use quire_tests::Random;
 use std::future::Future;
@@ -31,6 +32,8 @@ pub(crate) struct CrewShared {
     last_acknowledged: Arc<AtomicU64>,
     /// The longest time without one.
     longest_outage: Arc<AtomicU64>,
+    /// When a wiped member last finished its initial sync; `u64::MAX` while one is in progress.
+    resynced: Arc<AtomicU64>,
 }
 
 impl CrewShared {
@@ -41,7 +44,17 @@ impl CrewShared {
             next_value: Arc::new(AtomicI64::new(1)),
             last_acknowledged: Arc::default(),
             longest_outage: Arc::default(),
+            resynced: Arc::default(),
         }
+    }
+
+    /// A member is about to lose its data, users included, so logins to it may fail.
+    pub(crate) fn begin_resync(&self) {
+        self.resynced.store(u64::MAX, Ordering::Relaxed);
+    }
+
+    pub(crate) fn end_resync(&self) {
+        self.resynced.store(self.now(), Ordering::Relaxed);
     }
 
     pub(crate) fn stop(&self) {
@@ -131,8 +144,15 @@ impl Worker {
         operation: &'static str,
         running: impl Future<Output = mongodb::error::Result<T>>,
     ) -> WorkloadOutcome<T> {
+        let called = self.shared.now();
         let outcome = match tokio::time::timeout(PATIENCE, running).await {
-            Ok(result) => WorkloadOutcome::of(result),
+            Ok(Err(error))
+                if matches!(*error.kind, ErrorKind::Authentication { .. })
+                    && called <= self.shared.resynced.load(Ordering::Relaxed) =>
+            {
+                WorkloadOutcome::Unknown("login to a member in initial sync".to_owned())
+            }
+            Ok(result) => WorkloadOutcome::of(self.workload, result),
             Err(_) => WorkloadOutcome::Unknown("no answer in time".to_owned()),
         };
         self.counts.count(self.workload, operation, &outcome);

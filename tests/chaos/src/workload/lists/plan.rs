@@ -125,7 +125,7 @@ async fn transact(
     }
     // From here on it may take effect, whoever hears of it.
     attempt.told = ClientKnowledge::Nothing;
-    attempt.told = commit(session).await;
+    attempt.told = commit(session).await?;
     Ok(())
 }
 
