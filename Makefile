@@ -43,6 +43,9 @@ PACKAGES ?= $(QUIRE_CACHE)/packages
 ALSO_FOR ?=
 # A folder of questions with MongoDB's answers. `make test` asks them where it is there: see tests/drivers/answers.
 ANSWERS ?= $(wildcard ../shared/conformance/answers)
+# The suites of tests/drivers/run that `make test` runs; `make suite-NAME` runs one against the last build.
+SUITES := python older_python node unified unified_timeouts mongosh django django_atomic beanie parse socketio \
+	anywhere packages harnesses projects readme security scaling recovery differential
 FUZZ_SECONDS ?= 60
 # For `make sim`: how long, or a seed to run again with a line for everything that happens.
 SIM_SECONDS ?= 60
@@ -56,6 +59,8 @@ IDLE_CONNECTIONS ?= 10000
 CHAOS_SECONDS ?= 900
 # With FORGETFUL=yes logs forget at once, and change streams catch up.
 FORGETFUL ?=
+# With SECURED=yes members use a key file, clients authenticate, and all connections use TLS.
+SECURED ?=
 CHAOS_SEED ?=
 ROUNDS ?= 50
 # For `make bench`: workloads by name (all of them unless given), and more flags (see --help).
@@ -65,7 +70,7 @@ BENCH_ARGS ?=
 
 .PHONY: help try run build install uninstall test test-rust test-drivers bench bench-compare chaos failover sim \
 	lint fmt fuzz kill-loop idle-connections prepare prepare-test test-deploy image image-mongosh packages \
-	hot-functions pgo
+	hot-functions pgo test-secured-node test-answers
 
 help:
 	@echo "make try     build in minutes, and start the server on 127.0.0.1:27017 with its data in memory"
@@ -86,7 +91,7 @@ help:
 	@echo "make image-mongosh    the same with a shell and mongosh, as quire-mongosh:8.0, for testcontainers"
 	@echo "make packages    put the server into packages for npm, pip, Maven, Go, cargo, dpkg and rpm, in $(PACKAGES)"
 	@echo "make chaos             kill, pause and cut off members of a set under load for $(CHAOS_SECONDS) seconds;"
-	@echo "                       CHAOS_SECONDS= and CHAOS_SEED= choose others"
+	@echo "                       CHAOS_SECONDS= and CHAOS_SEED= choose others; SECURED=yes adds users and TLS"
 	@echo "make failover          measure how long nobody can write when the primary goes; ROUNDS=$(ROUNDS)"
 	@echo "make idle-connections  hold $(IDLE_CONNECTIONS) connections and print what each costs"
 
@@ -123,12 +128,14 @@ install: build
 uninstall:
 	rm -f "$(PREFIX)/bin/quired"
 
-test: prepare-test test-rust test-drivers test-deploy
+# A failure does not stop the remaining suites; make names each one that failed.
+test: prepare-test
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 test-rust test-drivers test-deploy
 
 # The tests of whole servers start the daemon that ships, so it is built first.
 test-rust: prepare-test
 	deploy/build
-	cargo test --release --locked --workspace --features quire-documents/rocks
+	cargo test --release --locked --workspace --features quire-documents/rocks --no-fail-fast
 
 # Kills the server under its writers, KILL_ROUNDS times, and prints what that gave.
 kill-loop: build
@@ -140,25 +147,16 @@ idle-connections: build
 	QUIRE_IDLE_CONNECTIONS=$(IDLE_CONNECTIONS) cargo test --release --locked -p quire-tests \
 		--test system -- an_idle_connection_costs_little --nocapture
 
-test-drivers: prepare-test
-	deploy/build
-	tests/drivers/run python
-	tests/drivers/run older_python
-	tests/drivers/run node
-	tests/drivers/run unified
-	tests/drivers/run unified_timeouts
-	tests/drivers/run mongosh
-	tests/drivers/run django
-	tests/drivers/run django_atomic
-	tests/drivers/run beanie
-	tests/drivers/run parse
-	tests/drivers/run socketio
-	tests/drivers/run anywhere
-	tests/drivers/run packages
-	tests/drivers/run harnesses
-	tests/drivers/run projects
-	tests/drivers/run readme
+test-drivers: build prepare-test
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(SUITES:%=suite-%) test-secured-node test-answers
+
+suite-%:
+	tests/drivers/run $*
+
+test-secured-node:
 	QUIRE_GUARDED=yes tests/drivers/run node
+
+test-answers:
 	PYTHONDONTWRITEBYTECODE=1 python3 -m unittest discover tests/answers
 	$(if $(ANSWERS),tests/drivers/run answers "$(ANSWERS)",@echo "NOT TESTED without ANSWERS: MongoDB's recorded answers")
 
@@ -212,7 +210,7 @@ chaos: prepare
 	cargo build --release --locked -p quire-chaos
 	"$(CARGO_TARGET_DIR)/release/quire-chaos" chaos --quired "$(QUIRE_BIN)" \
 		--directory "$(QUIRE_CACHE)/chaos" --seconds $(CHAOS_SECONDS) \
-		$(if $(CHAOS_SEED),--seed $(CHAOS_SEED)) $(if $(FORGETFUL),--forgetful)
+		$(if $(CHAOS_SEED),--seed $(CHAOS_SEED)) $(if $(FORGETFUL),--forgetful) $(if $(SECURED),--secured)
 
 # Beside etcd, when it is installed (Debian: etcd-server).
 failover: prepare
