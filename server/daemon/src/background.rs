@@ -10,7 +10,7 @@ use crate::shutdown::Shutdown;
 use quire_bson::doc;
 use quire_execution::DiskRoom;
 use quire_service::access::keep_provider_keys;
-use quire_service::{DiskSpace, Server};
+use quire_service::{DiskSpace, Parameters, Server};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,6 +91,18 @@ pub(crate) fn spawn(shutdown: &Arc<Shutdown>, work: impl Future<Output = ()> + S
             () = work => {}
         }
     });
+}
+
+/// Sleeps for the interval that a parameter sets. A change of the parameter applies to the current sleep.
+async fn sleep_for(parameters: &Parameters, interval: fn(&Parameters) -> Duration) {
+    let started = tokio::time::Instant::now();
+    loop {
+        let seen = parameters.changed().generation();
+        tokio::select! {
+            () = tokio::time::sleep(interval(parameters).saturating_sub(started.elapsed())) => return,
+            () = parameters.changed().changed_since(seen) => {}
+        }
+    }
 }
 
 async fn follow_changes(server: Arc<Server>) {
@@ -184,7 +196,7 @@ async fn make_durable(server: Arc<Server>) {
 
 async fn expire(server: Arc<Server>) {
     loop {
-        tokio::time::sleep(server.parameters.cursor_monitor_interval()).await;
+        sleep_for(&server.parameters, Parameters::cursor_monitor_interval).await;
         server.expire_idle();
     }
 }
@@ -222,7 +234,7 @@ async fn refresh_sessions(server: Arc<Server>) {
 
 async fn delete_expired(server: Arc<Server>) {
     loop {
-        tokio::time::sleep(server.parameters.ttl_monitor_sleep()).await;
+        sleep_for(&server.parameters, Parameters::ttl_monitor_sleep).await;
         if server.parameters.ttl_monitor_enabled() {
             server.ttl_pass().await;
         }
@@ -243,7 +255,7 @@ async fn trim_capped(server: Arc<Server>) {
 
 async fn forget_sessions(server: Arc<Server>) {
     loop {
-        tokio::time::sleep(server.parameters.session_refresh_interval()).await;
+        sleep_for(&server.parameters, Parameters::session_refresh_interval).await;
         server.forget_sessions().await;
     }
 }

@@ -35,6 +35,10 @@ impl Connections {
         Listed { connections: self.clone(), id: client.id, end: receiver }
     }
 
+    pub(crate) fn clients(&self) -> Vec<Arc<Client>> {
+        self.open.lock().values().map(|open| open.client.clone()).collect()
+    }
+
     /// Ends those of clients; other members keep theirs.
     pub(crate) fn close_all(&self) {
         let ended: Vec<Open> = {

@@ -121,6 +121,10 @@ impl Host for ProcessHost {
         }
     }
 
+    fn clients(&self) -> Vec<Arc<quire_service::Client>> {
+        self.connections.clients()
+    }
+
     fn close_connections(&self) {
         self.connections.close_all();
     }

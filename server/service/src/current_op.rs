@@ -15,16 +15,17 @@ use crate::server::Context;
 use crate::sessions::{SessionKey, lsid_of};
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_errors::{CommandError, Result};
+use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The bytes of a command that is shown in short.
 const SHORT_BYTES_MAX: usize = 1_000;
 
-/// What is to be shown. Options about connections and shards are accepted: there are none to choose
-/// between.
+/// What is to be shown. Options about shards are accepted and have no effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CurrentOpFilter {
+    pub idle_connections: bool,
     pub idle_cursors: bool,
     pub truncate: bool,
     /// Those of all users, and not only of who asks.
@@ -45,9 +46,13 @@ impl CurrentOpFilter {
         let mut shown = CurrentOpFilter::default();
         for element in spec {
             let name = element.key();
-            let known = ["idleConnections", "localOps", "backtrace"];
+            let known = ["localOps", "backtrace", "targetAllNodes"];
             let flag = match (name, element.value()) {
-                ("targetAllNodes", _) => continue,
+                ("targetAllNodes", RawValue::Boolean(true)) => {
+                    let message =
+                        "$currentOp supports targetAllNodes parameter only for sharded clusters";
+                    return Err(CommandError::failed_to_parse(message));
+                }
                 (name, RawValue::Boolean(flag)) if HEEDED.contains(&name) => flag,
                 (name, RawValue::Boolean(flag)) if known.contains(&name) => flag,
                 (name, wrong) if known.contains(&name) || HEEDED.contains(&name) => {
@@ -64,6 +69,7 @@ impl CurrentOpFilter {
                 }
             };
             match name {
+                "idleConnections" => shown.idle_connections = flag,
                 "idleCursors" => shown.idle_cursors = flag,
                 "truncateOps" => shown.truncate = flag,
                 "allUsers" => shown.all_users = flag,
@@ -76,7 +82,8 @@ impl CurrentOpFilter {
 }
 
 /// The options that make a difference.
-const HEEDED: [&str; 4] = ["allUsers", "idleCursors", "idleSessions", "truncateOps"];
+const HEEDED: [&str; 5] =
+    ["allUsers", "idleConnections", "idleCursors", "idleSessions", "truncateOps"];
 
 /// Running operations, sessions that keep a transaction open, and idle cursors when they are asked for.
 pub fn documents(context: &Context<'_>, shown: CurrentOpFilter) -> Vec<DocBuf> {
@@ -86,6 +93,13 @@ pub fn documents(context: &Context<'_>, shown: CurrentOpFilter) -> Vec<DocBuf> {
     operations.retain(|operation| is_shown(operation.client.login.digest()));
     let mut documents: Vec<DocBuf> =
         operations.iter().map(|operation| describe(context, operation, bytes_max)).collect();
+    if shown.idle_connections {
+        let active: HashSet<i64> = operations.iter().map(|operation| operation.client.id).collect();
+        let clients = context.server.host.clients().into_iter();
+        let idle = clients
+            .filter(|client| !active.contains(&client.id) && is_shown(client.login.digest()));
+        documents.extend(idle.map(|client| describe_idle_connection(context, &client)));
+    }
     if shown.idle_cursors {
         context.server.cursors.for_each_idle(|cursor| {
             if is_shown(cursor.owner) {
@@ -154,6 +168,17 @@ fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> D
         });
     }
     append_no_locks(&mut b);
+    b.finish()
+}
+
+fn describe_idle_connection(context: &Context<'_>, client: &Client) -> DocBuf {
+    let mut b = DocBuilder::new();
+    b.append_str("type", "op");
+    b.append_str("host", &context.server.facts.address());
+    b.append_str("desc", &client.name());
+    append_client(&mut b, client);
+    b.append_bool("active", false);
+    b.append_str("currentOpTime", &time_text(context.server.now_millis()));
     b.finish()
 }
 

@@ -3,11 +3,13 @@
 //! Owns the one trait through which the clock, timers, log lines and the end of the process reach
 //! the handlers, so that nothing here names a runtime or the operating system.
 
+use crate::client::Client;
 use crate::clock_dial::ClockSetting;
 use crate::encryption::TlsHost;
 use quire_bson::{DocBuf, Document};
 use quire_consensus::Retention;
 use quire_execution::wait::BoxedFuture;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 /// How a `shutdown` command wants the process to end.
@@ -131,6 +133,11 @@ pub trait Host: Send + Sync {
     fn shut_down(&self, request: ShutdownRequest);
 
     fn connections(&self) -> ConnectionCounts;
+
+    /// The clients of all open connections. A host without sockets has none.
+    fn clients(&self) -> Vec<Arc<Client>> {
+        Vec::new()
+    }
 
     /// Closes the connections of all clients; those of other members stay.
     fn close_connections(&self);

@@ -24,6 +24,7 @@ use crate::persona::Persona;
 use parking_lot::RwLock;
 use quire_bson::{Bson, RawValue};
 use quire_errors::{Code, CommandError, Result};
+use quire_execution::wait::Signal;
 use quire_failpoints::FailPoints;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,6 +41,8 @@ pub struct Parameters {
     warnings: Vec<String>,
     failpoints: Arc<FailPoints>,
     asked_always: AskedAlways,
+    /// Notified after each `setParameter`.
+    changed: Signal,
 }
 
 /// The values that every request asks for, for which a lock would be too dear.
@@ -118,6 +121,7 @@ impl Parameters {
             warnings: Vec::new(),
             failpoints: Arc::default(),
             asked_always,
+            changed: Signal::default(),
         }
     }
 }
@@ -238,11 +242,18 @@ impl Parameters {
         encryption::keep_in_step(&mut values, name, &value);
         self.asked_always.note(name, &value);
         let was = values.insert(name.to_owned(), value);
+        drop(values);
+        self.changed.notify();
         let warning = match self.find(name) {
             Some(known) => known.warning.map(str::to_owned),
             None => Some(foreign::warning(name)),
         };
         (was, warning)
+    }
+
+    /// Notified whenever a parameter is set, so that periodic tasks can reread their intervals.
+    pub fn changed(&self) -> &Signal {
+        &self.changed
     }
 
     fn whole(&self, parameter: &Parameter) -> i64 {

@@ -1,7 +1,7 @@
 //! Records of operations in `system.profile`.
 //!
-//! Owns the form of a record, and writing it through the same path as any other document. Nothing
-//! that concerns the collection itself is recorded, or one record would cause the next.
+//! Owns the form of a record, and writing it through the same path as any other document. Writing
+//! a record is not a command, so one record never causes the next.
 
 use crate::client::Client;
 use crate::redaction;
@@ -48,11 +48,11 @@ pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namesp
 /// Writes a record into the database that it is about. That it cannot be written is no fault of what it
 /// tells of.
 pub async fn write(context: &Context<'_>, reported: &Reported<'_>) {
-    let Some((database, collection)) = reported.namespace.split_once('.') else { return };
+    let Some((database, _)) = reported.namespace.split_once('.') else { return };
     // While writes are held for a backup, the command that releases them must not wait for them.
     // Nor can anything be written on a member that is not primary.
     let server = context.server;
-    if collection == COLLECTION || server.group.sequencer.holds() > 0 || !server.takes_writes() {
+    if server.group.sequencer.holds() > 0 || !server.takes_writes() {
         return;
     }
     let record = record(context, reported);

@@ -9,6 +9,7 @@ use crate::redaction::HIDDEN;
 use crate::reported::{FinishedCommand, FinishedStatement, Reported, WorkDone};
 use crate::server::Context;
 use crate::{json, recording, redaction};
+use quire_bson::DocBuilder;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -70,6 +71,14 @@ impl StatementTimer {
         let took = self.began.elapsed();
         let Some(interest) = Interest::of(context, database, took, true) else { return };
         let mut statement = describe();
+        if let Some(comment) = context.body().get("comment") {
+            let mut document = DocBuilder::new();
+            statement.document.as_raw().iter().for_each(|field| {
+                document.append_element(field);
+            });
+            document.append("comment", comment);
+            statement.document = document.finish();
+        }
         statement.took = took;
         statement.work = WorkDone::of(&context.operation.figures).since(self.before);
         Box::pin(tell(context, &Reported::of_statement(context, &statement), interest)).await;

@@ -46,8 +46,8 @@ impl ReadView {
         Ok(hash.finalize().into())
     }
 
-    /// Covers a collection's documents in the order of their `_id`, one behind the other. Stops
-    /// with nothing when `go_on` says so, which is asked at every document.
+    /// Covers a collection's documents in `_id` order, or in insertion order if it is capped, as
+    /// MongoDB does. Returns `None` as soon as `go_on` returns false.
     pub fn documents_hash(
         &self,
         collection: &Collection,
@@ -56,7 +56,8 @@ impl ReadView {
         let mut hash = Md5::new();
         let mut stopped = false;
         // Rows that lie in the order of their arrival are reached through the index on `_id`.
-        match collection.id_index().filter(|index| index.place == IndexPlace::Entries) {
+        let by_id = collection.id_index().filter(|_| collection.capped().is_none());
+        match by_id.filter(|index| index.place == IndexPlace::Entries) {
             None => {
                 self.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |_, row| {
                     hash.update(row.doc.as_bytes());

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from datetime import datetime
 from typing import Any
 
 import guard
@@ -220,3 +221,41 @@ def test_the_profiler_writes_what_was_done(database: Any) -> None:
     assert entry["nreturned"] == 1
     assert "millis" in entry
     assert "ts" in entry
+
+
+def test_profile_records_comments_of_writes_and_reads_of_itself(collection: Things) -> None:
+    database = collection.database
+    collection.insert_one({"_id": 1})
+    database.command("profile", 2)
+    collection.update_one({"_id": 1}, {"$set": {"a": 1}}, comment="change")
+    collection.delete_one({"_id": 1}, comment={"why": "remove"})
+    database["system.profile"].find_one({}, comment="read")
+    database.command("profile", 0)
+    comments = [entry["command"].get("comment") for entry in database["system.profile"].find()]
+    assert comments == ["change", {"why": "remove"}, "read"]
+
+
+def test_lowering_the_ttl_interval_takes_effect_at_once() -> None:
+    with Quired("--setParameter", "ttlMonitorSleepSecs=86400") as server, server.client() as client:
+        client.db.events.create_index("at", expireAfterSeconds=0)
+        client.db.events.insert_one({"at": datetime(2000, 1, 1)})
+        client.admin.command("setParameter", ttlMonitorSleepSecs=1)
+        until(lambda: client.db.events.count_documents({}) == 0, "expiry", timeout=60.0)
+
+
+def test_current_op_lists_idle_connections_on_request(server: Quired, client: Client) -> None:
+    def idle(options: Document) -> list[Document]:
+        match = {"$match": {"appName": "idler", "active": False}}
+        return list(client.admin.aggregate([{"$currentOp": {"allUsers": True, **options}}, match]))
+
+    with server.client(appName="idler") as idler:
+        idler.admin.command("ping")
+        assert idle({"idleConnections": True}) != []
+        assert idle({}) == []
+
+
+def test_diagnostic_commands_accept_what_mongod_accepts(client: Client, collection: Things) -> None:
+    collection.insert_one({})
+    client.admin.command("hello", fieldOfANewerDriver=1)
+    assert collection.name in collection.database.command("dbhash")["collections"]
+    assert len(list(collection.aggregate([{"$collStats": {"storageStats": {"unknown": 1}}}]))) == 1

@@ -86,6 +86,14 @@ pub fn stage(
     let count = arguments.optional_doc("count")?;
     let scans = arguments.optional_doc("queryExecStats")?;
     arguments.finish()?;
+    if let Some(options) = [count, scans].into_iter().flatten().find(|options| !options.is_empty())
+    {
+        let options = quire_bson::shell_value(RawValue::Document(options));
+        return Err(CommandError::location(
+            31170,
+            format!("expected an empty object, but got {options}"),
+        ));
+    }
     let server = context.server;
     let mut b = DocBuilder::new();
     let collection = asked.collection.as_deref();
@@ -147,7 +155,7 @@ fn scale_of(storage: RawDoc<'_>) -> Result<u64> {
     arguments.flag("verbose")?;
     arguments.flag("waitForLock")?;
     arguments.flag("numericOnly")?;
-    arguments.finish()?;
+    // MongoDB ignores unknown fields here.
     Ok(scale)
 }
 

@@ -37,7 +37,13 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let filter = filter(context)?;
     let mut matching = Vec::new();
     let own = context.body().get(OWN).is_some_and(is_true);
-    let shown = CurrentOpFilter { truncate: true, all_users: !own, ..CurrentOpFilter::default() };
+    let idle_connections = context.body().get("$all").is_some_and(is_true);
+    let shown = CurrentOpFilter {
+        idle_connections,
+        truncate: true,
+        all_users: !own,
+        ..CurrentOpFilter::default()
+    };
     for document in current_op::documents(context, shown) {
         if filter.matches(document.as_raw())? {
             matching.push(document);

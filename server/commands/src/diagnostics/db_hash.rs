@@ -23,7 +23,8 @@ pub const COMMAND: Command = Command::new(
     Authorization::On(Resource::Database, &[PrivilegeAction::DbHash]),
     DataUse::Inspects,
     Handler::Later(|context| Box::pin(run(context))),
-);
+)
+.also_called(&["dbhash"]);
 
 /// Collections of the server that members share, so that they have to agree.
 const SHARED_SYSTEM: [&str; 7] = [
@@ -145,11 +146,11 @@ mod tests {
     use quire_bson::{Bson, Document, doc};
     use quire_rig::Rig;
 
-    /// Computed elsewhere, over the documents' bytes in the order of their `_id`.
+    /// Computed elsewhere, over the documents' bytes in `_id` order, and in insertion order if capped.
     const OF_ONE_TO_THREE: &str = "a22bb8df9a87aaaee6399cf424b21c38";
-    const OF_SEVEN_AND_EIGHT: &str = "8af89aec6618000a980823b0b044bff7";
+    const OF_EIGHT_AND_SEVEN: &str = "ea87b6c8e2200d3f3d207a68eade8c08";
     const OF_NOTHING: &str = "d41d8cd98f00b204e9800998ecf8427e";
-    const OF_ALL: &str = "1f9bf7351079acc3ed45f4cf0f1467a8";
+    const OF_ALL: &str = "3d1cc309596ffa3b7e26ec39f321c353";
 
     fn insert(rig: &Rig, collection: &str, ids: &[i32]) {
         let documents: Vec<Document> =
@@ -169,11 +170,11 @@ mod tests {
     }
 
     #[test]
-    fn the_digests_are_those_of_the_documents_in_the_order_of_their_ids() {
+    fn digests_follow_id_order_except_in_capped_collections() {
         let rig = rig();
         let names = ["a", "b", "capped"];
         let reply = rig.ok("db", doc! {"dbHash": 1, "collections": names.to_vec()});
-        let expected = doc! {"a": OF_ONE_TO_THREE, "b": OF_NOTHING, "capped": OF_SEVEN_AND_EIGHT};
+        let expected = doc! {"a": OF_ONE_TO_THREE, "b": OF_NOTHING, "capped": OF_EIGHT_AND_SEVEN};
         assert_eq!(reply.get_document("collections").unwrap(), &expected);
         assert_eq!(reply.get_str("md5").ok(), Some(OF_ALL));
         assert_eq!(reply.get_array("capped").unwrap(), &[Bson::from("capped")]);

@@ -113,8 +113,7 @@ fn parse<'a>(context: &Context<'a>) -> Result<Hello<'a>> {
     for accepted in ["loadBalanced", "forShell", "hangUpOnStepDown"] {
         args.flag(accepted)?;
     }
-    args.ignore("backpressure");
-    args.finish()?;
+    // Unknown fields are ignored, as in MongoDB: newer drivers add fields to the handshake.
     let wait = match (known, wait) {
         (None, None) => None,
         (Some(_), Some(millis)) => Some(Duration::from_millis(millis)),

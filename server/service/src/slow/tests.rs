@@ -152,7 +152,7 @@ fn records_have_a_capped_collection_that_stays_while_there_may_be_more() {
 }
 
 #[test]
-fn the_profiler_does_not_record_itself() {
+fn reads_of_the_profile_are_recorded_once_each() {
     let rig = rig();
     rig.ok("test", doc! {"profile": -1});
     rig.ok("test", doc! {"ping": 1});
@@ -163,9 +163,9 @@ fn the_profiler_does_not_record_itself() {
         "test",
         doc! {"aggregate": "system.profile", "pipeline": pipeline.to_vec(), "cursor": {}},
     );
-    assert_eq!(records(&rig), []);
-    rig.ok("test", doc! {"find": "c", "filter": {"a": 1}});
-    assert_eq!(records(&rig).len(), 1);
+    let records = records(&rig);
+    let namespaces: Vec<_> = records.iter().map(|record| record.get_str("ns").unwrap()).collect();
+    assert_eq!(namespaces, ["test.system.profile"; 3]);
 }
 
 /// How often each index was used.

@@ -156,7 +156,8 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
         // What is told of a collection was not kept, however long ago it was.
         Some(name)
             if LOCAL_ONLY.contains(&name) && level != ReadConcernLevel::Local
-                || level == ReadConcernLevel::Snapshot && name != "$documents" =>
+                || level == ReadConcernLevel::Snapshot
+                    && !matches!(name, "$documents" | "$collStats") =>
         {
             refuse(format!(
                 "Aggregation stage {name} cannot run with a readConcern other than 'local'"
