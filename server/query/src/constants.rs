@@ -9,6 +9,7 @@ use crate::workspace::Workspace;
 use quire_bson::Bson;
 use quire_collation::ValueOrder;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What a query may know of the world. The leader resolves it once per command, so evaluating the
 /// same query over the same documents always gives the same result.
@@ -32,6 +33,11 @@ pub struct Constants {
     pub inner_stages: usize,
     /// Seeds `$rand`, `$sampleRate`, `$sample` and the like, each differently.
     pub random: RandomStream,
+    /// Within a `$lookup`: set once a random operator has been parsed, so that the result is not cached. Clones
+    /// share it, because the stages of a view are parsed only when the view is opened.
+    pub uses_randomness: Option<Arc<AtomicBool>>,
+    /// An error in a constant expression is raised when the expression is evaluated, not when it is parsed.
+    pub defers_constant_errors: bool,
     /// By which values are compared, sorted and gathered.
     pub order: ValueOrder,
     pub vocabulary: Vocabulary,
@@ -46,6 +52,19 @@ pub struct Constants {
 }
 
 impl Constants {
+    /// Returns an independent stream for one random operator, and records that the query has one.
+    pub(crate) fn random_stream(&self) -> RandomStream {
+        if let Some(flag) = &self.uses_randomness {
+            flag.store(true, Ordering::Relaxed);
+        }
+        self.random.clone()
+    }
+
+    /// Whether [`Constants::random_stream`] has been called within the enclosing `$lookup`.
+    pub(crate) fn is_random(&self) -> bool {
+        self.uses_randomness.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
+    }
+
     /// A variable that the command gave a value to; its value may be missing.
     pub(crate) fn variable(&self, name: &str) -> Option<&Option<Bson>> {
         self.variables.iter().rev().find(|(known, _)| known == name).map(|(_, value)| value)

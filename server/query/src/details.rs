@@ -9,6 +9,9 @@ pub(crate) const TEXT_SCORE: &str = "textScore";
 pub(crate) const DISTANCE: &str = "geoNearDistance";
 pub(crate) const NEAREST_PLACE: &str = "geoNearPoint";
 
+/// The `$meta` name of the random number by which `$sample` chose a document.
+pub(crate) const RANDOM_VALUE: &str = "randVal";
+
 /// What a scan or a stage tells of a document when it is asked to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RowDetail {

@@ -8,7 +8,7 @@ use quire_errors::{Code, CommandError, Result};
 const COMPONENTS_MAX: usize = 200;
 
 /// Names with a dollar that old database references are made of.
-const REFERENCE_NAMES: [&str; 3] = ["$ref", "$id", "$db"];
+pub(crate) const REFERENCE_NAMES: [&str; 3] = ["$ref", "$id", "$db"];
 
 /// The components of `path`, or why it is no path.
 pub(crate) fn components(path: &str) -> Result<std::str::Split<'_, char>> {

@@ -9,13 +9,13 @@
 //! Never looks at an index and never decodes a document.
 
 use crate::Constants;
-use crate::details::{AskedDetails, DISTANCE, RowDetail, TEXT_SCORE};
+use crate::details::{AskedDetails, DISTANCE, RANDOM_VALUE, RowDetail, TEXT_SCORE};
 use crate::field_set::FieldSet;
 use crate::path::FieldPath;
 use crate::row::PipelineRow;
 use quire_bson::{RawDoc, RawValue};
 use quire_collation::ValueOrder;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 
 mod bound;
 mod key;
@@ -74,7 +74,8 @@ impl SortPattern {
             let path = element.key();
             if let RawValue::Document(spec) = element.value() {
                 let name = details.and_then(|details| asked_metadata(spec, details));
-                sort.push_metadata(name.ok_or_else(|| meta_error(spec))?);
+                // Every `$meta` sort is descending, even that by distance.
+                sort.push_metadata(name.ok_or_else(|| meta_error(spec))?, -1);
                 continue;
             }
             let direction = direction(path, element.value())?;
@@ -107,19 +108,21 @@ impl SortPattern {
     /// The nearest first, of documents that were asked to be near.
     pub fn by_distance(order: &ValueOrder) -> SortPattern {
         let mut sort = SortPattern::unsorted(order);
-        sort.push_metadata(DISTANCE);
+        sort.push_metadata(DISTANCE, 1);
         sort
     }
 
     /// Whether it is that order and nothing else.
     pub fn is_by_distance(&self) -> bool {
-        matches!(self.sources.as_slice(), [SortSource::Metadata(DISTANCE)])
+        matches!(
+            (self.sources.as_slice(), self.fields.as_slice()),
+            ([SortSource::Metadata(DISTANCE)], [(_, 1)])
+        )
     }
 
-    /// What fits best comes first, and what is nearest.
-    fn push_metadata(&mut self, name: &'static str) {
+    fn push_metadata(&mut self, name: &'static str, direction: i32) {
         // No index has a field of this name, so that none seems to be in this order.
-        self.fields.push((format!("${name}"), if name == DISTANCE { 1 } else { -1 }));
+        self.fields.push((format!("${name}"), direction));
         self.sources.push(SortSource::Metadata(name));
     }
 
@@ -223,6 +226,10 @@ fn direction(path: &str, value: RawValue<'_>) -> Result<i32> {
 /// What documents are to be sorted by, if the filter that found them knows it. It is told then.
 fn asked_metadata(spec: RawDoc<'_>, details: &AskedDetails) -> Option<&'static str> {
     let name = spec.get("$meta").and_then(RawValue::as_str).filter(|_| spec.count() == 1)?;
+    if name == RANDOM_VALUE {
+        details.add(RowDetail::RandomValue);
+        return Some(RANDOM_VALUE);
+    }
     let known = [(TEXT_SCORE, RowDetail::TextScore), (DISTANCE, RowDetail::Distance)];
     let (known, giver) = known.into_iter().find(|(known, _)| *known == name)?;
     details.has(giver).then(|| {
@@ -252,10 +259,6 @@ fn meta_error(spec: RawDoc<'_>) -> CommandError {
         Some(name @ "geoNearDistance") => CommandError::location(
             40218,
             format!("query requires {name} metadata, but it is not available"),
-        ),
-        Some(name @ "randVal") => CommandError::new(
-            Code::NotImplemented,
-            format!("sorting by {{$meta: \"{name}\"}} is not supported by this server"),
         ),
         _ => CommandError::location(
             31138,

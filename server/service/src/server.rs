@@ -433,6 +433,8 @@ impl<'a> Context<'a> {
             nesting: 0,
             inner_stages: 0,
             random: self.server.chance.of_command(&*self.server.host),
+            uses_randomness: None,
+            defers_constant_errors: false,
             order,
             vocabulary,
             clock: (vocabulary > Vocabulary::Of8_0).then(|| self.wall_clock()),

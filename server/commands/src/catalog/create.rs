@@ -23,8 +23,8 @@ use quire_service::server::Context;
 use quire_service::stable_api::{Api, check_pipeline};
 
 pub use options::{
-    LEVELS, actions, append_images, append_whole, capped_size, check_series_expiry,
-    check_validator, enumeration, expiry, read_images,
+    LEVELS, actions, append_images, append_whole, capped_size, check_encryption_is_enforced,
+    check_series_expiry, check_validator, enumeration, expiry, read_images,
 };
 
 pub const COMMAND: Command = Command::new(

@@ -13,7 +13,7 @@ pub use request::FindRequest;
 
 use super::batch::{CursorOptions, each, open_cursor};
 use super::reading::{PreparedQuery, hint, key_fields, tells_of_rows, tells_places};
-use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
+use quire_bson::{ArrayBuilder, RawDoc};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
@@ -135,17 +135,11 @@ pub fn prepare(
         return on_view::prepare(resolved, request, constants);
     }
     let filter = Arc::new(Filter::parse_query(request.filter, constants)?);
-    let (by_distance, nearest);
-    let request = match filter.is_near() && request.sort.is_empty() {
-        // What is near comes in the order of its distance unless told otherwise.
-        true => {
-            by_distance = DocBuf::from(&doc! { "distance": { "$meta": "geoNearDistance" } });
-            nearest = FindRequest { sort: by_distance.as_raw(), ..request.clone() };
-            &nearest
-        }
-        false => request,
+    // `$near` sorts by distance unless the client asks for another order.
+    let sort = match filter.is_near() && request.sort.is_empty() {
+        true => SortPattern::by_distance(&constants.order),
+        false => SortPattern::parse_with(request.sort, constants)?,
     };
-    let sort = SortPattern::parse_with(request.sort, constants)?;
     let projection = projection(request, constants)?;
     if sort.is_empty() && constants.details.has(RowDetail::SortKey) {
         return Err(CommandError::bad_value("cannot use sortKey $meta projection without a sort"));
@@ -183,14 +177,17 @@ pub fn prepare(
         && !tells_places(constants)
         && request.min.or(request.max).is_none();
     let is_sorted = choice.sorted || is_nearest;
-    let mut pipeline = pipeline(request, is_sorted, constants)?;
-    if is_sorted {
+    let wanted = request.limit.and_then(|limit| limit.checked_add(request.skip));
+    let mut pipeline = pipeline(request, is_sorted || sort.is_by_distance(), constants)?;
+    if is_sorted || sort.is_by_distance() {
         pipeline = pipeline.over_sorted(&sort, constants);
+    }
+    if !is_sorted && sort.is_by_distance() {
+        pipeline = Pipeline::nearest_first(wanted, constants).then(pipeline);
     }
     let return_key = request.return_key.then(|| key_fields(&choice).unwrap_or_default());
     let mut prepared = PreparedQuery::over(collection, choice, &filter, pipeline, constants);
     if is_nearest {
-        let wanted = request.limit.and_then(|limit| limit.checked_add(request.skip));
         prepared.query = prepared.query.nearest_first(wanted, hint.as_ref(), constants);
     }
     let record_id = request.show_record_id;

@@ -7,12 +7,13 @@ use parking_lot::Mutex;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::{ShownChange, StatementResult};
 use quire_errors::{CommandError, Result};
-use quire_execution::check_writable;
 use quire_execution::writes::{self, FoundAndModified, Selection, UpdateStatement};
+use quire_execution::{check_writable, filter_for};
+use quire_query::expression::Env;
 use quire_query::filter::Filter;
 use quire_query::projection::{Projection, ProjectionMode};
-use quire_query::update::{Update, UpdateOptions};
-use quire_query::{Constants, ValueOrder};
+use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
+use quire_query::{Constants, PipelineRow, ValueOrder};
 use quire_service::command::{
     AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
 };
@@ -93,6 +94,9 @@ impl<'a> Request<'a> {
         arguments.flag("bypassEmptyTsReplacement")?;
         arguments.finish()?;
         request.check()?;
+        if request.upsert {
+            check_upsert_filter(request.filter)?;
+        }
         Ok(request)
     }
 
@@ -141,9 +145,16 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let own = || collation::of_collection(context, &namespace);
     let order = request.collation.clone().unwrap_or_else(own);
     let constants = context.constants(request.variables, order)?;
-    let projection = projection(&request, &constants)?;
+    // The filter is parsed first, because it decides which metadata the projection may use.
     let selection = Selection::parse(request.filter, request.sort, request.hint, &constants)?;
-    let filter = selection.filter().clone();
+    let projection = projection(&request, &constants)?;
+    let mut filter = selection.filter().clone();
+    if projection.is_some()
+        && filter.searches_text()
+        && let Some(collection) = context.newest_catalog().find(&namespace)
+    {
+        filter = filter_for(collection, filter)?;
+    }
     let shown = Shown { request: &request, filter, projection, recorded: Mutex::default() };
     let show = |found: &FoundAndModified| shown.result(found);
     let writer = context.writer(&namespace, &constants, request.bypass_validation);
@@ -229,7 +240,16 @@ impl Shown<'_> {
             }
             false => None,
         };
-        projection.apply(doc.as_raw(), position).map(Some)
+        // Metadata describes the document that matched, even if the new one is returned.
+        let mut meta = DocBuilder::new();
+        if let Some(matched) = &found.before {
+            self.filter.append_metadata(matched.as_raw(), &mut meta)?;
+        }
+        let meta = meta.finish();
+        let row = PipelineRow { doc: doc.as_raw(), meta: meta.as_raw() };
+        let mut projected = DocBuilder::new();
+        projection.apply_into(Env::of(row), position, &mut projected)?;
+        Ok(Some(projected.finish()))
     }
 }
 

@@ -8,7 +8,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, Selection, UpdateStatement, Updated, WriteContext};
 use quire_query::pipeline::check_stage_names;
-use quire_query::update::{Update, UpdateOptions};
+use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
 use quire_query::{Constants, ValueOrder, Vocabulary};
 use quire_service::arguments::Arguments;
 use quire_service::command::{
@@ -88,6 +88,9 @@ impl<'a> UpdateArguments<'a> {
     pub(super) fn parse(&self, constants: &Arc<Constants>) -> Result<UpdateStatement> {
         if self.multi && self.sort.is_some_and(|sort| !sort.is_empty()) {
             return Err(CommandError::failed_to_parse("Cannot specify sort with multi=true"));
+        }
+        if self.upsert {
+            check_upsert_filter(self.filter)?;
         }
         let constants = collation::of_statement(constants, self.collation.as_ref());
         let constants = self.with_variables(&constants)?;

@@ -74,7 +74,10 @@ impl Editor for Updating<'_> {
 /// what differs is shorter than the document, with the fields that an entry has around it.
 fn is_told_whole(before: RawDoc<'_>, after: RawDoc<'_>) -> bool {
     const AROUND_BYTES: usize = 15;
-    difference::between(before, after).as_bytes().len() + AROUND_BYTES >= after.as_bytes().len()
+    // Such a pipeline has only omitted or moved `_id`, which an empty difference would not express.
+    before.as_bytes() == after.as_bytes()
+        || difference::between(before, after).as_bytes().len() + AROUND_BYTES
+            >= after.as_bytes().len()
 }
 
 /// Runs an update statement.

@@ -53,14 +53,12 @@ fn parse_name(
     parser: &mut Parser<'_>,
     operator: &str,
     field: RawValue<'_>,
-    numbers: [i32; 3],
 ) -> Result<ExpressionNode> {
-    let [a_path, not_constant, not_string] = numbers;
     if let RawValue::String(text) = field
         && text.starts_with('$')
     {
         return Err(CommandError::location(
-            a_path,
+            4_161_108,
             format!(
                 "A field path reference which is not allowed in this context. Did you mean \
                  {{$literal: '{text}'}}?"
@@ -76,7 +74,7 @@ fn parse_name(
     };
     let Some(constant) = node.as_constant().filter(|_| is_literal) else {
         return Err(CommandError::location(
-            not_constant,
+            4_161_106,
             format!(
                 "{operator} requires 'field' to evaluate to a constant, but got a non-constant \
                  argument"
@@ -90,7 +88,7 @@ fn parse_name(
         )),
         Some(Bson::String(_)) => Ok(node),
         other => Err(CommandError::location(
-            not_string,
+            4_161_107,
             format!(
                 "{operator} requires 'field' to evaluate to type String, but got {}",
                 type_name(other.as_ref())
@@ -166,21 +164,7 @@ fn parse_get_field(
     } else {
         (operands, parser.operand(RawValue::String("$$CURRENT"))?)
     };
-    if let RawValue::String(text) = field
-        && text.starts_with('$')
-    {
-        return parse_name(parser, name, field, [5_654_601, 5_654_600, 5_654_602]);
-    }
     let field = parser.operand(field)?;
-    match field.as_constant() {
-        Some(Some(Bson::String(_))) | None => {}
-        Some(other) => {
-            return Err(CommandError::location(
-                5_654_602,
-                not_a_field_name(other.as_ref()).message(),
-            ));
-        }
-    }
     let constant = field.is_constant() && input.is_constant();
     Ok(parser.fold_operator(ExpressionNode::operator(GetField { field, input }), constant))
 }
@@ -213,8 +197,6 @@ impl LazyOperator for SetField {
         Ok(Some(Bson::Document(doc)))
     }
 }
-
-const SET_FIELD_NAME: [i32; 3] = [4_161_108, 4_161_106, 4_161_107];
 
 fn parse_set_field(
     parser: &mut Parser<'_>,
@@ -255,7 +237,7 @@ fn parse_assignment(
 ) -> Result<ExpressionNode> {
     let field = field.ok_or_else(required(name, 4_161_102, "field"))?;
     let input = parser.required(input, required(name, 4_161_109, "input"))?;
-    let field = parse_name(parser, name, field, SET_FIELD_NAME)?;
+    let field = parse_name(parser, name, field)?;
     let constant = input.is_constant() && value.is_constant();
     Ok(parser.fold_operator(ExpressionNode::operator(SetField { field, input, value }), constant))
 }

@@ -17,7 +17,7 @@ pub(super) const TABLE: Family = &[(
         Ok(ExpressionNode::operator(CreateObjectId {
             // An id has the lowest four bytes of them.
             seconds: (seconds & i64::from(u32::MAX)) as u32,
-            random: parser.constants.random.clone(),
+            random: parser.constants.random_stream(),
         }))
     }),
 )];

@@ -71,5 +71,5 @@ fn parse(
         return Err(CommandError::location(3_040_501, "$rand does not currently accept arguments"));
     }
     parser.reads_all();
-    Ok(ExpressionNode::operator(Rand(parser.constants.random.clone())))
+    Ok(ExpressionNode::operator(Rand(parser.constants.random_stream())))
 }

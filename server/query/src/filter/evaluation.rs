@@ -52,8 +52,8 @@ pub(super) fn sample_rate(
     if !(0.0..=1.0).contains(&rate) {
         return Err(CommandError::bad_value("numeric argument to $sampleRate must be in [0, 1]"));
     }
-    let seed = context.constants.random.next_u64();
-    Ok(Some(FilterNode::Sample(SampleRate { rate, seed })))
+    let random = context.constants.random_stream();
+    Ok(Some(FilterNode::Sample(SampleRate { rate, random })))
 }
 
 pub(super) fn comment(_: RawElement<'_>, _: &FilterContext<'_>) -> Result<Option<FilterNode>> {

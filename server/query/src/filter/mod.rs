@@ -154,6 +154,11 @@ impl Filter {
         Ok(DocBuf::from(&doc! { "failingDocumentId": id, "details": details }))
     }
 
+    /// Whether a `$jsonSchema` in it has encryption keywords.
+    pub fn has_encryption_schema(&self) -> bool {
+        has_encryption_schema(&self.root)
+    }
+
     /// The order by which it compares.
     pub fn order(&self) -> &ValueOrder {
         &self.order
@@ -171,6 +176,17 @@ impl Filter {
     fn and_also(self, condition: FilterNode) -> Result<Filter> {
         let root = FilterNode::And(Conjunction::new(vec![self.root, condition])?);
         Ok(Filter { root, ..self })
+    }
+}
+
+fn has_encryption_schema(node: &FilterNode) -> bool {
+    match node {
+        FilterNode::Schema(schema) => schema.has_encryption(),
+        FilterNode::And(conjunction) => conjunction.others().iter().any(has_encryption_schema),
+        FilterNode::Or(branches) | FilterNode::Nor(branches) => {
+            branches.iter().any(has_encryption_schema)
+        }
+        _ => false,
     }
 }
 
@@ -234,6 +250,17 @@ impl ValueFilter {
 /// Whether a document is made of operators (`{$gt: 3}`) rather than being a value to compare with.
 pub fn is_operator_document(doc: RawDoc<'_>) -> bool {
     db_ref::is_operators(doc)
+}
+
+/// Whether a filter, as the client wrote it, contains `$expr`.
+pub(crate) fn has_expr(filter: RawDoc<'_>) -> bool {
+    filter.iter().any(|element| match (element.key(), element.value()) {
+        // Validation of the message has bounded the nesting.
+        ("$and" | "$or" | "$nor", RawValue::Array(branches)) => {
+            branches.iter().filter_map(|branch| branch.value().as_document()).any(has_expr)
+        }
+        (name, _) => name == "$expr",
+    })
 }
 
 #[cfg(test)]

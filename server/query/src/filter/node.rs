@@ -10,7 +10,7 @@ use super::predicate::{Predicate, PredicatePlace};
 use super::schema::Schema;
 use super::script::WhereClause;
 use super::text::TextCondition;
-use crate::expression::{Env, Expression, is_true};
+use crate::expression::{Env, Expression, RandomStream, is_true};
 use crate::interruption::checkpoint;
 use crate::merge_sort::sorted;
 use crate::path::FieldPath;
@@ -47,10 +47,10 @@ pub(crate) struct ExprNode {
 }
 
 /// `$sampleRate`: a fixed share of the documents.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SampleRate {
     pub(crate) rate: f64,
-    pub(crate) seed: u64,
+    pub(crate) random: RandomStream,
 }
 
 impl FilterNode {
@@ -81,28 +81,12 @@ impl FilterNode {
             }
             FilterNode::Expr(node) => Ok(is_true(node.expression.evaluate(*env)?.as_ref())),
             FilterNode::Schema(schema) => schema.matches(env.root),
-            FilterNode::Sample(sample) => Ok(sample.takes(env.root)),
+            FilterNode::Sample(sample) => Ok(sample.random.next_f64() < sample.rate),
             FilterNode::Where(script) => script.matches(env.root),
             FilterNode::Text(text) => text.matches(env.root),
             FilterNode::Near(near) => Ok(near.nearest(env.root)?.is_some()),
             FilterNode::Constant(flag) => Ok(*flag),
         }
-    }
-}
-
-impl SampleRate {
-    /// A draw that depends on nothing but the seed and the document, so that a query gives the same
-    /// answer wherever and however often it is evaluated.
-    fn takes(self, doc: RawDoc<'_>) -> bool {
-        let mut hash = self.seed ^ 0xcbf2_9ce4_8422_2325;
-        for byte in doc.as_bytes() {
-            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-        // FNV leaves the high bits of short inputs alike; one multiply-and-fold round spreads them.
-        hash = (hash ^ (hash >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        hash ^= hash >> 29;
-        let draw = (hash >> 11) as f64 / (1_u64 << 53) as f64;
-        draw < self.rate
     }
 }
 

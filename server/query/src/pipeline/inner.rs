@@ -59,6 +59,9 @@ pub(super) fn parse(
     }
     let mut constants = within(constants, stages.count())?;
     constants.nesting += 1;
+    if name == "$lookup" {
+        constants.uses_randomness = Some(Arc::default());
+    }
     // Its documents are others.
     constants.details = constants.details.without_filter();
     constants.unbound.extend_from_slice(variables);

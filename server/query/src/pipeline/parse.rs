@@ -8,7 +8,7 @@ use super::endpoint::Endpoint;
 use super::optimise::bound_sorts;
 use super::parsed::Pipeline;
 use super::sort_key::tell_sort_keys;
-use super::stage::StageSpec;
+use super::stage::{StageKind, StageSpec};
 use super::table::{self, StagePosition};
 use crate::Constants;
 use crate::vocabulary::Vocabulary;
@@ -33,8 +33,12 @@ pub(super) fn pipeline(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result
     for (at, element) in stages.iter().enumerate() {
         let (name, spec) = single_field(element.value())?;
         let entry = table::find_in(constants.vocabulary, name).ok_or_else(|| unrecognized(name))?;
+        let follows_no_op = at == 1 && name == "$geoNear" && is_no_op(&pipeline);
+        if follows_no_op {
+            pipeline.stages.clear();
+        }
         let refusal = match entry.position {
-            StagePosition::First if at > 0 => Some(not_first(entry.name)),
+            StagePosition::First if at > 0 && !follows_no_op => Some(not_first(entry.name)),
             StagePosition::Last if at + 1 < count => Some(not_last(entry.name)),
             StagePosition::First | StagePosition::Last | StagePosition::Any => None,
         };
@@ -61,6 +65,16 @@ pub(super) fn pipeline(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result
     bound_sorts(&mut pipeline.stages);
     tell_sort_keys(&mut pipeline.stages, constants);
     Ok(pipeline)
+}
+
+/// Whether a pipeline is only `{$match: {}}` or `{$skip: 0}`, which MongoDB removes in front of `$geoNear`.
+fn is_no_op(pipeline: &Pipeline) -> bool {
+    let [only] = pipeline.stages.as_slice() else { return false };
+    match only.kind {
+        StageKind::Match(_) => only.operand().as_document().is_some_and(RawDoc::is_empty),
+        StageKind::Skip(count) => count == 0,
+        _ => false,
+    }
 }
 
 /// Only the documents of a collection can be searched, and not what became of them.
@@ -95,7 +109,9 @@ pub(super) fn update(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<P
             ));
         }
     }
-    pipeline(stages, constants)
+    // MongoDB does not optimise these pipelines, so a constant fails only when a document reaches it.
+    let constants = Constants { defers_constant_errors: true, ..Constants::clone(constants) };
+    pipeline(stages, &Arc::new(constants))
 }
 
 pub(super) fn single_field(stage: RawValue<'_>) -> Result<(&str, RawValue<'_>)> {

@@ -5,10 +5,11 @@ use super::foreign::ForeignCollections;
 use super::sorter::Sorter;
 use super::stage::{Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
-use crate::details::RowDetail;
+use crate::details::{RANDOM_VALUE, RowDetail};
 use crate::expression::{RandomStream, Variables};
 use crate::field_set::FieldSet;
 use crate::row::PipelineRow;
+use crate::vocabulary::Vocabulary;
 use quire_bson::{Number, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -16,14 +17,15 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 struct Sample {
     size: u64,
-    seed: u64,
+    /// Each run of the stage forks a stream of its own from this one.
+    random: RandomStream,
     constants: Arc<Constants>,
 }
 
 impl Definition for Sample {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
         Box::new(Running {
-            random: RandomStream::new(self.seed),
+            random: self.random.clone(),
             sorter: Sorter::new("$sample", Some(self.size), &self.constants.workspace),
             tells_keys: self.constants.details.has(RowDetail::RandomValue),
         })
@@ -41,9 +43,6 @@ impl Definition for Sample {
         FieldSet::NONE
     }
 }
-
-/// What a key is called among what is known of a document.
-const RANDOM_VALUE: &str = "randVal";
 
 /// Each document gets a random key, and those with the smallest keys are the sample.
 struct Running {
@@ -103,9 +102,13 @@ pub(super) fn parse(
     let Some(size) = size else {
         return refuse(28749, "$sample stage must specify a size".to_owned());
     };
-    let Ok(size @ 1..) = u64::try_from(size.to_i64_clamped()) else {
-        return refuse(28747, "size argument to $sample must be a positive integer".to_owned());
+    let (least, rule) = match constants.vocabulary {
+        Vocabulary::Of8_0 => (0, "must not be negative"),
+        _ => (1, "must be a positive integer"),
     };
-    let sample = Sample { size, seed: constants.random.next_u64(), constants: constants.clone() };
+    let Some(size) = u64::try_from(size.to_i64_clamped()).ok().filter(|size| *size >= least) else {
+        return refuse(28747, format!("size argument to $sample {rule}"));
+    };
+    let sample = Sample { size, random: constants.random_stream(), constants: constants.clone() };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(sample))])
 }

@@ -78,8 +78,13 @@ pub(super) fn run_with(
     docs: Vec<Document>,
     variables: &Variables,
 ) -> Result<Vec<Document>> {
-    let at_once = run_for(pipeline.start_with(variables), docs.clone(), Flow::More)?;
-    let one_by_one = run_for(pipeline.start_with(variables), docs, Flow::Full)?;
+    run_both(pipeline.start_with(variables), pipeline.start_with(variables), docs)
+}
+
+/// Runs two equal chains with different batch sizes.
+fn run_both(first: Chain, second: Chain, docs: Vec<Document>) -> Result<Vec<Document>> {
+    let at_once = run_for(first, docs.clone(), Flow::More)?;
+    let one_by_one = run_for(second, docs, Flow::Full)?;
     assert_eq!(at_once, one_by_one, "a batch that is full loses and adds nothing");
     Ok(at_once)
 }
@@ -100,7 +105,9 @@ pub(super) fn run(
     stages: impl IntoIterator<Item = Document>,
     docs: impl IntoIterator<Item = Document>,
 ) -> Result<Vec<Document>> {
-    run_parsed(&parse(stages)?, docs.into_iter().collect())
+    // Parsed twice from one seed, because a second run of the same `$sample` draws again.
+    let stages: Vec<Document> = stages.into_iter().collect();
+    run_both(parse(stages.clone())?.start(), parse(stages)?.start(), docs.into_iter().collect())
 }
 
 #[track_caller]

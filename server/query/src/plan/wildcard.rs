@@ -7,7 +7,7 @@ use super::candidate::{Candidate, Conditions};
 use super::description::IndexDescription;
 use super::interval::{Interval, Intervals};
 use super::scan::{self, MadeField, ScanBounds};
-use crate::filter::{Operand, Predicate};
+use crate::filter::{Op, Operand, Predicate};
 use quire_bson::RawValue;
 use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec, WildcardScope, array_position};
 use std::collections::BTreeSet;
@@ -38,7 +38,8 @@ fn on_path(
 ) -> Option<(IndexDescription, ScanBounds)> {
     let at = index.spec.fields.iter().position(|field| field.order == FieldOrder::Paths)?;
     // What the index has no entries for must not bound the scan.
-    let conditions = conditions.only(|it| it.path != path || serves(it, scope));
+    let conditions =
+        conditions.only(|it| it.path != path || (serves(it, scope) && !asks_for_container(it)));
     let only_exists = conditions.on_path(path).all(|it| matches!(*it.predicate, Predicate::Exists));
     let index = as_index_on(index, at, path);
     let paths = if only_exists { with_below(path) } else { Intervals::of(vec![point(path)]) };
@@ -83,6 +84,11 @@ fn with_below(path: &str) -> Intervals {
     Intervals::of(vec![point(path), below])
 }
 
+/// Whether a condition is a `$type` that documents or arrays meet. It is scanned like `{$exists: true}`.
+fn asks_for_container(candidate: &Candidate<'_>) -> bool {
+    matches!(&*candidate.predicate, Predicate::Type(types) if types.has_tag(0x03) || types.has_tag(0x04))
+}
+
 /// Whether the index has an entry for each document that meets a condition.
 fn serves(candidate: &Candidate<'_>, scope: &WildcardScope) -> bool {
     let path = &*candidate.path;
@@ -101,13 +107,21 @@ fn serves(candidate: &Candidate<'_>, scope: &WildcardScope) -> bool {
                 | RawValue::MaxKey
         )
     };
+    // `{}` and `[]` have entries of their own.
+    let has_entry = |value: &Operand| match value.value() {
+        RawValue::Document(inner) | RawValue::Array(inner) => inner.is_empty(),
+        _ => scalar(value),
+    };
     match &*candidate.predicate {
-        Predicate::Compare(compare) => scope.has(path) && scalar(compare.operand()),
-        Predicate::In(list) => scope.has(path) && list.values().iter().all(scalar),
-        Predicate::Type(types) => {
-            scope.has(path) && types.tags().all(|tag| !matches!(tag, 0x03 | 0x04))
+        Predicate::Compare(compare) if compare.op() == Op::Eq => {
+            scope.has(path) && has_entry(compare.operand())
         }
-        Predicate::Regex(_) | Predicate::Modulo(_) | Predicate::Bits(_) => scope.has(path),
+        Predicate::Compare(compare) => scope.has(path) && scalar(compare.operand()),
+        Predicate::In(list) => scope.has(path) && list.values().iter().all(has_entry),
+        Predicate::Type(_) if asks_for_container(candidate) => scope.has_all_below(path),
+        Predicate::Type(_) | Predicate::Regex(_) | Predicate::Modulo(_) | Predicate::Bits(_) => {
+            scope.has(path)
+        }
         Predicate::Exists => scope.has_all_below(path),
         Predicate::Geo(_)
         | Predicate::Size(_)

@@ -6,8 +6,8 @@
 use super::{ArraySlice, Fields, Node, Projection, ProjectionKind, ProjectionMode};
 use crate::Constants;
 use crate::expression::Expression;
-use crate::field_path;
-use crate::filter::Filter;
+use crate::field_path::{self, REFERENCE_NAMES};
+use crate::filter::{Filter, has_expr};
 use crate::interruption::checkpoint;
 use quire_bson::{DocBuilder, Number, RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -175,7 +175,7 @@ impl Parser<'_> {
         if !part.after.is_empty() {
             return refuse(31394, positional_in_the_middle());
         }
-        if has_expr(filter, 0) {
+        if has_expr(filter) {
             return Err(CommandError::new(
                 Code::QueryFeatureNotAllowed,
                 "$expr is not allowed in the filter beside a positional projection",
@@ -218,7 +218,8 @@ impl Parser<'_> {
                 "An empty sub-projection is not a valid value. Found empty object at path",
             ));
         };
-        if first.key().starts_with('$') && doc.count() == 1 {
+        let is_operator = first.key().starts_with('$') && !REFERENCE_NAMES.contains(&first.key());
+        if is_operator && doc.count() == 1 {
             return self.operator(path, first, element.value(), depth, fields);
         }
         if depth >= DEPTH_MAX {
@@ -420,20 +421,6 @@ fn positional_in_the_middle() -> String {
      projection may only be used at the end, for example: a.b.$. If the query previously used a \
      form like a.b.$.d, remove the parts following the '$' and the results will be equivalent."
         .to_owned()
-}
-
-/// Whether an expression decides whether a document matches: it finds no element of an array.
-fn has_expr(filter: RawDoc<'_>, depth: usize) -> bool {
-    filter.iter().any(|element| match (element.key(), element.value()) {
-        ("$and" | "$or" | "$nor", RawValue::Array(branches)) => {
-            depth < DEPTH_MAX
-                && branches
-                    .iter()
-                    .filter_map(|branch| branch.value().as_document())
-                    .any(|branch| has_expr(branch, depth + 1))
-        }
-        (name, _) => name == "$expr",
-    })
 }
 
 fn slice_refusal(whole: RawValue<'_>, find: &CommandError, expression: &CommandError) -> String {

@@ -173,6 +173,14 @@ fn follow<'a, 'p>(cursor: Cursor<'a, 'p>) -> Cursor<'a, 'p> {
             };
             value = element.value();
             path = rest;
+            // As in an index, an array that the last component selects by position is one value.
+            if let (RawValue::Array(selected), []) = (value, path) {
+                return Cursor::Value(if selected.is_empty() {
+                    RawValue::Undefined
+                } else {
+                    value
+                });
+            }
         }
         match (value, path) {
             (value, []) => return Cursor::Value(value),

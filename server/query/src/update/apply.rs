@@ -63,7 +63,8 @@ impl UpdateRun<'_> {
                     ),
                 ));
             }
-            if name.starts_with('$') && change == OperatorChange::Changed {
+            let sets_dollar_field = name.starts_with('$') && matches!(child, UpdatePlan::Leaf(_));
+            if sets_dollar_field && change == OperatorChange::Changed && !self.insert {
                 return Err(super::replacement::dollar_error(name));
             }
         }

@@ -9,12 +9,12 @@
 
 use crate::Constants;
 use crate::expression::Variables;
-use crate::filter::Filter;
+use crate::filter::{Filter, has_expr};
 use crate::interruption::checkpoint;
 use crate::pipeline::Pipeline;
 use quire_bson::difference::{self, WholeValues};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_errors::{CommandError, Result};
+use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
 mod apply;
@@ -178,12 +178,13 @@ impl Update {
             return Ok(UpdateOutcome::NoChange);
         };
         let after = with_id_first(after);
-        // A replacement counts as a change unless the client wrote the very document that is there.
-        let given = match &self.form {
-            Form::Replacement(new) => new.as_bytes(),
-            _ => after.as_bytes(),
+        // As in MongoDB, a replacement or a pipeline counts as a change if it merely omits or moves `_id`.
+        let is_unchanged = match &self.form {
+            Form::Replacement(new) => new.as_bytes() == doc.as_bytes(),
+            Form::Pipeline(_) => false,
+            _ => after.as_bytes() == doc.as_bytes(),
         };
-        if given == doc.as_bytes() {
+        if is_unchanged {
             return Ok(UpdateOutcome::NoChange);
         }
         check_document(after.as_raw())?;
@@ -238,10 +239,15 @@ impl Update {
                 return Ok(Some((after, Some(run.whole))));
             }
             Form::Replacement(new) => {
+                // An upsert may store every name that an insert may.
+                if !insert {
+                    replacement::refuse_dollar_names(new.as_raw())?;
+                }
                 Some(replacement::replace(doc, new.as_raw(), &self.constants)?)
             }
             Form::Pipeline(pipeline) => {
                 let after = pipeline.apply(doc, &self.variables)?;
+                let after = after.filter(|after| after.as_bytes() != doc.as_bytes());
                 after.map(|after| replacement::keep_id(doc, after.as_raw())).transpose()?
             }
             Form::Exact(new) => Some(self.of_same_id(doc, new.clone())?),
@@ -262,6 +268,17 @@ impl Update {
             _ => replacement::keep_id(before, after.as_raw()),
         }
     }
+}
+
+/// Rejects `$expr` in the filter of an upsert: the document to insert cannot be derived from it.
+pub fn check_upsert_filter(filter: RawDoc<'_>) -> Result<()> {
+    if has_expr(filter) {
+        return Err(CommandError::new(
+            Code::QueryFeatureNotAllowed,
+            "$expr is not allowed in the query predicate for an upsert",
+        ));
+    }
+    Ok(())
 }
 
 fn is_operators(doc: RawDoc<'_>) -> bool {
@@ -316,7 +333,6 @@ fn replacement(
     if let Some(filters) = options.array_filters {
         ArrayFilters::parse(filters, constants)?.refuse_unused(doc)?;
     }
-    replacement::refuse_dollar_names(doc)?;
     Ok(Form::Replacement(DocBuf::from(doc)))
 }
 

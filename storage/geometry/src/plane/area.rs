@@ -81,7 +81,7 @@ impl FlatArea {
     pub(crate) fn contains(&self, point: FlatPoint) -> bool {
         match self {
             FlatArea::Box(bounds) => bounds.has(point),
-            FlatArea::Circle { center, radius } => center.distance(point) <= *radius,
+            FlatArea::Circle { center, radius } => is_in_circle(*center, *radius, point),
             FlatArea::Polygon(corners) => is_in_polygon(corners, point),
         }
     }
@@ -121,6 +121,17 @@ fn listed<'a>(value: RawValue<'a>, name: &str) -> Result<RawDoc<'a>> {
     match value {
         RawValue::Array(items) | RawValue::Document(items) => Ok(items),
         _ => Err(GeometryError::new(format!("{name} must be an array of points"))),
+    }
+}
+
+/// Along an axis MongoDB adds the radius to the smaller coordinate instead of computing the distance. The two
+/// round differently, which decides for points on the edge.
+fn is_in_circle(center: FlatPoint, radius: f64, point: FlatPoint) -> bool {
+    let reaches = |a: f64, b: f64| a.min(b) + radius >= a.max(b);
+    match (center.x == point.x, center.y == point.y) {
+        (true, _) => reaches(center.y, point.y),
+        (_, true) => reaches(center.x, point.x),
+        _ => center.distance(point) <= radius,
     }
 }
 

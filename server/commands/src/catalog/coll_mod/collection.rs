@@ -1,8 +1,8 @@
 //! What `collMod` changes of a collection or view as a whole.
 
 use super::super::create::{
-    LEVELS, actions, append_images, append_whole, capped_size, check_series_expiry,
-    check_validator, enumeration, expiry, read_images,
+    LEVELS, actions, append_images, append_whole, capped_size, check_encryption_is_enforced,
+    check_series_expiry, check_validator, enumeration, expiry, read_images,
 };
 use super::super::time_series;
 use super::super::view_definition::{self, ViewDefinition};
@@ -222,7 +222,15 @@ impl CollectionChange {
         if let Some(pipeline) = &self.pipeline {
             b.append("pipeline", RawValue::Array(pipeline.as_raw()));
         }
-        Ok(b.finish())
+        let options = b.finish();
+        let after = options.as_raw();
+        let setting = |name| after.get(name).and_then(RawValue::as_str);
+        check_encryption_is_enforced(
+            after.get("validator").and_then(RawValue::as_document),
+            setting("validationLevel"),
+            setting("validationAction"),
+        )?;
+        Ok(options)
     }
 
     fn replaces(&self, option: &str) -> bool {

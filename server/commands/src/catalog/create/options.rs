@@ -345,7 +345,25 @@ fn read_validation(
         let known = actions(constants.vocabulary);
         b.append_str("validationAction", enumeration("create.validationAction", action, known)?);
     }
+    check_encryption_is_enforced(validator, level, action)?;
     Ok(validator.is_some() || level.is_some() || action.is_some())
+}
+
+/// Rejects encryption keywords in a validator whose level or action would let plaintext be stored or logged.
+pub fn check_encryption_is_enforced(
+    validator: Option<RawDoc<'_>>,
+    level: Option<&str>,
+    action: Option<&str>,
+) -> Result<()> {
+    let is_lenient = level == Some("moderate") || matches!(action, Some("warn" | "errorAndLog"));
+    let Some(validator) = validator.filter(|_| is_lenient) else { return Ok(()) };
+    if Filter::parse_stored(validator, &Arc::default())?.has_encryption_schema() {
+        return Err(CommandError::new(
+            Code::QueryFeatureNotAllowed,
+            "Encryption-related validator keywords are not allowed in this context",
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses a validator that could not be asked about documents.

@@ -251,6 +251,8 @@ pub fn append(given: RawDoc<'_>, own: &[&str], b: &mut DocBuilder) {
                 let seconds = expire_after(element.value()).unwrap_or(i32::MAX);
                 b.append_i32("expireAfterSeconds", seconds);
             }
+            // MongoDB stores these only if they are set.
+            ("unique" | "hidden" | "prepareUnique", _) if !is_true(element.value()) => {}
             (name, Some((_, Kind::Flag, true))) => {
                 b.append_bool(name, is_true(element.value()));
             }

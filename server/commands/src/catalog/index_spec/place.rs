@@ -9,7 +9,7 @@ use quire_service::arguments::{integer, number};
 const SPHERE: &str = "2dsphere";
 const PLANE: &str = "2d";
 
-/// The version that all indexes on the sphere have, whichever is asked for.
+/// The default version. An index reports the version that was asked for, and behaves as this one.
 const VERSION: i32 = 3;
 
 /// The level of the smallest cells on the sphere.
@@ -32,13 +32,13 @@ pub fn own_options(key: RawDoc<'_>) -> &'static [&'static str] {
 pub fn append(given: RawDoc<'_>, key: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
     if has(key, SPHERE) {
         let version = given.get("2dsphereIndexVersion").map_or(Some(i64::from(VERSION)), integer);
-        if !version.is_some_and(|version| (1..=i64::from(VERSION)).contains(&version)) {
+        let Some(Ok(version @ 1..=VERSION)) = version.map(i32::try_from) else {
             return Err(cannot_create(
                 "unsupported geo index version, only versions: [1,2,3] are supported",
             ));
-        }
+        };
         check_levels(given)?;
-        b.append_i32("2dsphereIndexVersion", VERSION);
+        b.append_i32("2dsphereIndexVersion", version);
     }
     if has(key, PLANE) {
         append_plane(given, key, b)?;

@@ -186,7 +186,7 @@ fn a_specification_is_kept_with_version_key_and_name_in_front() {
         (doc! {"key": {"a": 1}}, doc! {"v": 2, "key": {"a": 1}, "name": "a_1"}),
         (
             doc! {"unique": 1, "name": "n", "key": {"a": -1.0, "b": "hashed"}, "ns": "x.y", "unique": 0},
-            doc! {"v": 2, "key": {"a": -1.0, "b": "hashed"}, "name": "n", "unique": false},
+            doc! {"v": 2, "key": {"a": -1.0, "b": "hashed"}, "name": "n"},
         ),
         (
             doc! {"key": {"a.b": 1, "c": -1}, "sparse": true},
@@ -211,7 +211,7 @@ fn a_specification_is_kept_with_version_key_and_name_in_front() {
             doc! {"key": {"_fts": "text", "_ftsx": 1}, "name": "t", "weights": {"$**": 1},
             "textIndexVersion": 2, "default_language": "fr"},
             doc! {"v": 2, "key": {"_fts": "text", "_ftsx": 1}, "name": "t", "weights": {"$**": 1},
-            "default_language": "fr", "language_override": "language", "textIndexVersion": 3},
+            "default_language": "fr", "language_override": "language", "textIndexVersion": 2},
         ),
         (
             doc! {"key": {"$**": 1}, "name": "w", "wildcardProjection": {"a": 1}},

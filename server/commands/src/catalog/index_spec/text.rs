@@ -75,12 +75,12 @@ pub fn append(given: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
         return Err(cannot_create("language_override is not valid"));
     }
     let version = given.get("textIndexVersion").map_or(Some(i64::from(VERSION)), integer);
-    if !version.is_some_and(|version| (1..=i64::from(VERSION)).contains(&version)) {
+    let Some(Ok(version @ 1..=VERSION)) = version.map(i32::try_from) else {
         return Err(cannot_create(format!("bad textIndexVersion: {}", version.unwrap_or(0))));
-    }
+    };
     b.append_str("default_language", language);
     b.append_str("language_override", field);
-    b.append_i32("textIndexVersion", VERSION);
+    b.append_i32("textIndexVersion", version);
     Ok(())
 }
 

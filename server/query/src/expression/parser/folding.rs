@@ -20,7 +20,7 @@ impl Parser<'_> {
         value: RawValue<'_>,
     ) -> Result<(ExpressionNode, ExpressionReads)> {
         let node = self.operand(value)?;
-        match self.failures.into_iter().next() {
+        match self.failures.into_iter().next().filter(|_| !self.constants.defers_constant_errors) {
             Some(failure) => Err(failure),
             None => Ok((node, self.reads)),
         }

@@ -41,7 +41,7 @@ fn objects_are_merged_and_their_fields_set_by_name() {
             ),
             (
                 bson!({ "$getField": { "field": 5, "input": "$$ROOT" } }),
-                5_654_602,
+                3_041_704,
                 "$getField requires 'field' to evaluate to type String, but got int",
             ),
             (

@@ -1,6 +1,6 @@
 //! Which rules of a schema a document breaks, in the shape of a validation error's `errInfo`.
 
-use super::{Dependency, Rest, Rule, Rules, Schema, Test, duplicate, is_additional};
+use super::{Dependency, Rest, Rule, Rules, Schema, Test, duplicate, encryption, is_additional};
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue, doc};
 use quire_errors::Result;
 
@@ -56,6 +56,9 @@ impl Rule {
                 told.insert("schemasNotSatisfied", unsatisfied(schemas, value)?);
             }
             (Test::OneOf(schemas), _) => tell_one_of(schemas, value, &mut told)?,
+            (Test::Encrypted(types), _) => {
+                told.insert("reason", encryption::violation(*types, value));
+            }
             (Test::Not(_), _) => {
                 told.insert("reason", "child expression matched");
             }

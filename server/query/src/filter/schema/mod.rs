@@ -5,6 +5,7 @@
 //! taken whole here: nothing is traversed implicitly. Parsing is in [`parse`]'s table of keywords,
 //! telling what failed in [`explain`].
 
+mod encryption;
 mod explain;
 mod parse;
 mod repeated;
@@ -47,6 +48,8 @@ struct Rule {
 #[derive(Clone, Debug)]
 enum Test {
     Type(TypeSet),
+    /// A ciphertext, whose plaintext has one of these types if any are given.
+    Encrypted(Option<TypeSet>),
     Enum(Vec<Operand>),
     Bound {
         side: Ordering,
@@ -114,6 +117,11 @@ impl Schema {
         Ok(Schema { source: source.into(), rules: parse::rules(source)? })
     }
 
+    /// Whether `encrypt` or `encryptMetadata` occurs at any level.
+    pub(crate) fn has_encryption(&self) -> bool {
+        encryption::is_used(self.source())
+    }
+
     pub(crate) fn source(&self) -> RawDoc<'_> {
         self.source.as_raw()
     }
@@ -179,6 +187,7 @@ impl Test {
     fn holds(&self, value: RawValue<'_>) -> Result<bool> {
         Ok(match self {
             Test::Type(types) => types.has_tag(value.tag()),
+            Test::Encrypted(types) => encryption::violation(*types, value).is_none(),
             Test::Enum(list) => list.iter().any(|v| compare_unordered(v.value(), value).is_eq()),
             Test::AllOf(schemas) => return all(schemas, |rules| rules.hold(value)),
             Test::AnyOf(schemas) => count_holding(schemas, value)? > 0,
@@ -274,6 +283,23 @@ fn is_additional(
         return Ok(false);
     }
     all(patterns, |pattern| Ok(!pattern.is_match(element.key())?))
+}
+
+/// The schemas directly below one keyword, as the client wrote them.
+fn nested_schemas(keyword: RawElement<'_>) -> impl Iterator<Item = RawDoc<'_>> {
+    let (single, several) = match (keyword.key(), keyword.value()) {
+        (
+            "not" | "items" | "additionalItems" | "additionalProperties",
+            RawValue::Document(schema),
+        ) => (Some(schema), RawDoc::EMPTY),
+        ("allOf" | "anyOf" | "oneOf" | "items", RawValue::Array(schemas))
+        | ("properties" | "patternProperties" | "dependencies", RawValue::Document(schemas)) => {
+            (None, schemas)
+        }
+        _ => (None, RawDoc::EMPTY),
+    };
+    // A dependency may also be a list of names.
+    single.into_iter().chain(several.iter().filter_map(|schema| schema.value().as_document()))
 }
 
 /// An item that stands twice in an array.

@@ -3,7 +3,7 @@
 //! Owns the table of keywords and the errors of a malformed schema. A keyword that MongoDB does not
 //! know is refused rather than ignored: a misspelled rule would let everything through.
 
-use super::{Dependency, Limit, Rest, Rule, Rules, Test};
+use super::{Dependency, Limit, Rest, Rule, Rules, Test, encryption};
 use crate::filter::element::TypeSet;
 use crate::filter::operand::Operand;
 use crate::filter::pattern::RegexPattern;
@@ -16,8 +16,10 @@ type Parser = fn(RawElement<'_>, RawDoc<'_>) -> Result<Test>;
 
 /// Every keyword, in the order in which failures are told.
 const KEYWORDS: &[(&str, Parser)] = &[
-    ("bsonType", bson_type),
-    ("type", json_type),
+    ("bsonType", |e, _| bson_type(e).map(Test::Type)),
+    ("type", |e, _| json_type(e).map(Test::Type)),
+    ("encrypt", encryption::encrypt),
+    ("encryptMetadata", encryption::metadata),
     ("enum", enumeration),
     ("minimum", minimum),
     ("exclusiveMinimum", exclusive),
@@ -48,8 +50,7 @@ const KEYWORDS: &[(&str, Parser)] = &[
 ];
 
 /// Keywords of the standard that MongoDB leaves out.
-const UNSUPPORTED: &[&str] =
-    &["$ref", "$schema", "default", "definitions", "encrypt", "encryptMetadata", "format", "id"];
+const UNSUPPORTED: &[&str] = &["$ref", "$schema", "default", "definitions", "format", "id"];
 
 pub(super) fn rules(schema: RawDoc<'_>) -> Result<Rules> {
     for element in schema {
@@ -83,7 +84,7 @@ pub(super) fn rules(schema: RawDoc<'_>) -> Result<Rules> {
     Ok(parsed)
 }
 
-fn must_be(element: RawElement<'_>, what: &str) -> CommandError {
+pub(super) fn must_be(element: RawElement<'_>, what: &str) -> CommandError {
     CommandError::type_mismatch(format!("$jsonSchema keyword '{}' must be {what}", element.key()))
 }
 
@@ -161,11 +162,11 @@ fn names(element: RawElement<'_>) -> Result<Vec<String>> {
     Ok(names)
 }
 
-fn bson_type(element: RawElement<'_>, _: RawDoc<'_>) -> Result<Test> {
+pub(super) fn bson_type(element: RawElement<'_>) -> Result<TypeSet> {
     types(element, |name| type_named(name, name))
 }
 
-fn json_type(element: RawElement<'_>, _: RawDoc<'_>) -> Result<Test> {
+fn json_type(element: RawElement<'_>) -> Result<TypeSet> {
     types(element, |name| {
         let bson_name = match name {
             "boolean" => "bool",
@@ -186,16 +187,16 @@ fn type_named(given: &str, bson_name: &str) -> Result<TypeSet> {
         .ok_or_else(|| CommandError::bad_value(format!("Unknown type name alias: {given}")))
 }
 
-fn types(element: RawElement<'_>, of_name: impl Fn(&str) -> Result<TypeSet>) -> Result<Test> {
+fn types(element: RawElement<'_>, of_name: impl Fn(&str) -> Result<TypeSet>) -> Result<TypeSet> {
     let refused = || must_be(element, "either a string or an array of strings");
     match element.value() {
-        RawValue::String(name) => of_name(name).map(Test::Type),
+        RawValue::String(name) => of_name(name),
         RawValue::Array(_) => {
             let mut types = TypeSet::default();
             for item in array(element)? {
                 types = types.union(of_name(item.value().as_str().ok_or_else(refused)?)?);
             }
-            Ok(Test::Type(types))
+            Ok(types)
         }
         _ => Err(refused()),
     }

@@ -3,8 +3,8 @@
 //! Owns what is no mistake of a schema that a collection has already: it was accepted once, says what it says, and
 //! nobody could write to the collection any more if it were refused.
 
-use super::duplicate;
-use quire_bson::{RawDoc, RawElement, RawValue};
+use super::{duplicate, nested_schemas};
+use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
 /// Looks through a schema that was parsed, with all that are nested in it.
@@ -24,23 +24,10 @@ pub(super) fn check(schema: RawDoc<'_>) -> Result<()> {
                     "$jsonSchema keyword 'enum' array cannot contain duplicate values.",
                 ));
             }
-            (
-                "not" | "items" | "additionalItems" | "additionalProperties",
-                RawValue::Document(nested),
-            ) => check(nested)?,
-            ("allOf" | "anyOf" | "oneOf" | "items", RawValue::Array(nested))
-            | ("properties" | "patternProperties" | "dependencies", RawValue::Document(nested)) => {
-                nested.iter().filter_map(schema_in).try_for_each(check)?;
-            }
-            _ => {}
+            _ => nested_schemas(element).try_for_each(check)?,
         }
     }
     Ok(())
-}
-
-/// A dependency may also be a list of names.
-fn schema_in(element: RawElement<'_>) -> Option<RawDoc<'_>> {
-    element.value().as_document()
 }
 
 fn check_types(keyword: &str, names: RawDoc<'_>) -> Result<()> {

@@ -40,9 +40,9 @@ impl LookupSpec {
         self.from.as_deref().map_or(ForeignSource::Pipeline, ForeignSource::Collection)
     }
 
-    /// Whether others may belong to each document. What asks for nothing of a document is the same for all.
+    /// Whether the inner pipeline runs again for each document. Otherwise its result is cached.
     pub(super) fn finds_for_each(&self) -> bool {
-        self.is_correlated || self.join.is_some()
+        self.is_correlated || self.join.is_some() || self.constants.is_random()
     }
 }
 

@@ -9,6 +9,7 @@ use crate::update::operator::{
 use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{Decimal, Number, RawValue};
 use quire_errors::{CommandError, Result};
+use std::mem::discriminant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Operation {
@@ -157,6 +158,10 @@ impl UpdateOperator for Arithmetic {
                 place.document_id()
             )));
         };
+        // An equal result keeps the stored representation: the digits of a decimal, the sign of a zero.
+        if discriminant(&result) == discriminant(&number) && result.compare(number).is_eq() {
+            return Ok(OperatorChange::None);
+        }
         Ok(replace(current, &TreeValue::of(as_raw(result))))
     }
 

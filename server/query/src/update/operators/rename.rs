@@ -4,6 +4,7 @@
 //! as it was before the update (nothing else may change it there, because that would be a
 //! conflict), and at the source one that removes it.
 
+use crate::field_path::array_index;
 use crate::update::operator::{
     Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, replace,
 };
@@ -68,33 +69,30 @@ fn is_below(path: &str, above: &str) -> bool {
     path.strip_prefix(above).is_some_and(|rest| rest.starts_with('.'))
 }
 
-/// What is found at the end of a path that goes through documents only.
+/// What is found at the end of a path.
 enum Found<'a> {
     Value(RawValue<'a>),
     Nothing,
-    /// The name of an array on the way.
-    InArray(&'a str),
-    /// A value on the way that has no fields, with its name, and the name that it lacks.
-    InScalar(&'a str, RawValue<'a>, &'a str),
+    /// A value on the way that cannot have the next component: its name, the value, and that component.
+    Blocked(&'a str, RawValue<'a>, &'a str),
 }
 
-fn follow<'a>(document: RawDoc<'a>, path: &'a str) -> Found<'a> {
-    let mut doc = document;
-    let mut parts = path.split('.').peekable();
-    while let Some(part) = parts.next() {
-        let Some(value) = doc.get(part) else {
-            return Found::Nothing;
+/// Follows a path. Also returns the name of the last array on the way.
+fn follow<'a>(document: RawDoc<'a>, path: &'a str) -> (Found<'a>, Option<&'a str>) {
+    let (mut name, mut value, mut array) = ("", RawValue::Document(document), None);
+    for part in path.split('.') {
+        if let RawValue::Array(_) = value {
+            array = Some(name);
+        }
+        let next = match (value, array_index(part)) {
+            (RawValue::Document(fields), _) => fields.get(part),
+            (RawValue::Array(items), Some(at)) => items.nth(at).map(|item| item.value()),
+            _ => return (Found::Blocked(name, value, part), array),
         };
-        if parts.peek().is_none() {
-            return Found::Value(value);
-        }
-        match value {
-            RawValue::Document(inner) => doc = inner,
-            RawValue::Array(_) => return Found::InArray(part),
-            _ => return Found::InScalar(part, value, parts.peek().unwrap_or(&part)),
-        }
+        let Some(next) = next else { return (Found::Nothing, array) };
+        (name, value) = (part, next);
     }
-    Found::Nothing
+    (Found::Value(value), array)
 }
 
 fn in_array(which: &str, path: &str, array: &str, document: RawDoc<'_>) -> CommandError {
@@ -110,9 +108,9 @@ fn in_array(which: &str, path: &str, array: &str, document: RawDoc<'_>) -> Comma
 
 impl MoveHere {
     fn value(&self, place: &OperatorPlace<'_>) -> Option<TreeValue> {
-        match follow(place.document, &self.source) {
+        match follow(place.document, &self.source).0 {
             Found::Value(value) => Some(TreeValue::of(value)),
-            Found::Nothing | Found::InArray(_) | Found::InScalar(..) => None,
+            Found::Nothing | Found::Blocked(..) => None,
         }
     }
 }
@@ -120,11 +118,11 @@ impl MoveHere {
 impl UpdateOperator for MoveHere {
     fn runs(&self, place: &OperatorPlace<'_>) -> Result<bool> {
         match follow(place.document, &self.source) {
-            Found::Nothing => return Ok(false),
-            Found::InArray(array) => {
+            (Found::Nothing, _) => return Ok(false),
+            (Found::Value(_), Some(array)) => {
                 return Err(in_array("source", &self.source, array, place.document));
             }
-            Found::InScalar(name, value, next) => {
+            (Found::Blocked(name, value, next), _) => {
                 return Err(CommandError::new(
                     Code::PathNotViable,
                     format!(
@@ -134,7 +132,7 @@ impl UpdateOperator for MoveHere {
                     ),
                 ));
             }
-            Found::Value(_) => {}
+            (Found::Value(_), None) => {}
         }
         if !place.insert && (place.path == "_id" || place.path.starts_with("_id.")) {
             return Err(CommandError::new(
@@ -145,11 +143,9 @@ impl UpdateOperator for MoveHere {
                 ),
             ));
         }
-        match follow(place.document, place.path) {
-            Found::InArray(array) => {
-                Err(in_array("destination", place.path, array, place.document))
-            }
-            Found::Value(_) | Found::Nothing | Found::InScalar(..) => Ok(true),
+        match follow(place.document, place.path).1 {
+            Some(array) => Err(in_array("destination", place.path, array, place.document)),
+            None => Ok(true),
         }
     }
 

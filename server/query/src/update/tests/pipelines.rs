@@ -42,7 +42,8 @@ fn stages_compute_fields_from_the_document() {
 fn stages_that_change_nothing_are_told_apart() {
     assert!(is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[])));
     assert!(is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[doc! { "$set": { "a": 1 } }])));
-    assert!(is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[doc! { "$unset": "_id" }])));
+    // MongoDB counts this as a change, although `_id` is restored.
+    assert!(!is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[doc! { "$unset": "_id" }])));
 }
 
 #[test]

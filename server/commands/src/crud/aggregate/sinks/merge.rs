@@ -78,7 +78,7 @@ impl Merge {
         let deadline = asked.context.concerns.deadline();
         let catalog = sequencer.documents().catalog();
         catalog.find(target).map_or(Ok(()), |there| refuse_target(there))?;
-        let on = &self.spec.on.over(&catalog, target, &asked.constants.order)?;
+        let on = &self.spec.on.over(&catalog, target, asked.constants)?;
         let backlog = CommitBacklog::default();
         let writer = asked.context.writer(target, asked.constants, asked.bypass_validation);
         // Who finds documents by other fields looks at the applied state between them.

@@ -3,7 +3,7 @@
 use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawValue};
 use quire_documents::{Catalog, FieldOrder, Index, Namespace};
 use quire_errors::{CommandError, Result};
-use quire_query::{ValueOrder, check_field_path};
+use quire_query::{Constants, ValueOrder, Vocabulary, check_field_path};
 
 /// The fields, each once.
 #[derive(Debug, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub(super) struct On {
     fields: Vec<String>,
     /// The client has named them, so that it must be shown that they are unique.
     named: bool,
-    /// The index that makes them unique also has documents without them, so that null finds one.
+    /// A field may be null or missing. MongoDB allows that from 8.1 on, if the unique index is not sparse.
     finds_null: bool,
 }
 
@@ -72,8 +72,9 @@ impl On {
         &self,
         catalog: &Catalog,
         target: &Namespace,
-        order: &ValueOrder,
+        constants: &Constants,
     ) -> Result<On> {
+        let order = &constants.order;
         let on = |finds_null| On { fields: self.fields.clone(), finds_null, ..*self };
         let Some(collection) = catalog.find(target).filter(|_| self.named) else {
             if !self.named || self.is_id_alone() {
@@ -82,7 +83,8 @@ impl On {
             return Err(no_index());
         };
         let unique = collection.ready_indexes().filter(|index| self.is_unique_by(index, order));
-        let finds_null = unique.map(|index| !index.spec.sparse && !self.has_id());
+        let allows_null = constants.vocabulary >= Vocabulary::Of8_1 && !self.has_id();
+        let finds_null = unique.map(|index| allows_null && !index.spec.sparse);
         finds_null.reduce(|a, b| a || b).map(on).ok_or_else(no_index)
     }
 

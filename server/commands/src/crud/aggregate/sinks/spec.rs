@@ -157,7 +157,7 @@ fn modes(
         }
     };
     let when_not_matched = match not_matched {
-        None | Some(RawValue::String("insert")) => WhenNotMatched::Insert,
+        None | Some(RawValue::Null | RawValue::String("insert")) => WhenNotMatched::Insert,
         Some(RawValue::String("discard")) => WhenNotMatched::Discard,
         Some(RawValue::String("fail")) => WhenNotMatched::Fail,
         Some(RawValue::String(other)) => return Err(no_mode("whenNotMatched", other)),

@@ -253,8 +253,8 @@ fn a_document_without_the_fields_cannot_be_merged_where_the_index_leaves_it_out(
 }
 
 #[test]
-fn a_document_without_the_fields_is_merged_with_the_one_that_has_none() {
-    let rig = Rig::new();
+fn merge_matches_a_missing_on_field_with_null_after_8_0() {
+    let rig = Rig::primary_as("8.2");
     let unique = doc! {"key": {"k": 1}, "name": "k", "unique": true};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [unique]});
     insert(&rig, "m", [doc! {"_id": 1, "k": null}, doc! {"_id": 2, "k": 1}]);
