@@ -58,7 +58,8 @@ impl PipelineCase<'_> {
             assert!(valid.is_ok(), "{written} gives {valid:?}");
         }
         let text = written.to_string();
-        if text.contains("$rand") {
+        // Each run of a random operator draws again.
+        if text.contains("$rand") || text.contains("$sample") {
             return;
         }
         let in_turns = ForeignReading { in_turns: true, by_index: true, ..plainly };
