@@ -14,8 +14,8 @@ use quire_errors::{Code, CommandError, Result};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Whoever reads looks into each layer, so there may be so many.
-const DEPTH_MAX: usize = 16;
+/// Bounds the different versions of one collection that snapshots and forks retain. A read looks into each.
+const DEPTH_MAX: usize = 500;
 
 /// What a database is forked from that was not saved before. No client can save a state under that name.
 const PASSING: &str = "$fork";
@@ -63,7 +63,7 @@ pub async fn save_state(sequencer: &Sequencer, name: &str) -> Result<StateSize> 
             }
             let all = catalog.collections();
             let all = all.filter(|one| !is_internal(one.namespace.database()));
-            effects.push(saving(&name, all, catalog.next_ids())?);
+            effects.push(saving(catalog, &name, all)?);
             Ok((effects, ()))
         })
         .await?;
@@ -177,7 +177,7 @@ impl<'c> Origin<'c> {
             }
             None => {
                 let state: Arc<str> = PASSING.into();
-                let saving = saving(&state, catalog.collections_of(fork.from), free)?;
+                let saving = saving(catalog, &state, catalog.collections_of(fork.from))?;
                 let all = catalog.collections_of(fork.from);
                 let collections: Vec<&Collection> = all.map(|one| &**one).collect();
                 let free = behind(free, collections.iter().copied());
@@ -206,9 +206,9 @@ fn saved_under<'c>(catalog: &'c Catalog, name: &str) -> Result<&'c Arc<SavedStat
 }
 
 fn saving<'c>(
+    catalog: &Catalog,
     name: &Arc<str>,
     collections: impl Iterator<Item = &'c Arc<Collection>>,
-    free: NextIds,
 ) -> Result<Effect> {
     let mut ids = Vec::new();
     for collection in collections {
@@ -219,18 +219,18 @@ fn saving<'c>(
                 format!("an index of {namespace} is being built"),
             ));
         }
-        if collection.depth() >= DEPTH_MAX {
+        if collection.depth() > DEPTH_MAX && catalog.retained_depth(collection) > DEPTH_MAX {
             return Err(CommandError::new(
                 Code::IllegalOperation,
                 format!(
-                    "{namespace} was saved {DEPTH_MAX} times with writes between: restore a \
-                     snapshot, or drop the collection, before the next one"
+                    "{namespace} has {DEPTH_MAX} different versions in snapshots and forks; \
+                     drop some of them first"
                 ),
             ));
         }
         ids.push(collection.id);
     }
-    Ok(Effect::SaveState { name: name.clone(), collections: ids, free })
+    Ok(Effect::SaveState { name: name.clone(), collections: ids, free: catalog.next_ids() })
 }
 
 /// Has the collections of a database go, and the database with them unless it `stays`.

@@ -1,34 +1,35 @@
-//! States of the recent past, for reads of a moment that has gone by.
+//! Past states of the data, retained for snapshot reads.
 //!
-//! Owns which of them are kept and for how long. A state costs little to keep but not nothing: the
-//! engine holds on to the versions that it shows. So none is kept before somebody reads the past;
-//! from then on, for as long as the window after the last such read:
+//! A retained state is a storage engine snapshot, which keeps the engine from discarding the versions that it shows.
+//! Nothing is retained until snapshot reads are in use. From then until the window after the last one has passed:
 //!
-//! - for [`CLOSELY`] after a read every state that the log goes through is kept, an entry at a time,
-//!   because whoever reads next may ask another member for the very moment that this one chose;
-//! - afterwards the last state of each second of the log is.
+//! - A state that a client has read, on this or another member, is *pinned* for the whole window, however much is
+//!   written. It costs at most one old version of each document that changes.
+//! - Other states are retained only while they are *recent*, as measured in bytes written since. They cover the time
+//!   that the notice of a read needs to arrive from another member, and serve reads with an explicit `atClusterTime`.
 //!
-//! Time is that of the log: nothing here looks at a clock, and while nothing is written nothing grows
-//! old. All members that know of the reads keep the same moments.
+//! Time is that of the log, so nothing expires while nothing is written.
 
 use parking_lot::{Mutex, RwLock};
 use quire_documents::{Documents, EngineError, ReadView};
 use quire_log::{Entry, StateMachine, Timestamp};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 #[cfg(test)]
 mod tests;
 
-/// For so many seconds after a read every state is kept, if there are not too many.
-const CLOSELY: u32 = 10;
+/// For this many seconds after a read, entries are applied one at a time, so that this member passes through every
+/// state that another member may choose.
+const SINGLE_STEP_SECONDS: u32 = 10;
 
-/// The states kept closely, beyond which the older ones are thinned out.
-const RECENT_MAX: usize = 1024;
+/// A state stops being recent after this many later states, or this many bytes written to the engine.
+const RECENT_MAX: usize = 4096;
+const RECENT_BYTES_MAX: u64 = 16 << 20;
 
-/// The states kept besides, those that somebody reads included.
-const OLD_MAX: usize = 4096;
+/// Bounds the memory of pinned states, which take under 1 KiB each. Beyond it the oldest expire early.
+const PINNED_MAX: usize = 100_000;
 
 /// The seconds for which the past can be read unless an operator says otherwise.
 const WINDOW: u32 = 300;
@@ -37,6 +38,7 @@ const WINDOW: u32 = 300;
 pub struct ReadSnapshot {
     at: Timestamp,
     view: RwLock<Option<ReadView>>,
+    announced: AtomicBool,
 }
 
 impl ReadSnapshot {
@@ -47,6 +49,11 @@ impl ReadSnapshot {
     /// The state, unless it is too old by now.
     pub fn view(&self) -> Option<ReadView> {
         self.view.read().clone()
+    }
+
+    /// Returns true on the first call, whose caller asks the other members to pin this state.
+    pub fn mark_announced(&self) -> bool {
+        !self.announced.swap(true, Ordering::Relaxed)
     }
 
     /// Lets go of the state, whoever still holds the moment.
@@ -73,6 +80,9 @@ impl From<EngineError> for SnapshotUnavailable {
 struct Kept {
     snapshot: Arc<ReadSnapshot>,
     until: Option<Timestamp>,
+    /// [`Documents::written_bytes`] when it was retained.
+    written_bytes: u64,
+    is_pinned: bool,
 }
 
 impl Kept {
@@ -80,8 +90,9 @@ impl Kept {
         self.snapshot.at <= time && self.until.is_none_or(|until| time < until)
     }
 
-    fn is_in_use(&self) -> bool {
-        Arc::strong_count(&self.snapshot) > 1
+    fn pin(&mut self) -> Arc<ReadSnapshot> {
+        self.is_pinned = true;
+        Arc::clone(&self.snapshot)
     }
 }
 
@@ -94,8 +105,10 @@ struct States {
     /// The time of the entry that was begun last, be it applied or not.
     begun: Timestamp,
     recent: VecDeque<Kept>,
-    /// Thinned out; all are older than the recent ones.
+    /// Pinned states that are no longer recent.
     old: VecDeque<Kept>,
+    /// Times that other members have pinned and this one has not reached yet.
+    awaited: BTreeSet<Timestamp>,
 }
 
 /// See the module.
@@ -116,25 +129,40 @@ impl SnapshotHistory {
         self.window.store(seconds, Ordering::Relaxed);
     }
 
-    /// The newest state.
+    /// Pins and returns the newest state.
     pub fn newest(&self) -> Result<Arc<ReadSnapshot>, EngineError> {
         let mut states = self.states.lock();
-        let snapshot = self.keep_newest(&mut states)?;
         states.is_read = true;
-        Ok(snapshot)
+        let newest = self.keep_newest(&mut states)?;
+        states.pin(newest.at);
+        Ok(newest)
     }
 
-    /// The state as it was at a time, all of which must be applied by now.
+    /// Pins and returns the state at a time that has been applied.
     pub fn at(&self, time: Timestamp) -> Result<Arc<ReadSnapshot>, SnapshotUnavailable> {
         let mut states = self.states.lock();
-        self.keep_newest(&mut states)?;
         states.is_read = true;
-        states.find(time).ok_or(SnapshotUnavailable::Gone)
+        self.keep_newest(&mut states)?;
+        states.pin(time).ok_or(SnapshotUnavailable::Gone)
     }
 
-    /// Somebody reads the past, here or on another member: begins to keep it.
+    /// Snapshot reads are in use, here or on another member: starts retaining recent states.
     pub fn is_read(&self) -> Result<(), EngineError> {
-        self.newest().map(|_| ())
+        let mut states = self.states.lock();
+        states.is_read = true;
+        self.keep_newest(&mut states).map(drop)
+    }
+
+    /// Pins the state that another member has read: now, or when this member reaches it.
+    pub fn pin_remote(&self, time: Timestamp) -> Result<(), EngineError> {
+        let mut states = self.states.lock();
+        states.is_read = true;
+        if time <= self.keep_newest(&mut states)?.at {
+            states.pin(time);
+        } else if states.awaited.len() < PINNED_MAX {
+            states.awaited.insert(time);
+        }
+        Ok(())
     }
 
     /// How many of these entries, of which there is at least one, are applied next in one go: as many
@@ -146,7 +174,7 @@ impl SnapshotHistory {
         // Entries that start a term may be stamped with less.
         let applied = self.documents.applied().timestamp;
         let second = first.max(applied).seconds();
-        if std::mem::take(&mut states.is_read) {
+        if std::mem::take(&mut states.is_read) || !states.awaited.is_empty() {
             states.read_at = Some(second);
         }
         let Some(read_at) = states.read_at else { return Ok(entries.len()) };
@@ -156,14 +184,14 @@ impl SnapshotHistory {
             states.forget();
             return Ok(entries.len());
         }
-        let is_close = since <= CLOSELY;
-        if is_close || applied.seconds() < second {
-            self.keep_newest(&mut states)?;
+        self.keep_newest(&mut states)?;
+        while let Some(time) = states.awaited.first().copied().filter(|time| *time < first) {
+            states.awaited.remove(&time);
+            states.pin(time);
         }
         states.end_newest(first);
-        states.thin_out(second, window);
-        let same = entries.iter().take_while(|entry| entry.timestamp.seconds() <= second).count();
-        Ok(if is_close { 1 } else { same })
+        states.expire(second, window, self.documents.written_bytes());
+        Ok(if since <= SINGLE_STEP_SECONDS { 1 } else { entries.len() })
     }
 
     /// Another state takes the place of this one.
@@ -181,9 +209,18 @@ impl SnapshotHistory {
         if let Some(newest) = states.newest().filter(|newest| newest.snapshot.at == at) {
             return Ok(Arc::clone(&newest.snapshot));
         }
-        let snapshot = Arc::new(ReadSnapshot { at, view: RwLock::new(Some(view)) });
-        let until = Some(states.begun).filter(|begun| *begun > at);
-        states.recent.push_back(Kept { snapshot: Arc::clone(&snapshot), until });
+        // A state taken in the middle of a step has no known end, so it stands for its own time only.
+        if let Some(previous) = states.recent.back_mut() {
+            previous.until.get_or_insert(previous.snapshot.at.next());
+        }
+        let (view, announced) = (RwLock::new(Some(view)), AtomicBool::new(false));
+        let snapshot = Arc::new(ReadSnapshot { at, view, announced });
+        states.recent.push_back(Kept {
+            snapshot: Arc::clone(&snapshot),
+            until: Some(states.begun).filter(|begun| *begun > at),
+            written_bytes: self.documents.written_bytes(),
+            is_pinned: false,
+        });
         Ok(snapshot)
     }
 }
@@ -193,13 +230,13 @@ impl States {
         self.recent.back().or_else(|| self.old.back())
     }
 
-    fn find(&self, time: Timestamp) -> Option<Arc<ReadSnapshot>> {
-        let find_in = |states: &VecDeque<Kept>| {
+    /// Pins the state that shows this time, if it is retained.
+    fn pin(&mut self, time: Timestamp) -> Option<Arc<ReadSnapshot>> {
+        let pin_in = |states: &mut VecDeque<Kept>| {
             let behind = states.partition_point(|kept| kept.snapshot.at <= time);
-            let last = states.get(behind.checked_sub(1)?)?;
-            last.shows(time).then(|| Arc::clone(&last.snapshot))
+            states.get_mut(behind.checked_sub(1)?).filter(|last| last.shows(time)).map(Kept::pin)
         };
-        find_in(&self.recent).or_else(|| find_in(&self.old))
+        pin_in(&mut self.recent).or_else(|| pin_in(&mut self.old))
     }
 
     fn end_newest(&mut self, entry: Timestamp) {
@@ -209,21 +246,17 @@ impl States {
         }
     }
 
-    fn thin_out(&mut self, now: u32, window: u32) {
-        let is_due = |kept: &Kept| now.saturating_sub(kept.snapshot.at.seconds()) > CLOSELY;
-        while self.recent.len() > RECENT_MAX || self.recent.front().is_some_and(is_due) {
-            let Some(kept) = self.recent.pop_front() else { break };
-            // The state of now has not ended, however old it is.
-            let second = kept.snapshot.at.seconds();
-            let is_last = kept.until.is_none_or(|until| until.seconds() > second);
-            if is_last || kept.is_in_use() {
-                self.old.push_back(kept);
-            }
-        }
+    fn expire(&mut self, now: u32, window: u32, written_bytes: u64) {
         let is_over = |kept: &Kept| {
             kept.until.is_some_and(|until| now.saturating_sub(until.seconds()) > window)
         };
-        while self.old.len() > OLD_MAX || self.old.front().is_some_and(is_over) {
+        let is_due = |kept: &Kept| {
+            is_over(kept) || written_bytes.saturating_sub(kept.written_bytes) > RECENT_BYTES_MAX
+        };
+        while self.recent.len() > RECENT_MAX || self.recent.front().is_some_and(is_due) {
+            self.old.extend(self.recent.pop_front().filter(|kept| kept.is_pinned));
+        }
+        while self.old.len() > PINNED_MAX || self.old.front().is_some_and(is_over) {
             let Some(kept) = self.old.pop_front() else { break };
             kept.snapshot.release();
         }
@@ -231,6 +264,7 @@ impl States {
 
     fn forget(&mut self) {
         (self.is_read, self.read_at) = (false, None);
+        self.awaited.clear();
         for kept in self.recent.drain(..).chain(self.old.drain(..)) {
             kept.snapshot.release();
         }

@@ -248,9 +248,16 @@ impl Server {
     /// Another member tells of its clients.
     pub fn told(&self, notice: Notice) {
         match notice {
-            Notice::SnapshotReads => {
-                self.group.history.set_window(self.parameters.snapshot_window_seconds());
-                if let Err(error) = self.group.history.is_read() {
+            Notice::SnapshotReads | Notice::SnapshotPinned(_) => {
+                let history = &self.group.history;
+                history.set_window(self.parameters.snapshot_window_seconds());
+                let retained = match notice {
+                    Notice::SnapshotPinned(at) => {
+                        history.pin_remote(quire_log::Timestamp::new(at.time, at.increment))
+                    }
+                    _ => history.is_read(),
+                };
+                if let Err(error) = retained {
                     tracing::warn!(
                         target: "STORAGE",
                         id = 7_100_070,

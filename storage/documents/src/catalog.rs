@@ -13,6 +13,7 @@ mod derived;
 mod forking;
 mod index;
 mod index_uses;
+mod merging;
 mod record;
 mod saved;
 #[cfg(test)]
@@ -25,6 +26,7 @@ pub use collection::{Capped, Collection, Layout, id_row_key};
 pub use derived::Derived;
 pub use index::{Index, IndexPlace, IndexState};
 pub use index_uses::IndexUses;
+pub(crate) use merging::LayerMerge;
 pub use saved::{SavedCollection, SavedState};
 pub use time_series::TimeSeries;
 

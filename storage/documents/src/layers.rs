@@ -3,7 +3,8 @@
 //! Owns layers: a layer is the range of keys of one id, among the rows or among the entries of indexes. A collection
 //! lies in its own id alone until its state is saved. From then on nobody writes that layer any more, and the
 //! collection goes on in a new one above it; so does each that begins as the saved one. Saving and forking take as
-//! long for a million documents as for one, and what nobody reads any more is deleted.
+//! long for a million documents as for one, and what nobody reads any more is deleted. Layers that no state
+//! separates any more are merged (`catalog/merging`).
 //!
 //! ```text
 //!  shop.users, saved     ▓▓▓▓▓▓▓▓ 3
@@ -80,7 +81,7 @@ impl KeyLayer {
     }
 
     /// The key in this layer that has this rest.
-    fn key(self, rest: &[u8]) -> Vec<u8> {
+    pub(crate) fn key(self, rest: &[u8]) -> Vec<u8> {
         [&self.id().to_be_bytes(), rest].concat()
     }
 }

@@ -62,6 +62,7 @@ pub struct Documents {
     refused: AtomicU64,
     /// Grows with each change of what `admin` keeps for the server, and of the catalogue.
     server_data_version: AtomicU64,
+    written_bytes: AtomicU64,
     /// Set when a write has failed: it may have taken effect all the same.
     doubtful: AtomicBool,
     /// The position from which entries are tried again, while they fail.
@@ -109,6 +110,7 @@ impl Documents {
             arrival: Mutex::new(None),
             refused: AtomicU64::new(0),
             server_data_version: AtomicU64::new(0),
+            written_bytes: AtomicU64::new(0),
             doubtful: AtomicBool::new(false),
             tried_from: Mutex::new(None),
             proposed: ProposedEffects::default(),
@@ -146,17 +148,22 @@ impl Documents {
 
     /// The state in the engine as collections show it.
     fn as_shown(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
+        let reader = self.unpacked(stored, catalog);
+        match catalog.layers() {
+            Some(layers) => Arc::new(LayeredReader::new(reader, Arc::clone(layers))),
+            None => reader,
+        }
+    }
+
+    /// The keys of each layer, with time series packs expanded.
+    fn unpacked(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
         let packed = catalog.packed_layers();
-        let reader: Arc<dyn Read> = match packed.is_empty() {
+        match packed.is_empty() {
             true => stored.into_reader(),
             false => {
                 let recent = Arc::clone(&self.recent_packs);
                 Arc::new(PackReader::new(stored, Arc::clone(packed), recent))
             }
-        };
-        match catalog.layers() {
-            Some(layers) => Arc::new(LayeredReader::new(reader, Arc::clone(layers))),
-            None => reader,
         }
     }
 
@@ -213,6 +220,11 @@ impl Documents {
             Some(layers) => layers.behind(own),
             None => vec![own],
         })
+    }
+
+    /// The bytes that applied entries have written to the engine since startup.
+    pub fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Relaxed)
     }
 
     pub fn engine_stats(&self) -> EngineStats {
@@ -307,6 +319,7 @@ impl Documents {
             return Err(fatal(error));
         }
         self.recent_sessions.note(sessions);
+        self.written_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         Ok(())
     }
 
@@ -404,6 +417,9 @@ impl Documents {
         if after.no_data && !had_no_data {
             step.leave_out();
         }
+        let merged =
+            is_apart.then(|| step.merge_layers(&*self.unpacked(self.live_keys(), &catalog)));
+        let merged = merged.transpose().map_err(fatal)?;
         let mut outcome = step.finish(after.applied);
         let layers_before = catalog.layers();
         let layers_after = outcome.catalog.as_ref().unwrap_or(&catalog).layers();
@@ -412,6 +428,9 @@ impl Documents {
             let batch = std::mem::take(&mut outcome.batch);
             let placed = place(batch, layers, (&*self.engine, is_apart));
             outcome.batch = placed.map_err(fatal)?;
+        }
+        if let Some(merged) = merged {
+            outcome.batch.append(&merged);
         }
         let packed = outcome.catalog.as_ref().unwrap_or(&catalog).packed_layers();
         if !packed.is_empty() {

@@ -83,6 +83,17 @@ impl Batch {
         self.push(Kind::DeleteRange, space, from, to);
     }
 
+    /// Adds all changes of another batch.
+    pub fn append(&mut self, other: &Batch) {
+        let offset = self.arena.len();
+        self.arena.extend_from_slice(&other.arena);
+        self.records.extend(other.records.iter().map(|record| Record {
+            first_end: record.first_end + offset,
+            second_end: record.second_end + offset,
+            ..*record
+        }));
+    }
+
     fn push(&mut self, kind: Kind, space: Space, first: &[u8], second: &[u8]) {
         self.arena.extend_from_slice(first);
         let first_end = self.arena.len();

@@ -202,3 +202,24 @@ fn nobody_gets_at_the_documents_of_others_by_a_fork() {
         root.ok("admin", command);
     }
 }
+
+#[test]
+fn snapshots_and_forks_can_be_repeated_with_writes_between() {
+    let rig = Rig::new().for_tests();
+    for n in 0..600 {
+        rig.ok("db", doc! { "insert": "c", "documents": [{ "_id": n }] });
+        rig.ok("admin", doc! { "quireSnapshot": "latest" });
+        rig.ok("db", doc! { "delete": "c", "deletes": [{ "q": { "_id": n - 1 }, "limit": 1 }] });
+        rig.ok("admin", doc! { "quireFork": "db", "to": "copy", "dropTarget": true });
+        if n < 40 {
+            rig.ok("admin", doc! { "quireSnapshot": format!("kept{n}") });
+        }
+    }
+    assert_eq!(rig.stored("copy", "c"), [doc! { "_id": 599 }]);
+    rig.ok("admin", doc! { "quireRestore": "latest" });
+    assert_eq!(rig.stored("db", "c"), [doc! { "_id": 598 }, doc! { "_id": 599 }]);
+    for n in 0..40 {
+        rig.ok("admin", doc! { "quireRestore": format!("kept{n}") });
+        assert_eq!(rig.stored("db", "c"), [doc! { "_id": n }]);
+    }
+}

@@ -1,4 +1,4 @@
-use super::{CLOSELY, RECENT_MAX, SnapshotUnavailable};
+use super::{RECENT_BYTES_MAX, RECENT_MAX, SnapshotUnavailable};
 use crate::wait::Signal;
 use crate::{Announcing, SnapshotHistory};
 use quire_bson::{DocBuf, doc};
@@ -45,9 +45,15 @@ impl Log {
 
     /// Applies a document at each of these times as one step.
     fn write(&mut self, times: &[Timestamp]) {
+        self.write_padded(times, "");
+    }
+
+    fn write_padded(&mut self, times: &[Timestamp], padding: &str) {
         let mut entries = Vec::new();
         for time in times {
-            let doc = DocBuf::from(&doc! {"_id": i64::try_from(self.next).unwrap()}).into();
+            let doc =
+                DocBuf::from(&doc! {"_id": i64::try_from(self.next).unwrap(), "padding": padding})
+                    .into();
             let effect = Effect::InsertRow {
                 collection: COLLECTION,
                 revision: *time,
@@ -120,33 +126,47 @@ fn a_moment_stays_as_it_was_chosen() {
     assert_eq!(log.history().newest().unwrap().at(), at(10, 2));
 }
 
-#[test]
-fn the_further_past_is_kept_by_the_second() {
-    let mut log = Log::new();
-    log.write(&[at(10, 1)]);
-    log.history().is_read().unwrap();
-    let late = 11 + 2 * CLOSELY;
-    for second in 11..late {
-        log.write(&[at(second, 1), at(second, 2), at(second, 3)]);
-    }
-    let seconds = u64::from(late - 12);
-    assert_eq!(log.documents_at(at(late - 2, 3)), Some(1 + 3 * seconds));
-    assert_eq!(log.documents_at(at(late - 2, 2)), None);
-    // The reads above begin to keep closely again, and what is old by then is thinned out.
-    assert_eq!(log.documents_at(at(12, 3)), Some(7));
-    assert_eq!(log.documents_at(at(12, 2)), None);
+/// Writes enough in this second to displace all recent states.
+fn flood(log: &mut Log, second: u32) {
+    let times: Vec<_> =
+        (1..=u32::try_from(RECENT_MAX).unwrap() + 1).map(|n| at(second, n)).collect();
+    times.iter().for_each(|time| log.write(&[*time]));
 }
 
 #[test]
-fn what_somebody_holds_is_not_thinned_out() {
+fn a_state_that_was_read_lasts_for_the_window() {
     let mut log = Log::new();
     log.write(&[at(10, 1)]);
-    let held = log.history().newest().unwrap();
-    log.write(&[at(10, 2)]);
-    log.write(&[at(11 + CLOSELY, 1)]);
-    log.write(&[at(12 + CLOSELY, 1)]);
-    assert!(held.view().is_some());
+    drop(log.history().newest().unwrap());
+    flood(&mut log, 10 + 1);
+    log.write(&[at(311, 1)]);
     assert_eq!(log.documents_at(at(10, 1)), Some(1));
+    log.write(&[at(312, 1)]);
+    assert_eq!(log.documents_at(at(10, 1)), None);
+}
+
+#[test]
+fn states_read_on_other_members_are_pinned_whether_past_or_future() {
+    let mut log = Log::new();
+    log.history().is_read().unwrap();
+    log.write(&[at(10, 1), at(10, 2), at(10, 3)]);
+    log.history().pin_remote(at(10, 2)).unwrap();
+    log.history().pin_remote(at(100, 2)).unwrap();
+    log.write(&[at(11, 1), at(100, 1), at(100, 2), at(100, 3)]);
+    flood(&mut log, 101);
+    let found = [at(10, 1), at(10, 2), at(100, 1), at(100, 2)].map(|time| log.documents_at(time));
+    assert_eq!(found, [None, Some(2), None, Some(6)]);
+}
+
+#[test]
+fn unread_states_retain_a_bounded_number_of_bytes() {
+    let mut log = Log::new();
+    log.history().is_read().unwrap();
+    let padding = "x".repeat(usize::try_from(RECENT_BYTES_MAX / 4).unwrap());
+    let times: Vec<_> = (1..=10).map(|n| at(10, n)).collect();
+    log.write_padded(&times, &padding);
+    assert!(log.history().states.lock().recent.len() <= 5);
+    assert_eq!(log.documents_at(at(10, 9)), Some(9));
 }
 
 #[test]

@@ -5,18 +5,26 @@
 
 use super::ReplicaSet;
 use crate::RaftId;
-use quire_bson::{Binary, BinarySubtype, DocBuf, DocumentLimits, RawDoc, RawValue, doc};
+use quire_bson::{Binary, BinarySubtype, DocBuf, DocumentLimits, RawDoc, RawValue, Timestamp, doc};
 use quire_documents::SessionKey;
 use std::time::{Duration, Instant};
 
 /// Others are told so often of what goes on.
 const REPEAT_EVERY: Duration = Duration::from_secs(1);
 
+/// After this long without a notice of snapshot reads, other members may have stopped retaining every state.
+const SNAPSHOT_NOTICE_LIFETIME: Duration = Duration::from_secs(5);
+
+/// The time allowed for such a notice to arrive.
+const SNAPSHOT_NOTICE_DELAY: Duration = Duration::from_millis(25);
+
 /// A message to other members' servers.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Notice {
     /// A client reads the state of one moment here, and may do so elsewhere next.
     SnapshotReads,
+    /// A client has read the state at this time, and its session may continue on another member.
+    SnapshotPinned(Timestamp),
     /// For the primary, which stores what all members know.
     Sessions(SessionUses),
 }
@@ -39,6 +47,7 @@ pub struct SessionUse {
 const SESSIONS_MAX: usize = 1000;
 
 const SNAPSHOT_READS: &str = "readsOfMoments";
+const SNAPSHOT_PINNED: &str = "snapshotPinned";
 const SESSIONS: &str = "sessions";
 
 /// A session is its id and its user's digest, one that was used has a time behind.
@@ -95,6 +104,9 @@ impl Notice {
     fn encode(&self, set_name: &str) -> Vec<u8> {
         let body = match self {
             Notice::SnapshotReads => doc! { "set": set_name, "notice": SNAPSHOT_READS },
+            Notice::SnapshotPinned(at) => {
+                doc! { "set": set_name, "notice": SNAPSHOT_PINNED, "at": *at }
+            }
             Notice::Sessions(uses) => uses.encode(set_name),
         };
         DocBuf::from(&body).into_bytes()
@@ -108,6 +120,12 @@ impl Notice {
         }
         match doc.get("notice").and_then(RawValue::as_str)? {
             SNAPSHOT_READS => Some(Notice::SnapshotReads),
+            SNAPSHOT_PINNED => match doc.get("at")? {
+                RawValue::Timestamp { time, increment } => {
+                    Some(Notice::SnapshotPinned(Timestamp { time, increment }))
+                }
+                _ => None,
+            },
             SESSIONS => SessionUses::decode(doc).map(Notice::Sessions),
             _ => None,
         }
@@ -115,20 +133,30 @@ impl Notice {
 }
 
 impl ReplicaSet {
-    /// A client reads the state of one moment: others begin to keep theirs.
-    pub fn tell_of_snapshot_reads(&self) {
-        let nodes = {
+    /// Asks the other members to retain their recent states. The first read after a pause waits briefly, or they
+    /// could discard the state that it is about to choose.
+    pub async fn tell_of_snapshot_reads(&self) {
+        let previous = {
             let mut inner = self.inner.lock();
             if inner.told_of_reads.is_some_and(|at| at.elapsed() < REPEAT_EVERY) {
                 return;
             }
-            inner.told_of_reads = Some(Instant::now());
-            inner.other_nodes(self.founding.node)
+            inner.told_of_reads.replace(Instant::now())
         };
-        let bytes = Notice::SnapshotReads.encode(&self.founding.name);
-        for node in nodes {
-            self.outside.tell(node, bytes.clone());
+        let has_others = self.broadcast(&Notice::SnapshotReads);
+        if has_others && previous.is_none_or(|at| at.elapsed() > SNAPSHOT_NOTICE_LIFETIME) {
+            self.outside.sleep(SNAPSHOT_NOTICE_DELAY).await;
         }
+    }
+
+    /// Sends a notice to all other members. Returns false if there are none.
+    pub fn broadcast(&self, notice: &Notice) -> bool {
+        let nodes = self.inner.lock().other_nodes(self.founding.node);
+        let bytes = notice.encode(&self.founding.name);
+        for node in &nodes {
+            self.outside.tell(*node, bytes.clone());
+        }
+        !nodes.is_empty()
     }
 
     /// Tells the primary of sessions that clients use here. False when there is none to tell.
@@ -173,7 +201,8 @@ mod tests {
             ],
             ended: vec![key(3)],
         };
-        for notice in [Notice::SnapshotReads, Notice::Sessions(uses)] {
+        let pinned = Notice::SnapshotPinned(quire_bson::Timestamp { time: 3, increment: 4 });
+        for notice in [Notice::SnapshotReads, pinned, Notice::Sessions(uses)] {
             let bytes = notice.encode("rs");
             assert_eq!(Notice::decode(&bytes, "rs"), Some(notice));
             assert_eq!(Notice::decode(&bytes, "other"), None);

@@ -9,6 +9,7 @@ use quire_bson::Timestamp;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{ReadSnapshot, SnapshotUnavailable, local_failure};
 use quire_replset::ReplicaSet;
+use quire_replset::set::Notice;
 use std::sync::Arc;
 
 /// The moment to read; waits for it when it is still to come.
@@ -19,14 +20,25 @@ pub(super) async fn choose(
 ) -> Result<Arc<ReadSnapshot>> {
     server.group.history.set_window(server.parameters.snapshot_window_seconds());
     // Whoever reads on may ask another member for the same moment.
-    set.tell_of_snapshot_reads();
+    set.tell_of_snapshot_reads().await;
     if set.operation_time().time == 0 {
         return Err(CommandError::new(
             Code::SnapshotUnavailable,
             "nothing is applied here yet that could be read from; please retry the operation",
         ));
     }
-    let Some(at) = at else { return server.group.history.newest().map_err(local_failure) };
+    let snapshot = match at {
+        Some(at) => pin_at(server, set, at).await?,
+        None => server.group.history.newest().map_err(local_failure)?,
+    };
+    if snapshot.mark_announced() {
+        let (time, increment) = (snapshot.at().seconds(), snapshot.at().increment());
+        set.broadcast(&Notice::SnapshotPinned(Timestamp { time, increment }));
+    }
+    Ok(snapshot)
+}
+
+async fn pin_at(server: &Server, set: &ReplicaSet, at: Timestamp) -> Result<Arc<ReadSnapshot>> {
     // The moment may be still to come: then it is kept when it does.
     server.group.history.is_read().map_err(local_failure)?;
     set.await_time("atClusterTime", at).await?;

@@ -1,16 +1,73 @@
 //! States that are saved or forgotten, and collections that begin as one was.
 
 use super::Step;
+use crate::catalog::LayerMerge;
 use crate::effect::{Effect, ForkedCollection};
 use crate::engine_keys::key_range;
-use crate::layers::KeyLayer;
+use crate::layers::{DELETED, KeyLayer};
 use crate::{CatalogError, CollectionId, NextIds};
-use quire_engine::{Direction, EngineError, Read};
+use quire_engine::{Batch, Direction, EngineError, Read};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+/// Merging copies the upper layer into the lower one while the entry is applied, so its cost is bounded: a layer
+/// larger than the first limit stays, and merges beyond the second are left to later entries.
+const MERGED_LAYER_BYTES_MAX: usize = 4 << 20;
+const MERGED_ENTRY_BYTES_MAX: usize = 16 << 20;
+
+/// Counted for each key on top of its length, so that the limits also bound the number of keys.
+const KEY_COST_BYTES: usize = 32;
+
 impl<'a> Step<'a> {
+    /// Merges layers that no state separates any more. Returns the writes to the lower layers, with their stored keys;
+    /// [`crate::layers::place`] deletes the upper ones. `unpacked` must show the same keys on every member.
+    pub(in crate::machine) fn merge_layers(
+        &mut self,
+        unpacked: &dyn Read,
+    ) -> Result<Batch, EngineError> {
+        let (mut copies, mut bytes) = (Batch::new(), 0);
+        let (mut uppers, mut lowers) = (BTreeSet::new(), BTreeSet::new());
+        for LayerMerge { upper, lower, is_bottom } in self.catalog.layer_merges() {
+            if bytes > MERGED_ENTRY_BYTES_MAX {
+                break;
+            }
+            if lowers.contains(&upper) || uppers.contains(&lower) {
+                continue;
+            }
+            let (space, range) = (upper.space(), upper.range());
+            let (mut entries, mut layer_bytes) = (Vec::new(), 0);
+            unpacked.scan(space, key_range(&range), Direction::Forward, &mut |key, value| {
+                layer_bytes += KEY_COST_BYTES + key.len() + value.len();
+                if layer_bytes > MERGED_LAYER_BYTES_MAX {
+                    return ControlFlow::Break(());
+                }
+                entries.extend(
+                    KeyLayer::of(space, key).map(|(_, rest)| (lower.key(rest), value.to_vec())),
+                );
+                ControlFlow::Continue(())
+            })?;
+            bytes += layer_bytes;
+            if layer_bytes > MERGED_LAYER_BYTES_MAX {
+                continue;
+            }
+            for (key, value) in entries {
+                match is_bottom && value == DELETED {
+                    true => copies.delete(space, &key),
+                    false => copies.put(space, &key, &value),
+                }
+            }
+            uppers.insert(upper);
+            lowers.insert(lower);
+        }
+        if !uppers.is_empty() {
+            let (collections, states) = Arc::make_mut(&mut self.catalog).remove_layers(&uppers);
+            self.edited.extend(collections);
+            self.states.extend(states);
+        }
+        Ok(copies)
+    }
+
     /// Says where the keys lie as they are stored, which is below what `below` shows where there are layers.
     pub(in crate::machine) fn over(self, stored: &'a dyn Read) -> Step<'a> {
         Step { stored, ..self }

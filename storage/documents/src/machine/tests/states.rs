@@ -238,3 +238,37 @@ fn what_a_node_is_told_of_a_collection_does_not_hold_for_its_forks() {
     then(&documents, vec![fork(&documents, "f")]);
     assert_eq!(["c", "f"].map(|name| told(name).load(Ordering::Relaxed)), [1, 0]);
 }
+
+#[test]
+fn replaced_states_are_merged_and_retained_ones_are_not() {
+    let (engine, documents) = filled();
+    then(&documents, vec![save(&documents)]);
+    then(&documents, vec![fork(&documents, "f")]);
+    for id in 4..40 {
+        then(
+            &documents,
+            vec![delete(id - 1), insert(id as u64 * 1000, doc! { "_id": id, "a": 0 })],
+        );
+        then(&documents, vec![forget(), save(&documents)]);
+        assert!(documents.catalog().collection(COLLECTION).unwrap().depth() <= 3);
+        assert_eq!(seen(&documents, "c"), (vec![1, 2, id], vec![id, 2, 1]));
+    }
+    assert_eq!(seen(&documents, "f"), (vec![1, 2, 3], vec![3, 2, 1]));
+    let id = documents.catalog().find_by_name("db", "f").unwrap().id;
+    then(&documents, vec![Effect::DropCollection { id }, forget()]);
+    assert_eq!(dump(engine.as_ref(), KeySpace::Rows).len(), 3, "no deletion marker is left");
+    let reopened = Documents::open(engine as _).unwrap();
+    assert_eq!(*reopened.catalog(), *documents.catalog());
+    assert_eq!(seen(&reopened, "c"), (vec![1, 2, 39], vec![39, 2, 1]));
+}
+
+#[test]
+fn packed_layers_are_merged() {
+    let (_, documents) = series(300);
+    then(&documents, vec![save(&documents)]);
+    then(&documents, (100..200).map(forgotten).collect());
+    then(&documents, (301..=900).map(measured).collect());
+    then(&documents, vec![forget(), save(&documents)]);
+    assert_eq!(documents.catalog().collection(COLLECTION).unwrap().depth(), 2);
+    assert_eq!(seen(&documents, "c").0, (1..100).chain(200..=900).collect::<Vec<_>>());
+}

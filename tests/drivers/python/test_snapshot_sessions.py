@@ -1,0 +1,67 @@
+"""A snapshot session lasts for the history window on every member, at a small cost in disk space."""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from typing import Any
+
+from pymongo import MongoClient
+from replica_set import ReplicaSet
+from waiting import until
+
+
+def read(client: MongoClient[dict[str, Any]], **concern: Any) -> tuple[Any, Any]:
+    """The counter, and the time at which it was read."""
+    reply = client.db.command("find", "c", projection={"n": 1}, readConcern={"level": "snapshot", **concern})
+    return reply["cursor"]["firstBatch"][0]["n"], reply["cursor"]["atClusterTime"]
+
+
+def test_a_time_read_on_one_member_stays_readable_on_all() -> None:
+    with ReplicaSet() as members, members.client(w=3) as client:
+        direct = [members.direct("127.0.0.1", member.port) for member in members.members]
+        client.db.c.insert_one({"_id": 1, "n": 0})
+        done = threading.Event()
+
+        def write() -> None:
+            while not done.is_set():
+                client.db.c.update_one({"_id": 1}, {"$inc": {"n": 1}})
+
+        # Every member then retains recent states, however late a busy machine delivers a notice.
+        for member in direct:
+            read(member)
+        writer = threading.Thread(target=write)
+        writer.start()
+        try:
+            seen = [read(member) for member in direct * 3]
+            began = time.monotonic()
+            # Far more than members retain of states that no client has read.
+            for _ in range(40):
+                client.db.other.replace_one({}, {"padding": os.urandom(1 << 20)}, upsert=True)
+            time.sleep(max(0.0, began + 12 - time.monotonic()))
+        finally:
+            done.set()
+            writer.join()
+        for member in direct:
+            assert [read(member, atClusterTime=at) for _, at in seen] == seen
+            member.close()
+
+
+def test_history_keeps_only_the_versions_that_were_read() -> None:
+    with ReplicaSet(size=1) as members, members.client() as client:
+        client.db.c.insert_one({"_id": 1, "n": 0, "padding": os.urandom(400_000)})
+        seen = []
+        for n in range(1000):
+            if n % 100 == 0:
+                seen.append(read(client))
+            client.db.c.update_one({"_id": 1}, {"$inc": {"n": 1}})
+        assert [read(client, atClusterTime=at) for _, at in seen] == seen
+        client.db.command("compact", "c", force=True)
+
+        def table_bytes() -> int:
+            files = members.members[0].data_files()
+            return sum(path.stat().st_size for path in files if path.suffix == ".sst")
+
+        # All versions together take 400 MB.
+        until(lambda: 0 < table_bytes() < 100 << 20, "a small store", timeout=30.0)
