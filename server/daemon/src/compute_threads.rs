@@ -179,6 +179,19 @@ impl ComputePool for ComputeThreads {
         Ok(true)
     }
 
+    fn blocked(&self) {
+        let was_in_pool =
+            COMPUTATION.with_borrow_mut(|own| own.turn.take().is_some() || own.place.is_some());
+        // Without a place the next checkpoint fails the request.
+        if !self.holds_thread() {
+            return;
+        }
+        if !was_in_pool {
+            leave_runtime();
+        }
+        COMPUTATION.with_borrow_mut(|own| own.since = self.ticker.now());
+    }
+
     fn ends(&self) {
         let _ = COMPUTATION.with_borrow_mut(std::mem::take);
     }

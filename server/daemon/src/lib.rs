@@ -68,6 +68,9 @@ const GIT_REVISION: &str = match option_env!("QUIRE_REVISION") {
 
 /// Does what the arguments of this process ask for.
 pub fn main() -> ExitCode {
+    if std::env::args_os().nth(1).is_some_and(|first| first == quire_javascript::WORKER_FLAG) {
+        return quire_javascript::worker_main();
+    }
     match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),

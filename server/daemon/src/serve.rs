@@ -386,7 +386,10 @@ fn server(
 /// What runs the scripts of queries: nothing where an operator wants none.
 fn script_engine(settings: &Settings, memory: &Arc<MemoryBudget>) -> Option<Arc<dyn ScriptEngine>> {
     let memory = memory.clone();
-    settings.security.javascript.then(|| Arc::new(JavaScript { memory }) as Arc<dyn ScriptEngine>)
+    settings
+        .security
+        .javascript
+        .then(|| Arc::new(JavaScript::sandboxed(memory)) as Arc<dyn ScriptEngine>)
 }
 
 /// The parameters that settings of their own give, too.

@@ -7,7 +7,11 @@ use quire_errors::{Code, CommandError};
 use rquickjs::{Ctx, Error, Value};
 
 /// The bytes of a script's own words that a client is told.
-const MESSAGE_BYTES_MAX: usize = 2_000;
+pub(crate) const MESSAGE_BYTES_MAX: usize = 2_000;
+
+/// MongoDB's codes for a result that is too large or nested too deeply.
+pub(crate) const RESULT_TOO_LARGE: i32 = 17260;
+pub(crate) const RESULT_TOO_DEEP: i32 = 17279;
 
 /// Why something with the engine did not work out.
 pub(crate) enum Failed {

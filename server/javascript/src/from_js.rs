@@ -3,12 +3,11 @@
 //! Owns the limits of what a script may give back: how deep, and how many bytes. Numbers are doubles,
 //! as every number of a script is; who wants another type says so with its class.
 
-use crate::failure::Failed;
+use crate::failure::{Failed, RESULT_TOO_DEEP, RESULT_TOO_LARGE};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{
-    Binary, Bson, DateTime, Decimal128, Document, JavaScriptCodeWithScope, ObjectId, RawValue,
-    Regex, Timestamp,
+    Binary, Bson, DateTime, Decimal128, DocBuf, DocBuilder, ObjectId, RawValue, Regex, Timestamp,
 };
 use quire_errors::CommandError;
 use rquickjs::{Array, BigInt, Coerced, FromJs as _, Function, Object, Value};
@@ -39,20 +38,60 @@ impl<'js> FromJs<'js> {
         FromJs { has_integers: true, ..self }
     }
 
-    pub(crate) fn value(&mut self, value: Value<'js>, depth: usize) -> Read<Bson> {
-        self.grow(8)?;
+    /// Returns a document whose only value is the converted one.
+    pub(crate) fn convert(mut self, value: Value<'js>) -> Read<DocBuf> {
+        let mut out = DocBuilder::new();
+        self.append(&mut out, "", value, 0)?;
+        // The running count is an estimate.
+        if out.len() > BYTES_MAX { Err(too_large()) } else { Ok(out.finish()) }
+    }
+
+    /// Encodes directly, because a tree of `Bson` values can be ten times as large as the worker's heap.
+    fn append(
+        &mut self,
+        out: &mut DocBuilder,
+        key: &str,
+        value: Value<'js>,
+        depth: usize,
+    ) -> Read<()> {
+        self.grow(key.len().saturating_add(3))?;
         if depth > DEPTH_MAX {
             return Err(Failed::Refused(CommandError::location(
-                17279,
+                RESULT_TOO_DEEP,
                 format!(
                     "Exceeded depth limit of {DEPTH_MAX} when converting js object to BSON. Do you \
                      have a cycle?"
                 ),
             )));
         }
-        if value.is_undefined() || value.is_symbol() {
-            return Ok(Bson::Undefined);
+        if let Some(items) = value.as_array() {
+            out.append(key, RawValue::Array(self.array(items, depth)?.as_raw()));
+            return Ok(());
         }
+        let Some(object) = value.as_object() else {
+            self.grow(8)?;
+            out.append_bson(key, &self.primitive(value)?);
+            return Ok(());
+        };
+        let parts: Value<'js> = self.parts.call((value.clone(),))?;
+        let Some(parts) = parts.as_array() else {
+            out.append_doc(key, self.document(object, depth)?.as_raw());
+            return Ok(());
+        };
+        self.grow(8)?;
+        let instance = self.instance(parts)?;
+        if let Bson::JavaScriptCode(code) = &instance
+            && let Some(scope) = parts.get::<Value<'js>>(2)?.as_object()
+        {
+            let scope = self.document(scope, depth + 1)?;
+            out.append(key, RawValue::CodeWithScope { code, scope: scope.as_raw() });
+        } else {
+            out.append_bson(key, &instance);
+        }
+        Ok(())
+    }
+
+    fn primitive(&mut self, value: Value<'js>) -> Read<Bson> {
         if value.is_null() {
             return Ok(Bson::Null);
         }
@@ -66,18 +105,9 @@ impl<'js> FromJs<'js> {
             return Ok(Bson::String(self.text(text.to_string()?)?));
         }
         if value.is_big_int() {
-            let long = BigInt::from_value(value)?;
-            return Ok(Bson::Int64(long.to_i64()?));
+            return Ok(Bson::Int64(BigInt::from_value(value)?.to_i64()?));
         }
-        if let Some(items) = value.as_array() {
-            return self.array(items, depth);
-        }
-        let parts: Value<'js> = self.parts.call((value.clone(),))?;
-        match (parts.as_array(), value.as_object()) {
-            (Some(parts), _) => self.instance(parts, depth),
-            (None, Some(object)) => Ok(Bson::Document(self.document(object, depth)?)),
-            (None, None) => Ok(Bson::Undefined),
-        }
+        Ok(Bson::Undefined)
     }
 
     fn number(&self, number: f64) -> Bson {
@@ -89,18 +119,18 @@ impl<'js> FromJs<'js> {
         }
     }
 
-    fn array(&mut self, items: &Array<'js>, depth: usize) -> Read<Bson> {
+    fn array(&mut self, items: &Array<'js>, depth: usize) -> Read<DocBuf> {
         // Its own `len` expects no more than an i32 holds.
         let length: f64 = items.as_object().get("length")?;
-        let mut list = Vec::new();
+        let mut list = DocBuilder::new();
         for at in 0..length as usize {
-            list.push(self.value(items.get(at)?, depth + 1)?);
+            self.append(&mut list, &at.to_string(), items.get(at)?, depth + 1)?;
         }
-        Ok(Bson::Array(list))
+        Ok(list.finish())
     }
 
-    fn document(&mut self, object: &Object<'js>, depth: usize) -> Read<Document> {
-        let mut doc = Document::new();
+    fn document(&mut self, object: &Object<'js>, depth: usize) -> Read<DocBuf> {
+        let mut doc = DocBuilder::new();
         // The engine's own list ends each name at its first null byte.
         let keys: Array<'js> = self.keys.call((object.clone(),))?;
         for name in keys.iter::<rquickjs::String<'js>>() {
@@ -111,15 +141,13 @@ impl<'js> FromJs<'js> {
                     "a field name that a script gives must not contain a null byte",
                 )));
             }
-            let value = object.get(name)?;
-            let key = self.text(key)?;
-            doc.insert(key, self.value(value, depth + 1)?);
+            self.append(&mut doc, &key, object.get(name)?, depth + 1)?;
         }
-        Ok(doc)
+        Ok(doc.finish())
     }
 
     /// A value by the parts that the prelude tells of it. A script may have made them up.
-    fn instance(&mut self, parts: &Array<'js>, depth: usize) -> Read<Bson> {
+    fn instance(&mut self, parts: &Array<'js>) -> Read<Bson> {
         let class: String = parts.get(0)?;
         Ok(match class.as_str() {
             "Date" => Bson::DateTime(DateTime::from_millis(parts.get::<f64>(1)? as i64)),
@@ -144,7 +172,7 @@ impl<'js> FromJs<'js> {
                 Bson::Timestamp(Timestamp { time: number(1)?, increment: number(2)? })
             }
             "DBPointer" => pointer(&parts.get::<String>(1)?, &parts.get::<String>(2)?),
-            "Code" => self.code(parts, depth)?,
+            "Code" => Bson::JavaScriptCode(self.text(parts.get(1)?)?),
             "MinKey" => Bson::MinKey,
             "MaxKey" => Bson::MaxKey,
             _ => Bson::Undefined,
@@ -166,19 +194,6 @@ impl<'js> FromJs<'js> {
         })
     }
 
-    fn code(&mut self, parts: &Array<'js>, depth: usize) -> Read<Bson> {
-        let code: String = parts.get(1)?;
-        let code = self.text(code)?;
-        let scope: Value<'js> = parts.get(2)?;
-        Ok(match scope.as_object() {
-            Some(scope) => {
-                let scope = self.document(scope, depth + 1)?;
-                Bson::JavaScriptCodeWithScope(JavaScriptCodeWithScope { code, scope })
-            }
-            None => Bson::JavaScriptCode(code),
-        })
-    }
-
     fn text(&mut self, text: String) -> Read<String> {
         self.grow(text.len())?;
         Ok(text)
@@ -186,17 +201,18 @@ impl<'js> FromJs<'js> {
 
     fn grow(&mut self, by: usize) -> Read<()> {
         self.bytes = self.bytes.saturating_add(by);
-        if self.bytes <= BYTES_MAX {
-            return Ok(());
-        }
-        Err(Failed::Refused(CommandError::location(
-            17260,
-            format!(
-                "Converting from JavaScript to BSON failed: Object size exceeds limit of \
-                 {BYTES_MAX} bytes."
-            ),
-        )))
+        if self.bytes > BYTES_MAX { Err(too_large()) } else { Ok(()) }
     }
+}
+
+fn too_large() -> Failed {
+    Failed::Refused(CommandError::location(
+        RESULT_TOO_LARGE,
+        format!(
+            "Converting from JavaScript to BSON failed: Object size exceeds limit of {BYTES_MAX} \
+             bytes."
+        ),
+    ))
 }
 
 fn pointer(namespace: &str, hex: &str) -> Bson {

@@ -1,21 +1,32 @@
-//! JavaScript in queries: `$where`, `$function` and `$accumulator`; and the scripts that set up a server.
+//! JavaScript in queries (`$where`, `$function`, `$accumulator`, `mapReduce`) and in initialisation scripts.
 //!
-//! Owns the engine (QuickJS), which nothing else names: its limits, how it is interrupted, and how
-//! values go in and come back. A context belongs to one operation, so that no two clients share a
-//! variable; nothing is allocated before a query brings its first script. Never decides when a
-//! script runs, and on which thread: it runs on the thread of who calls it, until it is done, and
-//! fails at once when the operation has to stop.
+//! The engine (QuickJS) is written in C and is not trusted with client input, so each operation's scripts run in a
+//! sandboxed worker process that is killed when the operation ends.
+//!
+//! ```text
+//!  server                                  worker process
+//!  session ─► launcher (spawn, reap)       worker ─► sandbox (rlimits, seccomp)
+//!     └────────── protocol ─────────────────►  └───► machine (QuickJS)
+//! ```
+//!
+//! Initialisation scripts (`shell`) come from the operator and run inside the server.
 
 mod failure;
 mod from_js;
+mod launcher;
 mod machine;
 mod natives;
+mod protocol;
+mod sandbox;
 mod session;
 mod shell;
 mod to_js;
+mod worker;
 
 #[cfg(test)]
 mod tests;
 
-pub use session::JavaScript;
+pub use launcher::WORKER_FLAG;
+pub use session::{JavaScript, decode_value};
 pub use shell::{RunCommand, ShellScript};
+pub use worker::worker_main;

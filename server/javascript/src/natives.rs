@@ -1,13 +1,13 @@
 //! What scripts can ask of the server: to wait, to log, to turn bytes into text.
 
-use crate::machine::must_stop;
-use crate::session::InterruptCheck;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest, Md5};
 use quire_bson::ObjectId;
+use quire_query::scripts::Check;
 use rquickjs::prelude::Func;
 use rquickjs::{Ctx, Exception, Object, Result};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a script that sleeps may oversleep its end.
@@ -16,40 +16,18 @@ const NAP: Duration = Duration::from_millis(5);
 /// The bytes of one printed line.
 const LINE_BYTES_MAX: usize = 1_000;
 
-/// The methods of arrays that loop in the engine without asking whether to stop.
-const UNBOUNDED: &[&str] = &[
-    "copyWithin",
-    "fill",
-    "join",
-    "reverse",
-    "shift",
-    "slice",
-    "sort",
-    "splice",
-    "toLocaleString",
-    "toReversed",
-    "toSorted",
-    "toSpliced",
-    "unshift",
-    "with",
-];
+/// Receives the lines that a script prints.
+pub(crate) type PrintSink = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// Methods of sets that do the same, which MongoDB's engine does not have either.
-const ABSENT: &[&str] = &[
-    "difference",
-    "intersection",
-    "isDisjointFrom",
-    "isSubsetOf",
-    "isSupersetOf",
-    "symmetricDifference",
-    "union",
-];
-
-pub(crate) fn object<'js>(ctx: &Ctx<'js>, asked: &InterruptCheck) -> Result<Object<'js>> {
+pub(crate) fn object<'js>(ctx: &Ctx<'js>, check: &Check, sink: PrintSink) -> Result<Object<'js>> {
     let natives = Object::new(ctx.clone())?;
-    let asked = asked.clone();
+    let check = check.clone();
     natives
-        .set("sleep", Func::from(move |ctx: Ctx<'_>, millis: f64| sleep(&ctx, &asked, millis)))?;
+        .set("sleep", Func::from(move |ctx: Ctx<'_>, millis: f64| sleep(&ctx, &check, millis)))?;
+    let print = move |mut text: String| {
+        text.truncate(text.floor_char_boundary(LINE_BYTES_MAX));
+        sink(&text);
+    };
     natives.set("print", Func::from(print))?;
     natives.set("md5", Func::from(|text: String| hex(&Md5::digest(text))))?;
     natives.set("objectId", Func::from(|| ObjectId::new().to_hex()))?;
@@ -59,17 +37,15 @@ pub(crate) fn object<'js>(ctx: &Ctx<'js>, asked: &InterruptCheck) -> Result<Obje
     natives
         .set("hex", Func::from(|text: String| hex(&STANDARD.decode(text).unwrap_or_default())))?;
     natives.set("fromHex", Func::from(from_hex))?;
-    natives.set("unbounded", UNBOUNDED.to_vec())?;
-    natives.set("absent", ABSENT.to_vec())?;
     Ok(natives)
 }
 
 /// Waits, unless the operation has to stop.
-fn sleep(ctx: &Ctx<'_>, asked: &InterruptCheck, millis: f64) -> Result<()> {
+fn sleep(ctx: &Ctx<'_>, check: &Check, millis: f64) -> Result<()> {
     let wanted = Duration::try_from_secs_f64(millis.max(0.0) / 1000.0).unwrap_or(Duration::MAX);
     let began = Instant::now();
     loop {
-        if must_stop(asked).is_err() {
+        if check().is_err() {
             return Err(Exception::throw_internal(ctx, "interrupted"));
         }
         let left = wanted.saturating_sub(began.elapsed());
@@ -78,11 +54,6 @@ fn sleep(ctx: &Ctx<'_>, asked: &InterruptCheck, millis: f64) -> Result<()> {
         }
         std::thread::sleep(left.min(NAP));
     }
-}
-
-fn print(mut text: String) {
-    text.truncate(text.floor_char_boundary(LINE_BYTES_MAX));
-    tracing::debug!(target: "QUERY", id = 7_100_060, text, "A script prints");
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -1,74 +1,103 @@
-//! The scripts of one operation, and the functions among them.
+//! The server's side of the protocol: the scripts of one operation and the worker that runs them.
 //!
-//! Owns when a machine is made and given back. What a query holds on to are sources with a number: a
-//! cursor that rests keeps no machine, and the next batch makes one anew.
+//! A query holds only numbered sources. An idle cursor has no worker; its next batch starts one and compiles the
+//! sources again. Everything that a worker sends is untrusted input.
 
-use crate::machine::{Machine, ScriptOrigin};
+use crate::failure::{MESSAGE_BYTES_MAX, RESULT_TOO_DEEP, RESULT_TOO_LARGE};
+use crate::launcher::{WorkerHandle, WorkerLauncher};
+use crate::protocol::{FrameKind, ScriptFrame, read_frame, write_frame};
 use parking_lot::Mutex;
-use quire_bson::{Bson, RawDoc};
-use quire_errors::Result;
+use quire_bson::validate::BYTES_MAX;
+use quire_bson::{ArrayBuilder, Bson, DocumentLimits, RawDoc, RawValue};
+use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
+use quire_query::interruption::note_blocked;
 use quire_query::scripts::{Check, Script, ScriptEngine, Scripts};
+use std::collections::HashSet;
 use std::fmt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::io::{self, BufReader, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Once};
+use std::time::{Duration, Instant};
 
-/// What all values of one operation may take, and the least with which it is begun.
-const MEMORY_BYTES_MAX: usize = 64 << 20;
-const MEMORY_BYTES_MIN: usize = 4 << 20;
+/// Bounds of one operation's JavaScript heap.
+const HEAP_BYTES_MAX: usize = 64 << 20;
+const HEAP_BYTES_MIN: usize = 4 << 20;
 
-/// One operation takes no more than this part of what is left, so that others find something too.
+/// One operation reserves at most this fraction of the free request memory.
 const MEMORY_PARTS: usize = 4;
 
-/// Makes scripts run on this node.
-#[derive(Debug, Default)]
+/// How often a caller that waits for a worker checks whether its operation was interrupted.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The script engine of a server.
+#[derive(Debug)]
 pub struct JavaScript {
-    pub memory: Arc<MemoryBudget>,
+    memory: Arc<MemoryBudget>,
+    launcher: Arc<WorkerLauncher>,
+}
+
+impl JavaScript {
+    /// Runs scripts in sandboxed copies of the current executable; see [`crate::WORKER_FLAG`].
+    pub fn sandboxed(memory: Arc<MemoryBudget>) -> JavaScript {
+        JavaScript { memory, launcher: Arc::new(WorkerLauncher::Processes(Mutex::new(None))) }
+    }
+
+    /// Runs scripts on threads of this process, with the same protocol and no isolation. For tests, whose executable
+    /// cannot act as a worker.
+    pub fn unsandboxed() -> JavaScript {
+        JavaScript { memory: Arc::default(), launcher: Arc::new(WorkerLauncher::Threads) }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn connected_to(socket: UnixStream) -> JavaScript {
+        let launcher = Arc::new(WorkerLauncher::connected_to(socket));
+        JavaScript { memory: Arc::default(), launcher }
+    }
 }
 
 impl ScriptEngine for JavaScript {
-    fn begin(&self, check: Check) -> Arc<dyn Scripts> {
+    fn begin(&self, check: Check, call_timeout: Duration) -> Arc<dyn Scripts> {
         Arc::new(Session {
-            check: Arc::new(Mutex::new(Some(check))),
+            check: Mutex::new(Some(check)),
+            call_timeout,
             memory: self.memory.clone(),
-            machine: Mutex::new(None),
-            compiled: AtomicUsize::new(0),
+            launcher: self.launcher.clone(),
+            worker: Mutex::new(None),
+            compiled: AtomicU32::new(0),
         })
     }
 }
 
-/// What a machine asks whether to go on; empty while no operation runs.
-pub(crate) type InterruptCheck = Arc<Mutex<Option<Check>>>;
+/// Reserves request memory for a JavaScript heap.
+pub(crate) fn reserve_heap(budget: &Arc<MemoryBudget>) -> Result<MemoryCharge> {
+    let mut memory = MemoryCharge::new(budget, MemoryUser::Scripts);
+    let left = budget.bytes_max().saturating_sub(budget.used());
+    let bytes = (left / MEMORY_PARTS).min(HEAP_BYTES_MAX);
+    if bytes < HEAP_BYTES_MIN {
+        return Err(memory.refuse().into());
+    }
+    memory.hold(bytes)?;
+    Ok(memory)
+}
 
 struct Session {
-    check: InterruptCheck,
+    /// `None` while the cursor is idle.
+    check: Mutex<Option<Check>>,
+    call_timeout: Duration,
     memory: Arc<MemoryBudget>,
-    machine: Mutex<Option<RunningMachine>>,
+    launcher: Arc<WorkerLauncher>,
+    worker: Mutex<Option<ActiveWorker>>,
     /// The number of the next function.
-    compiled: AtomicUsize,
+    compiled: AtomicU32,
 }
 
-/// A machine, and what it may take of the server's memory.
-pub(crate) struct RunningMachine {
-    pub(crate) machine: Machine,
-    _memory: MemoryCharge,
-}
-
-impl RunningMachine {
-    pub(crate) fn start(
-        asked: &InterruptCheck,
-        budget: &Arc<MemoryBudget>,
-        origin: ScriptOrigin,
-    ) -> Result<RunningMachine> {
-        let mut memory = MemoryCharge::new(budget, MemoryUser::Scripts);
-        let left = budget.bytes_max().saturating_sub(budget.used());
-        let bytes = (left / MEMORY_PARTS).min(MEMORY_BYTES_MAX);
-        if bytes < MEMORY_BYTES_MIN {
-            return Err(memory.refuse().into());
-        }
-        memory.hold(bytes)?;
-        Ok(RunningMachine { machine: Machine::new(asked, bytes, origin)?, _memory: memory })
-    }
+struct ActiveWorker {
+    handle: WorkerHandle,
+    /// The functions that this worker has compiled.
+    functions: HashSet<u32>,
+    _heap: MemoryCharge,
 }
 
 impl fmt::Debug for Session {
@@ -78,24 +107,81 @@ impl fmt::Debug for Session {
 }
 
 impl Session {
-    /// Works with the machine, which is made if there is none.
-    fn with<T>(&self, work: impl FnOnce(&mut Machine) -> Result<T>) -> Result<T> {
-        let mut machine = self.machine.lock();
-        match &mut *machine {
-            Some(running) => work(&mut running.machine),
-            None => {
-                let running =
-                    RunningMachine::start(&self.check, &self.memory, ScriptOrigin::Query)?;
-                work(&mut machine.insert(running).machine)
-            }
+    fn start_worker(&self, limits: &CallLimits) -> Result<ActiveWorker> {
+        static WARNING: Once = Once::new();
+        let heap = reserve_heap(&self.memory)?;
+        let heap_bytes = u32::try_from(heap.bytes()).unwrap_or(u32::MAX);
+        let start = || -> io::Result<(WorkerHandle, ScriptFrame)> {
+            let handle = loop {
+                match self.launcher.take(POLL_INTERVAL)? {
+                    Some(handle) => break handle,
+                    None => limits.keep_waiting()?,
+                }
+            };
+            handle.socket.set_read_timeout(Some(POLL_INTERVAL))?;
+            handle.socket.set_write_timeout(Some(POLL_INTERVAL))?;
+            let reply = limits.exchange(&handle.socket, FrameKind::Start, heap_bytes, &[])?;
+            Ok((handle, reply))
+        };
+        // The first attempt can meet a stale failure: the unused worker may have been killed since it was spawned.
+        let (handle, reply) = start().or_else(|_| start()).map_err(|error| {
+            error.downcast().unwrap_or_else(|error| {
+                CommandError::internal(format!("cannot start a script worker process: {error}"))
+            })
+        })?;
+        if !reply.payload.is_empty() {
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    target: "QUERY",
+                    id = 7_100_061,
+                    error = text(&reply.payload),
+                    "seccomp is unavailable, so script workers are confined by resource limits only. \
+                     Use --noscripting if clients are not trusted"
+                );
+            });
         }
+        Ok(ActiveWorker { handle, functions: HashSet::new(), _heap: heap })
+    }
+
+    /// Compiles the function unless the worker has it, then sends `request`. After any failure other than an exception
+    /// in the script, the worker is killed.
+    fn execute(
+        &self,
+        (number, source): (u32, &str),
+        request: Option<(FrameKind, &[u8])>,
+    ) -> Result<Option<ScriptFrame>> {
+        let check = self.check.lock().clone();
+        let check =
+            check.ok_or_else(|| CommandError::internal("script called on an idle cursor"))?;
+        check()?;
+        let limits = CallLimits { check, began: Instant::now(), timeout: self.call_timeout };
+        let mut slot = self.worker.lock();
+        let mut worker = match slot.take() {
+            Some(worker) => worker,
+            None => self.start_worker(&limits)?,
+        };
+        let compile = (FrameKind::Compile, source.as_bytes());
+        let compile = (!worker.functions.contains(&number)).then_some(compile);
+        let mut outcome = Ok(None);
+        for (kind, payload) in compile.into_iter().chain(request) {
+            let reply = limits.exchange(&worker.handle.socket, kind, number, payload);
+            let reply = reply.map_err(worker_failure)?;
+            if reply.kind == FrameKind::Error {
+                outcome = Err(script_error(&reply));
+                break;
+            }
+            worker.functions.insert(number);
+            outcome = Ok(Some(reply));
+        }
+        *slot = Some(worker);
+        outcome
     }
 }
 
 impl Scripts for Session {
     fn compile(self: Arc<Self>, source: &str) -> Result<Arc<dyn Script>> {
         let number = self.compiled.fetch_add(1, Ordering::Relaxed);
-        self.with(|machine| machine.compile(number, source))?;
+        self.execute((number, source), None)?;
         Ok(Arc::new(Function { session: self, number, source: source.into() }))
     }
 
@@ -104,7 +190,7 @@ impl Scripts for Session {
     }
 
     fn rest(&self) {
-        *self.machine.lock() = None;
+        *self.worker.lock() = None;
         *self.check.lock() = None;
     }
 
@@ -113,10 +199,149 @@ impl Scripts for Session {
     }
 }
 
+/// The conditions under which the server stops waiting for a call. They surface as an `io::Error` that wraps the
+/// `CommandError`.
+struct CallLimits {
+    check: Check,
+    began: Instant,
+    timeout: Duration,
+}
+
+impl CallLimits {
+    fn enforce(&self) -> io::Result<()> {
+        (self.check)().map_err(io::Error::other)?;
+        if self.began.elapsed() > self.timeout {
+            let error = CommandError::new(Code::Interrupted, "JavaScript execution interrupted");
+            return Err(io::Error::other(error));
+        }
+        Ok(())
+    }
+
+    /// Called after each poll interval without progress.
+    fn keep_waiting(&self) -> io::Result<()> {
+        note_blocked();
+        self.enforce()
+    }
+
+    /// Sends a request and returns its `Done` or `Error` reply.
+    fn exchange(
+        &self,
+        socket: &UnixStream,
+        kind: FrameKind,
+        number: u32,
+        payload: &[u8],
+    ) -> io::Result<ScriptFrame> {
+        let mut socket = LimitedSocket { socket, limits: self };
+        write_frame(&mut socket, kind, number, payload)?;
+        let mut input = BufReader::with_capacity(1024, socket);
+        loop {
+            let reply = read_frame(&mut input, BYTES_MAX)?;
+            match reply.kind {
+                FrameKind::Done | FrameKind::Error => return Ok(reply),
+                FrameKind::Print => {
+                    let text = text(&reply.payload);
+                    tracing::debug!(target: "QUERY", id = 7_100_060, text, "Script output");
+                }
+                _ => return Err(io::ErrorKind::InvalidData.into()),
+            }
+        }
+    }
+}
+
+/// Enforces the limits on every transfer, so that neither a silent nor a talkative worker can outlast them.
+struct LimitedSocket<'a> {
+    socket: &'a UnixStream,
+    limits: &'a CallLimits,
+}
+
+impl LimitedSocket<'_> {
+    fn retry(
+        &self,
+        mut transfer: impl FnMut(&UnixStream) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        self.limits.enforce()?;
+        loop {
+            match transfer(self.socket) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    self.limits.keep_waiting()?
+                }
+                result => return result,
+            }
+        }
+    }
+}
+
+impl Read for LimitedSocket<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.retry(|mut socket| socket.read(buffer))
+    }
+}
+
+impl Write for LimitedSocket<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.retry(|mut socket| socket.write(bytes))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn text(payload: &[u8]) -> String {
+    String::from_utf8_lossy(payload.get(..MESSAGE_BYTES_MAX).unwrap_or(payload)).into_owned()
+}
+
+/// A worker must not choose codes that make drivers retry or fail over.
+fn script_error(reply: &ScriptFrame) -> CommandError {
+    match reply.number.cast_signed() {
+        code if code == Code::BadValue.number() => CommandError::bad_value(text(&reply.payload)),
+        code @ (RESULT_TOO_DEEP | RESULT_TOO_LARGE) => {
+            CommandError::location(code, text(&reply.payload))
+        }
+        _ => CommandError::new(Code::JSInterpreterFailure, text(&reply.payload)),
+    }
+}
+
+fn worker_failure(error: io::Error) -> CommandError {
+    error.downcast().unwrap_or_else(|error| {
+        tracing::info!(target: "QUERY", id = 7_100_062, error = %error, "A script worker failed");
+        CommandError::new(
+            Code::JSInterpreterFailure,
+            "the script crashed the JavaScript engine or exceeded its memory limit",
+        )
+    })
+}
+
+/// Validates and decodes the result that a worker returned, provided that the decoded form fits in the budget.
+pub fn decode_value(payload: &[u8], budget: &Arc<MemoryBudget>) -> Result<Bson> {
+    let document = quire_bson::validate(payload, DocumentLimits::default()).ok();
+    let value = document.and_then(|document| document.nth(0)).ok_or_else(invalid_reply)?.value();
+    let decoded_bytes = count_values(value).saturating_mul(size_of::<Bson>());
+    let mut memory = MemoryCharge::new(budget, MemoryUser::Scripts);
+    memory.hold(decoded_bytes)?;
+    Ok(value.to_bson())
+}
+
+/// Validation has bounded the depth.
+fn count_values(value: RawValue<'_>) -> usize {
+    match value {
+        RawValue::Document(inner)
+        | RawValue::Array(inner)
+        | RawValue::CodeWithScope { scope: inner, .. } => {
+            1 + inner.iter().map(|element| count_values(element.value())).sum::<usize>()
+        }
+        _ => 1,
+    }
+}
+
+fn invalid_reply() -> CommandError {
+    worker_failure(io::ErrorKind::InvalidData.into())
+}
+
 /// A function of a query.
 struct Function {
     session: Arc<Session>,
-    number: usize,
+    number: u32,
     source: Box<str>,
 }
 
@@ -127,22 +352,23 @@ impl fmt::Debug for Function {
 }
 
 impl Function {
-    fn with<T>(&self, work: impl FnOnce(&mut Machine) -> Result<T>) -> Result<T> {
-        self.session.with(|machine| {
-            if !machine.has(self.number) {
-                machine.compile(self.number, &self.source)?;
-            }
-            work(machine)
-        })
+    fn invoke(&self, kind: FrameKind, input: RawDoc<'_>) -> Result<ScriptFrame> {
+        let request = Some((kind, input.as_bytes()));
+        self.session.execute((self.number, &self.source), request)?.ok_or_else(invalid_reply)
     }
 }
 
 impl Script for Function {
     fn holds(&self, document: RawDoc<'_>) -> Result<bool> {
-        self.with(|machine| machine.holds(self.number, document))
+        Ok(self.invoke(FrameKind::Test, document)?.number != 0)
     }
 
     fn call(&self, arguments: &[Bson]) -> Result<Bson> {
-        self.with(|machine| machine.call(self.number, arguments))
+        let mut list = ArrayBuilder::detached();
+        for argument in arguments {
+            list.push_bson(argument);
+        }
+        let reply = self.invoke(FrameKind::Call, list.finish().as_raw())?;
+        decode_value(&reply.payload, &self.session.memory)
     }
 }

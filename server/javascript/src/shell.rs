@@ -5,12 +5,12 @@
 
 use crate::failure::Failed;
 use crate::from_js::FromJs;
-use crate::machine::{PRELUDE_NAME, ScriptOrigin};
-use crate::session::{JavaScript, RunningMachine};
+use crate::machine::{Machine, PRELUDE_NAME, ScriptOrigin};
+use crate::session::reserve_heap;
 use crate::to_js::ToJs;
-use parking_lot::Mutex;
 use quire_bson::{Bson, DocBuf, Document};
 use quire_errors::Result;
+use quire_memory::MemoryBudget;
 use quire_query::scripts::Check;
 use rquickjs::context::EvalOptions;
 use rquickjs::prelude::Func;
@@ -34,30 +34,27 @@ pub struct ShellScript<'a> {
     pub environment: &'a [(String, String)],
 }
 
-impl JavaScript {
-    /// Runs a script. Fails with what it throws, where its commands fail too unless it catches that.
-    pub fn run_shell_script(
-        &self,
-        script: &ShellScript<'_>,
-        check: Check,
-        run: &RunCommand,
-    ) -> Result<()> {
-        let asked = Arc::new(Mutex::new(Some(check)));
-        let running = RunningMachine::start(&asked, &self.memory, ScriptOrigin::Operator)?;
-        running.machine.run(|ctx, _| {
+impl ShellScript<'_> {
+    /// Runs the script in this process. Fails with any uncaught exception, including that of a failed command.
+    pub fn run(&self, memory: &Arc<MemoryBudget>, check: Check, run: &RunCommand) -> Result<()> {
+        let heap = reserve_heap(memory)?;
+        // `shell.js` replaces `print`.
+        let machine = Machine::new(check, Arc::new(|_| {}), ScriptOrigin::Operator)?;
+        machine.limit_heap(heap.bytes());
+        machine.run(|ctx, _| {
             let mut options = EvalOptions::default();
             options.filename = Some(PRELUDE_NAME.to_owned());
             let shell: Function<'_> = ctx.eval_with_options(SHELL, options)?;
             let environment = Object::new(ctx.clone())?;
-            for (name, value) in script.environment {
+            for (name, value) in self.environment {
                 environment.set(name.as_str(), value.as_str())?;
             }
-            let natives = natives(ctx, script.name, run)?;
-            shell.call::<_, ()>((natives, script.database, environment))?;
+            let natives = natives(ctx, self.name, run)?;
+            shell.call::<_, ()>((natives, self.database, environment))?;
             let mut options = EvalOptions::default();
-            options.filename = Some(script.name.to_owned());
+            options.filename = Some(self.name.to_owned());
             options.strict = false;
-            ctx.eval_with_options::<Value<'_>, _>(script.source, options)?;
+            ctx.eval_with_options::<Value<'_>, _>(self.source, options)?;
             Ok(())
         })
     }
@@ -84,9 +81,10 @@ fn run_command<'js>(
     command: Value<'js>,
 ) -> rquickjs::Result<Value<'js>> {
     let Some(host) = ctx.userdata::<Object<'_>>() else { return Err(rquickjs::Error::Unknown) };
-    let read = FromJs::new(&host).and_then(|read| read.with_integers().value(command, 0));
+    let read = FromJs::new(&host).and_then(|read| read.with_integers().convert(command));
+    let read = read.map(|wrapper| wrapper.as_raw().nth(0).map(|only| only.value().to_bson()));
     let command = match read {
-        Ok(Bson::Document(command)) => command,
+        Ok(Some(Bson::Document(command))) => command,
         Ok(_) => return Err(Exception::throw_type(ctx, "a command is an object")),
         Err(Failed::Engine(error)) => return Err(error),
         Err(Failed::Refused(error)) => {

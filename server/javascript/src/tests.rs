@@ -2,6 +2,7 @@
 
 mod ending;
 mod shell;
+mod untrusted_worker;
 mod values;
 
 use crate::JavaScript;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 fn session() -> Arc<dyn Scripts> {
-    JavaScript::default().begin(Arc::new(|| Ok(())))
+    JavaScript::unsandboxed().begin(Arc::new(|| Ok(())), Duration::MAX)
 }
 
 /// Fails after some time, as an operation with a limit does.

@@ -26,6 +26,9 @@ pub trait Supervisor: Send + Sync {
 
     /// The computation has put something into files, as it was too much for the memory.
     fn uses_disk(&self) {}
+
+    /// The thread is waiting for another process, and uses no CPU until its next checkpoint.
+    fn blocked(&self) {}
 }
 
 /// Changes as time passes. Always odd, and so never [`NOTHING_ASKED`].
@@ -71,6 +74,14 @@ fn ask(epoch: u32) -> Result<()> {
 /// Tells the supervisor that files are used.
 pub(crate) fn note_disk_use() {
     SUPERVISOR.with_borrow(|supervisor| supervisor.iter().for_each(|it| it.uses_disk()));
+}
+
+/// Reports that this thread is waiting for another process, so that it delays neither connections nor other
+/// computations. Call it after a [`checkpoint`], and repeatedly while the wait lasts.
+pub fn note_blocked() {
+    if let Some(supervisor) = SUPERVISOR.with_borrow(Option::clone) {
+        supervisor.blocked();
+    }
 }
 
 /// Runs a part of a request's computations under its supervisor, which is there again afterwards.

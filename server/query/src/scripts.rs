@@ -7,14 +7,16 @@ use quire_bson::{Bson, RawDoc};
 use quire_errors::Result;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Asked while a script runs; fails when the operation it runs for has to stop.
 pub type Check = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
 /// What makes scripts run on a node.
 pub trait ScriptEngine: fmt::Debug + Send + Sync {
-    /// The scripts of one operation. Costs next to nothing until one of them is compiled.
-    fn begin(&self, check: Check) -> Arc<dyn Scripts>;
+    /// The scripts of one operation. Costs next to nothing until one of them is compiled. A single call that runs
+    /// longer than `call_timeout` fails with `Interrupted`.
+    fn begin(&self, check: Check, call_timeout: Duration) -> Arc<dyn Scripts>;
 }
 
 /// The scripts of one operation, or of the operations of one cursor. They share their variables.

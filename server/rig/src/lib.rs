@@ -71,7 +71,7 @@ impl Rig {
 
     /// A server that runs scripts.
     pub fn with_scripts() -> Rig {
-        let engine = quire_javascript::JavaScript::default();
+        let engine = quire_javascript::JavaScript::unsandboxed();
         Rig::on(Arc::default(), |server| Server { script_engine: Some(Arc::new(engine)), ..server })
     }
 

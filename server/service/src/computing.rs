@@ -40,6 +40,10 @@ pub trait ComputePool: Send + Sync {
     /// The computation is over, or waits for something.
     fn ends(&self);
 
+    /// The computation is waiting for another process on this thread: releases its turn, and moves the thread's
+    /// connections to another one.
+    fn blocked(&self) {}
+
     /// Waits for a turn, without a thread.
     fn turn(&self) -> BoxedFuture<'static, ComputeTurn>;
 

@@ -318,6 +318,10 @@ impl Supervisor for Operation {
         self.pool.ends();
     }
 
+    fn blocked(&self) {
+        self.pool.blocked();
+    }
+
     fn uses_disk(&self) {
         self.figures.used_disk.store(true, Ordering::Relaxed);
     }

@@ -56,6 +56,7 @@ struct AskedAlways {
     sessions_max: AtomicU64,
     transaction_lifetime_seconds: AtomicU64,
     transaction_lock_millis: AtomicI64,
+    script_timeout_millis: AtomicU64,
     /// All are the greatest number.
     queries_recorded: AtomicU32,
 }
@@ -85,6 +86,7 @@ impl AskedAlways {
             (&ingress::IN_FLIGHT_MAX, &self.requests_in_flight_max),
             (&table::SESSIONS_MAX, &self.sessions_max),
             (&table::TRANSACTION_LIFETIME, &self.transaction_lifetime_seconds),
+            (&table::SCRIPT_TIMEOUT, &self.script_timeout_millis),
         ];
         if let Some((_, count)) = counts.iter().find(|(known, _)| known.name == name) {
             let whole = table::whole_number(value).and_then(|whole| u64::try_from(whole).ok());
@@ -332,6 +334,11 @@ impl Parameters {
     /// How many queries of a second are counted by their shapes.
     pub fn queries_recorded_per_second(&self) -> u32 {
         self.asked_always.queries_recorded.load(Ordering::Relaxed)
+    }
+
+    /// The longest that one call of a JavaScript function may run.
+    pub fn script_timeout(&self) -> Duration {
+        Duration::from_millis(self.asked_always.script_timeout_millis.load(Ordering::Relaxed))
     }
 
     /// For how many seconds the state of one moment can be read.

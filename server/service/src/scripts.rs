@@ -100,7 +100,8 @@ impl Context<'_> {
     pub fn scripting(&self) -> Scripting {
         match &self.server.script_engine {
             Some(engine) => {
-                let begin = || engine.begin(check(self.operation));
+                let begin =
+                    || engine.begin(check(self.operation), self.server.parameters.script_timeout());
                 Scripting::On(self.scripts.get_or_init(begin).clone())
             }
             None => Scripting::Off,

@@ -21,6 +21,7 @@ mod message;
 mod pipeline;
 mod plan;
 mod request;
+mod script;
 mod settings;
 mod state;
 mod stranger;
@@ -44,6 +45,7 @@ pub const TARGETS: &[(&str, FuzzTarget)] = &[
     ("pipeline", pipeline::check),
     ("plan", plan::check),
     ("request", request::check),
+    ("script", script::check),
     ("settings", settings::check),
     ("stranger", stranger::check),
     ("update", update::check),

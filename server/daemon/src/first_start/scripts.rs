@@ -9,7 +9,7 @@ use quire_bson::{DocBuf, Document};
 use quire_config::FirstStart;
 use quire_dispatch::Response;
 use quire_errors::{Code, CommandError};
-use quire_javascript::{JavaScript, RunCommand, ShellScript};
+use quire_javascript::{RunCommand, ShellScript};
 use quire_protocol::Request;
 use quire_query::scripts::Check;
 use quire_service::{Server, error_reply};
@@ -96,7 +96,6 @@ fn run_all(
     scripts: &InitScripts,
     check: &Check,
 ) -> Result<(), String> {
-    let engine = JavaScript { memory: server.workspace.memory.clone() };
     let run = run_command(server.clone(), runtime.clone());
     let environment: Vec<(String, String)> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -105,7 +104,7 @@ fn run_all(
         tracing::info!(target: "CONTROL", id = 7_100_106, script = name, "Running a script");
         let database = &scripts.database;
         let script = ShellScript { name, source, database, environment: &environment };
-        let ran = engine.run_shell_script(&script, check.clone(), &run);
+        let ran = script.run(&server.workspace.memory, check.clone(), &run);
         ran.map_err(|error| format!("{name}: {}", error.message()))?;
     }
     Ok(())

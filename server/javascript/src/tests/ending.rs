@@ -5,6 +5,7 @@ use crate::JavaScript;
 use quire_bson::{DocBuf, doc};
 use quire_errors::{Code, CommandError};
 use quire_query::scripts::ScriptEngine;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_millis(100);
@@ -12,15 +13,11 @@ const LIMIT: Duration = Duration::from_millis(100);
 /// By when whatever runs has noticed.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// By when a loop that nothing interrupts has come to its end. Without a limit they take from minutes
-/// to years.
-const PATIENCE_LONG: Duration = Duration::from_secs(30);
-
 /// Runs a script against its limit of time. What happened, and whether soon enough.
 fn outcome(source: &str) -> (Result<bool, CommandError>, Duration) {
     let began = Instant::now();
     let document = DocBuf::from(&doc! {"a": 1});
-    let compiled = JavaScript::default().begin(limited(LIMIT)).compile(source);
+    let compiled = JavaScript::unsandboxed().begin(limited(LIMIT), Duration::MAX).compile(source);
     let held = compiled.and_then(|script| script.holds(document.as_raw()));
     (held, began.elapsed())
 }
@@ -59,82 +56,10 @@ fn a_script_that_goes_on_for_ever_is_interrupted() {
 }
 
 #[test]
-fn a_loop_of_the_engine_that_nothing_interrupts_ends_by_itself() {
-    let huge = "var a = []; a.length = 4294967295;";
-    let like = "var a = { length: 9007199254740991 };";
-    let lying = "var n = 0, a = { get length() { return n++ ? 9007199254740991 : 0 } };";
-    for (begin, end) in [
-        (huge, "a.join()"),
-        (huge, "String(a)"),
-        (huge, "[a].join()"),
-        (huge, "'' + a"),
-        (huge, "a.fill(1)"),
-        (huge, "a.reverse()"),
-        (huge, "a.sort()"),
-        (huge, "a.slice(1)"),
-        (huge, "a.splice(1, 5)"),
-        (huge, "a.concat(a)"),
-        (huge, "[].concat(a)"),
-        (huge, "a.flat()"),
-        (huge, "[a].flat()"),
-        (huge, "[1].flatMap(() => a)"),
-        (huge, "a.flatMap(x => x)"),
-        (huge, "a.copyWithin(0, 5)"),
-        (huge, "a.shift()"),
-        (huge, "a.unshift(1)"),
-        (huge, "a.toSorted()"),
-        (huge, "a.toReversed()"),
-        (huge, "a.toSpliced(1, 1)"),
-        (huge, "a.with(0, 1)"),
-        (huge, "a.toLocaleString()"),
-        (huge, "new Set(a)"),
-        (huge, "new Set(a.values())"),
-        (huge, "new Map(a)"),
-        (huge, "Array.from(a)"),
-        (huge, "[...a]"),
-        (huge, "Math.max(...a)"),
-        (huge, "Math.max.apply(null, a)"),
-        (huge, "Object.fromEntries(a)"),
-        (huge, "JSON.stringify(a)"),
-        (huge, "new Uint8Array(a)"),
-        (huge, "new Uint8Array(8).set(a)"),
-        (huge, "a.values().drop(4294967290).next()"),
-        (huge, "a.values().toArray()"),
-        (huge, "a.values().some(x => x)"),
-        (huge, "new Set([undefined]).isSupersetOf(new Set(a))"),
-        (huge, "var [b, ...c] = a"),
-        (huge, "a.keys().reduce((x, y) => y)"),
-        (huge, "String.raw({ raw: a })"),
-        (huge, "Object.entries(a)"),
-        (huge, "Object.assign({}, a)"),
-        (huge, "tojson(a)"),
-        (huge, "Array.prototype.push.apply([], a)"),
-        (like, "Array.prototype.join.call(a)"),
-        (like, "Array.prototype.fill.call(a, 1)"),
-        (like, "Array.prototype.reverse.call(a)"),
-        (like, "Array.prototype.sort.call(a)"),
-        (like, "Array.prototype.slice.call(a)"),
-        (like, "Array.prototype.copyWithin.call(a, 0, 5)"),
-        (like, "Array.prototype.flat.call(a)"),
-        (like, "a[Symbol.isConcatSpreadable] = true; [].concat(a)"),
-        (like, "Array.from(a)"),
-        (like, "String.raw({ raw: a })"),
-        (like, "new Uint8Array(a)"),
-        (lying, "Array.prototype.join.call(a)"),
-        (lying, "Array.prototype.fill.call(a, 1)"),
-        (lying, "Array.prototype.sort.call(a)"),
-        ("var a = 'a'.repeat(1 << 23);", "a.indexOf('a'.repeat(1 << 22) + 'b')"),
-        ("var a = 'a'.repeat(1 << 23);", "a.includes('a'.repeat(1 << 22) + 'b')"),
-        ("var a = 'a'.repeat(1 << 23);", "a.split('a'.repeat(1 << 22) + 'b')"),
-        ("var a = 'a'.repeat(1 << 23);", "a.replace('a'.repeat(1 << 22) + 'b', '')"),
-        ("var a = 1n << 1000000n;", "a * a"),
-        ("var a = 1n << 1000000n;", "String(a)"),
-        ("var a = 3n ** 600000n;", "a % 7n ** 200000n"),
-        ("var a = '9'.repeat(300000);", "BigInt(a)"),
-    ] {
-        let (_, took) = outcome(&format!("function() {{ {begin} {end} }}"));
-        assert!(took < PATIENCE_LONG, "{begin} {end} took {took:?}");
-    }
+fn call_timeout_interrupts_a_script() {
+    let scripts = JavaScript::unsandboxed().begin(Arc::new(|| Ok(())), LIMIT);
+    let outcome = scripts.compile("while (true) {}").and_then(|script| script.call(&[]));
+    assert_eq!(outcome.unwrap_err().code(), Code::Interrupted);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! What scripts find that set up a server.
 
-use crate::{JavaScript, RunCommand, ShellScript};
+use crate::{RunCommand, ShellScript};
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, Document, doc};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ fn run(source: &str) -> (Vec<(String, Document)>, Result<(), String>) {
     let environment = [("APP".to_owned(), "shop".to_owned())];
     let script =
         ShellScript { name: "init.js", source, database: "test", environment: &environment };
-    let ran = JavaScript::default().run_shell_script(&script, Arc::new(|| Ok(())), &run);
+    let ran = script.run(&Arc::default(), Arc::new(|| Ok(())), &run);
     let seen = seen.lock().clone();
     (seen, ran.map_err(|error| error.message().to_owned()))
 }

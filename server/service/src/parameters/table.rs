@@ -316,6 +316,13 @@ pub(super) static SNAPSHOT_WINDOW: Parameter = Parameter::new(
 )
 .with(Behaviour::SnapshotReads);
 
+/// The longest that one call of a JavaScript function may run.
+pub(super) static SCRIPT_TIMEOUT: Parameter = Parameter::new(
+    "internalQueryJavaScriptFnTimeoutMillis",
+    Settable::Anytime,
+    ParameterKind::Int { default: 60_000, min: 1, max: INT_MAX },
+);
+
 pub(super) static SESSIONS_MAX: Parameter = Parameter::new(
     "maxSessions",
     Settable::AtStart,
@@ -435,6 +442,7 @@ static ALL: &[&Parameter] = &[
     &SESSIONS_MAX,
     &TRANSACTION_LOCK_TIMEOUT,
     &SNAPSHOT_WINDOW,
+    &SCRIPT_TIMEOUT,
     &MIRROR_READS,
     &NO_TABLE_SCAN,
     &encryption::STAPLING,
