@@ -72,6 +72,8 @@ impl StateMachine for Announcing {
     }
 
     fn pass(&self, entries: &[Entry]) -> Result<(), Fatal> {
+        // An arbiter has no data to read, and nothing else would expire what notices pin.
+        self.history.forget();
         self.documents.pass(entries)?;
         self.applied.notify();
         Ok(())
