@@ -9,6 +9,7 @@ mod imports;
 mod modules;
 mod names;
 mod sources;
+mod storage_access;
 
 use std::path::{Path, PathBuf};
 

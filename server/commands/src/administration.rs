@@ -20,7 +20,6 @@ mod user_write_block;
 pub use cluster_parameters::{default_read_limit, image_lifetime};
 pub(crate) use fsync::Hold;
 pub use search_commands::COMMANDS as SEARCH_COMMANDS;
-pub use user_write_block::{check as check_write_block, check_user_writes};
 
 use quire_service::command::Command;
 

@@ -11,13 +11,13 @@ use crate::oplog_window::OplogWindow;
 use crate::shutdown::Shutdown;
 use crate::status_page::StatusPage;
 use quire_replset::MemberState;
-use quire_service::access::admits_reader;
+use quire_service::access::admit_reader;
 use quire_service::{Server, TlsStatus};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 use text::Page;
-use tokio::runtime::Handle;
 
 /// The server as the admin port sees it.
 pub(crate) struct Metrics {
@@ -40,8 +40,12 @@ impl AdminSource for Metrics {
     }
 
     /// Called where one may wait.
-    fn admits(&self, remote: Option<SocketAddr>, authorization: Option<&str>) -> bool {
-        Handle::current().block_on(admits_reader(&self.server, remote, authorization))
+    fn admit(
+        &self,
+        remote: Option<SocketAddr>,
+        authorization: Option<&str>,
+    ) -> Result<(), Duration> {
+        admit_reader(&self.server, remote, authorization)
     }
 
     fn page(&self) -> String {

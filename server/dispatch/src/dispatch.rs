@@ -14,7 +14,7 @@ use quire_execution::COLLECTION_SCAN;
 use quire_failpoints::{CommandOutcome, FailCommand};
 use quire_protocol::Request;
 use quire_replset::read_preference::{ReadPreference, ReadPreferenceMode};
-use quire_service::access::{adopt_session, authorize};
+use quire_service::access::{adopt_session, authorize, impersonate};
 use quire_service::audit::AuditedCommand;
 use quire_service::client::Client;
 use quire_service::command::{
@@ -72,6 +72,7 @@ async fn respond(
     if generic.asks_for_help {
         return Ok(Response::Answer(Trailer::bare(server).end(Ok(help(command)))));
     }
+    let _impersonation = impersonate(server, client, request.body())?;
     adopt_session(server, client, &mut generic)?;
     if request.secondary_ok() && request.body().get("$readPreference").is_none() {
         generic.read_preference = ReadPreference { mode: ReadPreferenceMode::SecondaryPreferred };
@@ -197,7 +198,7 @@ fn admit(
             return Err(hung_up());
         }
     }
-    let _ = operation.demands.set(authorize(server, &operation.client, command, request)?);
+    authorize(server, operation, request)?;
     let (database, body) = (request.database(), request.body());
     persona::arguments::check(server.facts.persona, command.name, request)?;
     stable_api::check(server.facts.persona, &server.parameters, command, &generic.api, body)?;

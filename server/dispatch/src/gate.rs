@@ -6,7 +6,6 @@
 mod numbers;
 
 use quire_bson::RawDoc;
-use quire_commands::administration::check_write_block;
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::read_preference::{CommandPlace, check_may_serve};
 use quire_service::access::hear_time;
@@ -30,7 +29,6 @@ pub fn check(
     if let Some(time) = generic.cluster_time {
         hear_time(server, client, set, time)?;
     }
-    check_write_block(server, command, database, body)?;
     if set.is_lone() {
         // It is primary for as long as it lives.
         return Ok(());

@@ -31,6 +31,8 @@ pub struct Constants {
     pub nesting: usize,
     /// How many stages the pipelines have that it stands in, without the outermost.
     pub inner_stages: usize,
+    /// Where the stages come from that are parsed with these constants.
+    pub origin: StageOrigin,
     /// Seeds `$rand`, `$sampleRate`, `$sample` and the like, each differently.
     pub random: RandomStream,
     /// Within a `$lookup`: set once a random operator has been parsed, so that the result is not cached. Clones
@@ -51,6 +53,19 @@ pub struct Constants {
     pub workspace: Workspace,
 }
 
+/// Whether stages come from a request, which is the default, or from a view's definition. Only the pipeline parser
+/// can create the second kind, whose reads need no privilege of the user.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StageOrigin {
+    is_view_definition: bool,
+}
+
+impl StageOrigin {
+    pub fn is_view_definition(self) -> bool {
+        self.is_view_definition
+    }
+}
+
 impl Constants {
     /// Returns an independent stream for one random operator, and records that the query has one.
     pub(crate) fn random_stream(&self) -> RandomStream {
@@ -63,6 +78,18 @@ impl Constants {
     /// Whether [`Constants::random_stream`] has been called within the enclosing `$lookup`.
     pub(crate) fn is_random(&self) -> bool {
         self.uses_randomness.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
+    }
+
+    /// The constants for the stages of a view's definition. They see none of the request's variables: by binding
+    /// `CURRENT`, a client could otherwise change what the view's field paths refer to.
+    pub(crate) fn for_view_definition(&self) -> Constants {
+        Constants {
+            origin: StageOrigin { is_view_definition: true },
+            variables: Vec::new(),
+            // The slots remain, because the view's own variables are numbered after them.
+            unbound: vec![String::new(); self.unbound.len()],
+            ..self.clone()
+        }
     }
 
     /// A variable that the command gave a value to; its value may be missing.

@@ -52,6 +52,10 @@ impl AskedDetails {
         self.0.fetch_or(detail as u8, Ordering::Relaxed);
     }
 
+    pub(crate) fn remove(&self, detail: RowDetail) {
+        self.0.fetch_and(!(detail as u8), Ordering::Relaxed);
+    }
+
     /// The same for other documents, which this filter has not found.
     pub(crate) fn without_filter(&self) -> AskedDetails {
         let of_filter = [RowDetail::TextScore, RowDetail::Distance, RowDetail::FilterKnows];

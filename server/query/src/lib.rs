@@ -33,7 +33,7 @@ mod workspace;
 
 pub use clock::TickingClock;
 pub use collation::collation;
-pub use constants::Constants;
+pub use constants::{Constants, StageOrigin};
 pub use details::{AskedDetails, RowDetail};
 pub use expression::RandomStream;
 pub use field_path::check_field_path;

@@ -1,7 +1,7 @@
 //! Who is there, and what he may do.
 //!
-//! Owns how clients prove who they are, and the one place where what a command takes is held against what its
-//! client may ([`authorize`]). What privileges mean is the affair of `quire-access`, the messages by which one
+//! Owns authentication, and the privilege checks: of a request before it runs ([`authorize`]), and of each namespace
+//! that it opens. What privileges mean is the affair of `quire-access`, the messages by which one
 //! proves oneself that of `quire-auth`.
 //!
 //! | module | what it owns |
@@ -10,7 +10,7 @@
 //! | `rights` | what a user may do now, as the documents of `admin` say |
 //! | `first_user` | who may log in before a new set can have his document |
 //! | `members` | the name and the keys of other members |
-//! | `attempts` | slowing down who guesses |
+//! | `attempts` | delaying the replies to repeated failed logins |
 //! | `control` | all of that together, as a server has it |
 //! | `sasl` | the conversation by which a client logs in |
 //! | `tokens` | what is said there of identity providers, and whom their tokens let in |
@@ -18,6 +18,8 @@
 //! | `certificate` | letting in who came with a certificate |
 //! | `readers` | who may read the status page, and shows his password for it |
 //! | `authorizing` | holding a request against the rights of its client |
+//! | `namespaces` | the privilege check where a reader or writer is opened |
+//! | `impersonation` | running a forwarded command as its user |
 //! | `own` | what belongs to whom: sessions, cursors, operations |
 //! | `cluster_time` | who sets the time that a set goes by |
 
@@ -27,8 +29,10 @@ mod certificate;
 mod cluster_time;
 mod control;
 mod first_user;
+mod impersonation;
 mod login;
 mod members;
+mod namespaces;
 mod own;
 mod provider_keys;
 mod readers;
@@ -41,11 +45,13 @@ pub use certificate::enter_by_certificate;
 pub use cluster_time::hear_time;
 pub use control::AccessControl;
 pub use first_user::{expect_first_user, lacks_first_user};
+pub use impersonation::{IMPERSONATION_ARGUMENT, Impersonation, append_impersonation, impersonate};
 pub use login::{LoggedIn, LoginState, PresentedCertificate};
 pub use members::MemberKeys;
+pub use namespaces::target_of;
 pub use own::{adopt_session, is_own, own_digest, owner, session_of};
 pub use provider_keys::ProviderKeys;
-pub use readers::admits_reader;
+pub use readers::admit_reader;
 pub use rights::{AccessRights, read_role, read_user};
 pub use sasl::{SaslMessage, SaslReply, begin, mechanisms_of, proceed, salt};
 pub use tokens::{await_keys, keep_provider_keys};

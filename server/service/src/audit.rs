@@ -7,7 +7,6 @@
 mod by_hand;
 mod commands;
 mod filter_text;
-pub mod on_behalf;
 mod replaced;
 mod telling;
 #[cfg(test)]

@@ -91,13 +91,18 @@ impl fmt::Debug for Computed {
 }
 
 /// What is computed under this name, if anything is.
-pub fn find(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
+pub(crate) fn find(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
     let named = |entry: &&Entry| {
         entry.collection == asked.collection()
             && entry.database.is_none_or(|database| database == asked.database())
     };
     let known = ALL.iter().find(named).and_then(|entry| (entry.open)(context, asked));
     known.or_else(|| buckets::open(context, asked))
+}
+
+/// Whether a name is that of a virtual collection.
+pub fn exists(context: &Context<'_>, asked: &Namespace) -> bool {
+    find(context, asked).is_some()
 }
 
 /// The elements of `listCollections` for what a client expects to find there though it is stored nowhere.

@@ -13,6 +13,7 @@ use crate::redaction;
 use crate::reported::operation_kind;
 use crate::server::Context;
 use crate::sessions::{SessionKey, lsid_of};
+use quire_access::{AccessTarget, PrivilegeAction};
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_errors::{CommandError, Result};
 use std::collections::HashSet;
@@ -86,7 +87,10 @@ const HEEDED: [&str; 5] =
     ["allUsers", "idleConnections", "idleCursors", "idleSessions", "truncateOps"];
 
 /// Running operations, sessions that keep a transaction open, and idle cursors when they are asked for.
-pub fn documents(context: &Context<'_>, shown: CurrentOpFilter) -> Vec<DocBuf> {
+pub fn documents(context: &Context<'_>, shown: CurrentOpFilter) -> Result<Vec<DocBuf>> {
+    if shown.all_users {
+        context.require(AccessTarget::Cluster, &[PrivilegeAction::Inprog])?;
+    }
     let bytes_max = if shown.truncate { SHORT_BYTES_MAX } else { BODY_BYTES_KEPT };
     let is_shown = |owner: Option<[u8; 32]>| shown.all_users || is_own(context, owner);
     let mut operations = context.server.operations.list();
@@ -114,7 +118,7 @@ pub fn documents(context: &Context<'_>, shown: CurrentOpFilter) -> Vec<DocBuf> {
             }
         });
     }
-    documents
+    Ok(documents)
 }
 
 fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> DocBuf {

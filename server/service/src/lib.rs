@@ -58,6 +58,7 @@ pub mod topology;
 pub mod trailer;
 pub mod transactions;
 pub mod views;
+pub mod write_block;
 
 pub use access::{AccessControl, MemberKeys};
 pub use arguments::Arguments;

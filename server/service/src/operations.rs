@@ -4,6 +4,7 @@
 //! command learns that it should stop: its time is up, somebody killed it, its client went away, or
 //! the server is going down.
 
+use crate::access::AccessRights;
 use crate::checkouts::TransactionFacts;
 use crate::client::Client;
 use crate::command::{Admission, CommandProperties};
@@ -52,8 +53,12 @@ pub struct Operation {
     pub body: DocBuf,
     pub comment: Option<Bson>,
     pub lsid: Option<DocBuf>,
-    /// What it takes, once its client was found to be allowed that.
-    pub demands: OnceLock<Demands>,
+    /// The rights with which it was admitted. Unset without access control, and for commands that need no login.
+    pub(crate) rights: OnceLock<Arc<AccessRights>>,
+    /// The privileges that it has used so far.
+    pub demands: Mutex<Demands>,
+    /// It has opened a writer on a user database.
+    pub(crate) writes_user_data: AtomicBool,
     /// What is set for queries like the one that it runs or explains.
     pub query_settings: OnceLock<Arc<QuerySettings>>,
     /// Where it is noted what the query takes that it is a part of, if that is counted.
@@ -118,7 +123,9 @@ impl Operation {
             body,
             comment: None,
             lsid: None,
-            demands: OnceLock::new(),
+            rights: OnceLock::new(),
+            demands: Mutex::default(),
+            writes_user_data: AtomicBool::new(false),
             query_settings: OnceLock::new(),
             query_record: OnceLock::new(),
             started: Instant::now(),

@@ -64,7 +64,7 @@ async fn insert(context: &Context<'_>, database: &str, record: DocBuf) {
     let outcome = async {
         let namespace = ensure_collection(server, database).await?;
         let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
-        let writer = context.writer(&namespace, &constants, true);
+        let writer = context.internal_writer(&namespace, &constants, true);
         let options = InsertOptions { ordered: true, keep_empty_timestamps: true, refuse: None };
         writes::insert(&writer, &[record.as_raw()], options).await
     };

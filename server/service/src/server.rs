@@ -40,7 +40,7 @@ use quire_protocol::Request;
 use quire_query::expression::{Env, Expression, check_command_variable};
 use quire_query::scripts::{ScriptEngine, Scripts};
 use quire_query::{
-    AskedDetails, Constants, DiskUse, TickingClock, ValueOrder, Vocabulary, Workspace,
+    AskedDetails, Constants, DiskUse, StageOrigin, TickingClock, ValueOrder, Vocabulary, Workspace,
 };
 use quire_replset::set::Notice;
 use quire_replset::{MemberState, ReplicaSet, status};
@@ -439,6 +439,7 @@ impl<'a> Context<'a> {
             unbound: Vec::new(),
             nesting: 0,
             inner_stages: 0,
+            origin: StageOrigin::default(),
             random: self.server.chance.of_command(&*self.server.host),
             uses_randomness: None,
             defers_constant_errors: false,
@@ -480,8 +481,9 @@ impl Context<'_> {
         Workspace { memory: memory.clone(), disk }
     }
 
-    /// What the command's statements may reach.
-    pub fn writer<'w>(
+    /// A writer without a privilege check, for collections that the server maintains itself. Commands use
+    /// [`Context::writer`].
+    pub(crate) fn internal_writer<'w>(
         &'w self,
         namespace: &'w Namespace,
         constants: &'w Arc<Constants>,

@@ -58,7 +58,7 @@ impl SharedSetting<'_> {
             multi: false,
             upsert: true,
         };
-        let writer = context.writer(&namespace, &constants, false);
+        let writer = context.internal_writer(&namespace, &constants, false);
         writes::update(&writer, &statement).await.map(drop)
     }
 
@@ -67,7 +67,7 @@ impl SharedSetting<'_> {
         let namespace = namespace(DATABASE, self.collection)?;
         let constants = context.constants(None, ValueOrder::BYTES)?;
         let statement = DeleteStatement { selection: self.selection(&constants)?, multi: false };
-        let writer = context.writer(&namespace, &constants, false);
+        let writer = context.internal_writer(&namespace, &constants, false);
         writes::delete(&writer, &statement).await.map(drop)
     }
 

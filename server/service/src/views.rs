@@ -1,14 +1,20 @@
 //! What a name stands for: a collection, a view over one, something computed, or nothing.
 //!
-//! Owns following views to the collection below, and the pipeline that all of them make together.
+//! Owns following views to the collection below, and the pipeline that all of them make together. The planner
+//! reads only a [`Resolved`], and each function that returns one checks the user's privileges. A view needs the
+//! privilege on the view alone: the namespaces in its definition were checked when it was defined.
 
+use crate::access::own_digest;
 use crate::computed::{self, Computed, Shape};
 use crate::query_settings::QuerySettings;
 use crate::server::Context;
+use crate::sessions::{Listing, collection_namespace};
+use quire_access::{AccessTarget, PrivilegeAction};
 use quire_bson::{ArrayBuilder, RawDoc, RawValue};
 use quire_documents::{Catalog, Collection, Documents, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_query::ValueOrder;
+use quire_query::pipeline::{Pipeline, foreign_collections, within};
+use quire_query::{Constants, ValueOrder};
 use std::sync::Arc;
 
 /// How many views may stand over each other.
@@ -30,42 +36,115 @@ pub struct Resolved {
     pub documents: Arc<Documents>,
     /// What is set for the query that reads.
     settings: Option<Arc<QuerySettings>>,
+    /// It is a view, and the user may not read everything that its definition reads.
+    hides_source: bool,
 }
 
-/// Follows views.
+/// A namespace that was opened for its statistics. The planner does not accept it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct DescribedNamespace {
+    pub namespace: Namespace,
+    /// `None` when it does not exist or is virtual.
+    pub collection: Option<Arc<Collection>>,
+}
+
+/// Opens a collection, view or virtual collection for a query. Requires `find`.
 pub fn resolve(context: &Context<'_>, asked: Namespace) -> Result<Resolved> {
-    resolve_in(context, &*context.catalog()?, asked)
+    resolve_for(context, asked, PrivilegeAction::Find)
 }
 
-/// Follows views as a catalogue has them.
-pub fn resolve_in(context: &Context<'_>, catalog: &Catalog, asked: Namespace) -> Result<Resolved> {
+/// Like [`resolve`], for a command that scans documents under another privilege and does not return them.
+pub fn resolve_for(
+    context: &Context<'_>,
+    asked: Namespace,
+    action: PrivilegeAction,
+) -> Result<Resolved> {
+    context.require_on(&asked, &[action])?;
+    open(context, &*context.catalog()?, asked)
+}
+
+/// Like [`resolve`], for a stage such as `$lookup` that was parsed with `constants`.
+pub fn resolve_foreign(
+    context: &Context<'_>,
+    catalog: &Catalog,
+    asked: Namespace,
+    constants: &Constants,
+) -> Result<Resolved> {
+    require_for_stage(context, &asked, PrivilegeAction::Find, constants)?;
+    open(context, catalog, asked)
+}
+
+/// Opens `config.system.sessions` for a query that starts with the filter of `listing`.
+pub fn resolve_sessions(context: &Context<'_>, listing: &Listing) -> Result<Resolved> {
+    authorize_listing(context, listing)?;
+    open(context, &*context.catalog()?, collection_namespace()?)
+}
+
+/// Requires `listSessions` unless `listing` selects only the user's own sessions.
+pub fn authorize_listing(context: &Context<'_>, listing: &Listing) -> Result<()> {
+    let own = own_digest(context.server, context.client);
+    match listing {
+        Listing::Of(users) if users.iter().all(|user| *user == own) => Ok(()),
+        _ => context.require(AccessTarget::Cluster, &[PrivilegeAction::ListSessions]),
+    }
+}
+
+/// Opens a namespace for the statistics stage `stage`, which requires `action` and was parsed with `constants`.
+pub fn describe(
+    context: &Context<'_>,
+    catalog: &Catalog,
+    asked: Namespace,
+    (stage, action): (&str, PrivilegeAction),
+    constants: &Constants,
+) -> Result<DescribedNamespace> {
+    require_for_stage(context, &asked, action, constants)?;
+    // `$collStats` reports on a view itself. The other stages are appended to the view's pipeline.
+    if action == PrivilegeAction::CollStats
+        && let Some(view) = catalog.find(&asked).filter(|found| found.is_view())
+    {
+        return Ok(DescribedNamespace { collection: Some(view.clone()), namespace: asked });
+    }
+    let resolved = open(context, catalog, asked)?;
+    if resolved.view_stages().next().is_some() {
+        let message = format!("{stage} is only valid as the first stage in a pipeline");
+        return Err(CommandError::location(40602, message));
+    }
+    Ok(resolved.described())
+}
+
+fn require_for_stage(
+    context: &Context<'_>,
+    asked: &Namespace,
+    action: PrivilegeAction,
+    constants: &Constants,
+) -> Result<()> {
+    match constants.origin.is_view_definition() {
+        true => Ok(()),
+        false => context.require_on(asked, &[action]),
+    }
+}
+
+/// The caller has checked the privileges.
+fn open(context: &Context<'_>, catalog: &Catalog, asked: Namespace) -> Result<Resolved> {
     let documents = context.group().documents.clone();
     let settings = context.operation.query_settings.get().cloned();
-    match computed::find(context, &asked) {
-        None => Ok(Resolved { settings, ..follow(catalog, asked, documents)? }),
-        computed => Ok(Resolved {
-            namespace: asked,
-            collection: None,
-            views: Vec::new(),
-            computed,
-            is_view: true,
-            documents,
-            settings,
-        }),
+    if let computed @ Some(_) = computed::find(context, &asked) {
+        let stored = Resolved::stored(asked, None, Vec::new(), documents);
+        return Ok(Resolved { computed, is_view: true, settings, ..stored });
     }
+    let found = follow(catalog, asked, documents)?;
+    let hides_source = found.is_view && !may_read_sources(context, &found);
+    Ok(Resolved { settings, hides_source, ..found })
 }
 
-/// What a name stands for, without following a view: for those who ask about the view itself.
-pub fn resolve_itself(context: &Context<'_>, asked: Namespace) -> Result<Resolved> {
-    let catalog = context.catalog()?;
-    match catalog.find(&asked).filter(|found| found.is_view()) {
-        None => resolve(context, asked),
-        Some(view) => {
-            let views = Vec::new();
-            let documents = context.group().documents.clone();
-            Ok(Resolved::stored(asked, Some(view.clone()), views, documents))
-        }
-    }
+/// Whether the user may read the collection below a view, and everything that the view's stages name.
+fn may_read_sources(context: &Context<'_>, view: &Resolved) -> bool {
+    let (database, base) = (view.namespace.database(), view.namespace.collection());
+    let may_read =
+        |name| context.allows(&AccessTarget::collection(database, name), &[PrivilegeAction::Find]);
+    !context.server.access.is_enforced()
+        || view.pipelines().flat_map(foreign_collections).chain([base]).all(may_read)
 }
 
 fn follow(catalog: &Catalog, asked: Namespace, documents: Arc<Documents>) -> Result<Resolved> {
@@ -97,8 +176,25 @@ impl Resolved {
         views: Vec<Arc<Collection>>,
         documents: Arc<Documents>,
     ) -> Resolved {
-        let (is_view, computed, settings) = (!views.is_empty(), None, None);
-        Resolved { namespace, collection, views, computed, is_view, documents, settings }
+        let (is_view, computed, settings, hides_source) = (!views.is_empty(), None, None, false);
+        Resolved {
+            namespace,
+            collection,
+            views,
+            computed,
+            is_view,
+            documents,
+            settings,
+            hides_source,
+        }
+    }
+
+    /// The collection below all views, for a view whose definition reads its statistics.
+    pub fn described(&self) -> DescribedNamespace {
+        DescribedNamespace {
+            namespace: self.namespace.clone(),
+            collection: self.collection.clone(),
+        }
     }
 
     /// The only indexes that the query may use, if an operator has told it.
@@ -129,14 +225,36 @@ impl Resolved {
         }
     }
 
-    /// Appends the stages of all views to a pipeline.
-    pub fn append_stages(&self, pipeline: &mut ArrayBuilder) {
-        for view in &self.views {
-            let stages = view.option("pipeline").and_then(RawValue::as_array);
-            for stage in stages.unwrap_or(RawDoc::EMPTY) {
-                pipeline.push(stage.value());
-            }
+    fn pipelines(&self) -> impl Iterator<Item = RawDoc<'_>> {
+        self.views.iter().filter_map(|view| view.option("pipeline")?.as_array())
+    }
+
+    /// The stages of all views, in the order in which they run.
+    fn view_stages(&self) -> impl Iterator<Item = RawValue<'_>> {
+        self.pipelines().flatten().map(|stage| stage.value())
+    }
+
+    /// Puts the stages of all views in front of a sub-pipeline. Returns the constants with which to plan the result.
+    pub fn prepend_to(
+        &self,
+        pipeline: Pipeline,
+        constants: &Constants,
+    ) -> Result<(Pipeline, Arc<Constants>)> {
+        let constants = Arc::new(within(constants, self.view_stages().count())?);
+        let pipeline =
+            if self.hides_source { pipeline.behind_security_barrier()? } else { pipeline };
+        Ok((self.parse(RawDoc::EMPTY, &constants)?.then(pipeline), constants))
+    }
+
+    /// Parses the stages of all views, followed by the client's `stages`.
+    pub fn parse(&self, stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
+        if self.views.is_empty() {
+            return Pipeline::parse(stages, constants);
         }
+        let mut definition = ArrayBuilder::detached();
+        self.view_stages().for_each(|stage| _ = definition.push(stage));
+        let definition = definition.finish();
+        Pipeline::parse_behind_view(definition.as_raw(), self.hides_source, stages, constants)
     }
 }
 

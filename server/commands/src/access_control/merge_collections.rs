@@ -64,6 +64,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         let Some(("admin", collection)) = source.split_once('.') else {
             return Err(CommandError::bad_value(format!("{source} is no collection of admin")));
         };
+        context.require(AccessTarget::collection("admin", collection), &[PrivilegeAction::Find])?;
         merge(context, kind, collection, (database, drops)).await?;
     }
     Ok(Reply::ok())

@@ -7,9 +7,7 @@ use quire_access::{RoleName, is_builtin};
 use quire_bson::{DocBuf, Document, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
-use quire_execution::writes::{
-    self, DeleteStatement, InsertOptions, Selection, UpdateStatement, WriteContext,
-};
+use quire_execution::writes::{self, DeleteStatement, InsertOptions, Selection, UpdateStatement};
 use quire_query::ValueOrder;
 use quire_query::interruption::checkpoint;
 use quire_query::update::{Update, UpdateOptions};
@@ -42,7 +40,7 @@ impl Principals {
         let options = InsertOptions { ordered: true, keep_empty_timestamps: false, refuse: None };
         let namespace = namespace(DATABASE, self.collection())?;
         let constants = context.constants(None, ValueOrder::BYTES)?;
-        let writer: WriteContext<'_> = context.writer(&namespace, &constants, false);
+        let writer = context.principals_writer(&namespace, &constants)?;
         let inserted = writes::insert(&writer, &[document.as_raw()], options).await?;
         match inserted.errors.into_iter().next() {
             None => Ok(true),
@@ -89,7 +87,7 @@ impl Principals {
             multi,
             upsert: false,
         };
-        let writer = context.writer(&namespace, &constants, false);
+        let writer = context.principals_writer(&namespace, &constants)?;
         Ok(writes::update(&writer, &statement).await?.matched)
     }
 
@@ -99,7 +97,7 @@ impl Principals {
         let constants = context.constants(None, ValueOrder::BYTES)?;
         let filter = DocBuf::from(filter);
         let selection = Selection::parse(filter.as_raw(), None, None, &constants)?;
-        let writer = context.writer(&namespace, &constants, false);
+        let writer = context.principals_writer(&namespace, &constants)?;
         writes::delete(&writer, &DeleteStatement { selection, multi: true }).await
     }
 

@@ -1,18 +1,10 @@
 //! `setUserWriteBlockMode`: the databases of clients can only be read.
-//!
-//! What the server keeps for itself is written on, and expired documents go on leaving.
 
-use quire_bson::{DocBuf, RawDoc, RawValue, doc};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{
-    Authorization, Command, CommandProperties, DataUse, Handler, OperationClass, PrivilegeAction,
-    Resource,
-};
-use quire_service::operations::Operation;
+use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::reply::Reply;
-use quire_service::server::{Context, Server};
-use quire_service::shared_settings::SharedSetting;
-use std::sync::Arc;
+use quire_service::server::Context;
+use quire_service::write_block;
 
 pub const COMMAND: Command = Command::new(
     "setUserWriteBlockMode",
@@ -22,14 +14,6 @@ pub const COMMAND: Command = Command::new(
     Handler::Later(|context| Box::pin(run(context))),
 )
 .in_admin();
-
-const SETTING: SharedSetting<'static> =
-    SharedSetting { collection: "user_writes_critical_sections", id: "global" };
-
-const BLOCKS: &str = "blockUserWrites";
-
-/// The databases that are the server's own.
-const INTERNAL: [&str; 3] = ["admin", "config", "local"];
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     if context.server.replica_set.is_none() {
@@ -41,57 +25,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let blocks = arguments.optional_bool("global")?.ok_or_else(|| arguments.missing("global"))?;
     arguments.finish()?;
-    SETTING.store(context, DocBuf::from(&doc! { BLOCKS: blocks }).as_raw()).await?;
-    if blocks {
-        end_of_writes(context.server).await;
-    }
+    write_block::set(context, blocks).await?;
     Ok(Reply::ok())
-}
-
-/// Waits for the writes that were let through before they were blocked. Whoever comes now is refused.
-async fn end_of_writes(server: &Server) {
-    let is_let_through = |operation: &Arc<Operation>| {
-        let database = operation.namespace.split('.').next().unwrap_or_default();
-        let command = operation.command;
-        operation.is_write && reaches_clients(command, database)
-            || command.name == "commitTransaction"
-    };
-    let running = server.operations.list();
-    for operation in running.into_iter().filter(is_let_through) {
-        server.operations.work_of(operation.id).await;
-    }
-    // Who waited no longer for his commit than he had time has left it on its way.
-    server.group.sequencer.caught_up().await;
-}
-
-/// Refuses a client's write while such are blocked.
-pub fn check(
-    server: &Server,
-    command: &CommandProperties,
-    database: &str,
-    body: RawDoc<'_>,
-) -> Result<()> {
-    if !command.data_use.is_write(body) || !reaches_clients(command, database) {
-        return Ok(());
-    }
-    check_user_writes(server)
-}
-
-/// Whether a write may be one to the databases of clients.
-fn reaches_clients(command: &CommandProperties, database: &str) -> bool {
-    // These name their databases themselves.
-    let names_others = command.class == OperationClass::BulkWrite
-        || matches!(command.name, "applyOps" | "renameCollection" | "quireFork" | "quireRestore");
-    names_others || !INTERNAL.contains(&database)
-}
-
-/// The same for what writes to the databases of clients in any case.
-pub fn check_user_writes(server: &Server) -> Result<()> {
-    let blocks = SETTING.look(server, |doc| doc.get(BLOCKS).and_then(RawValue::as_bool))?;
-    match blocks.flatten() {
-        Some(true) => Err(CommandError::new(Code::UserWritesBlocked, "User writes blocked")),
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]

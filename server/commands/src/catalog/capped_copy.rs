@@ -8,9 +8,12 @@ use crate::crud::PipelineDocuments;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{Collection, Layout, Namespace};
 use quire_errors::{Code, CommandError, Result};
+use quire_execution::writes::WriteContext;
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
 use quire_service::arguments::{Arguments, integer};
+use quire_service::command::PrivilegeAction;
 use quire_service::server::Context;
+use quire_service::views::{self, Resolved};
 
 /// Options that a capped collection does not take over.
 const DROPPED: [&str; 5] = ["capped", "size", "max", "clusteredIndex", "expireAfterSeconds"];
@@ -35,20 +38,25 @@ pub(super) fn shape(from: &Collection, size: i64) -> CollectionShape {
 }
 
 /// Copies the documents of a collection, as many of the newest as `size` bytes hold, and puts them in
-/// the place of `to`.
+/// the place of `to`. Reading the source requires the privilege `reading`.
 pub(super) async fn copy(
     context: &Context<'_>,
-    from: &Collection,
+    (from, reading): (&Collection, PrivilegeAction),
     size: i64,
     to: &Namespace,
     check: impl Fn(Option<&Collection>) -> Result<()>,
 ) -> Result<()> {
     let server = context.server.as_ref();
-    let sequencer = &context.group().sequencer;
+    let constants = context.constants(None, from.order())?;
+    let source = views::resolve_for(context, from.namespace.clone(), reading)?;
+    let writer = context.writer(to, &[PrivilegeAction::ConvertToCapped], &constants, false)?;
+    // The documents were validated when they were first written.
+    let writer = WriteContext { bypass_validation: true, ..writer };
+    let sequencer = writer.sequencer;
     let shape = |there: Option<&Collection>| check(there).map(|()| shape(from, size));
     let replacement = Replacement::begin(sequencer, server, &server.temporaries, to, shape).await?;
     Watch::wrote(context.operation.as_ref());
-    let copied = fill(context, from, size, &replacement).await;
+    let copied = fill(context, (from, &source), size, writer, &replacement).await;
     let done = match copied {
         Ok(()) => replacement.complete(sequencer).await,
         failed => failed,
@@ -62,12 +70,12 @@ pub(super) async fn copy(
 
 async fn fill(
     context: &Context<'_>,
-    from: &Collection,
+    (from, source): (&Collection, &Resolved),
     size: i64,
+    writer: WriteContext<'_>,
     to: &Replacement<'_>,
 ) -> Result<()> {
-    let constants = context.constants(None, from.order())?;
-    let mut documents = PipelineDocuments::of_collection(context, from, &constants)?;
+    let mut documents = PipelineDocuments::of_collection(context, source, writer.constants)?;
     let counts = context.group().documents.view().counts(from.id).map_err(local_failure)?;
     let mut too_many = counts.bytes.saturating_sub(u64::try_from(size).unwrap_or(0));
     loop {
@@ -82,7 +90,6 @@ async fn fill(
             too_many = too_many.saturating_sub(doc.as_bytes().len() as u64);
             !goes
         });
-        let writer = context.writer(to.namespace(), &constants, true);
         to.insert(writer, &kept, true).await?;
     }
 }

@@ -63,6 +63,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             ))
         }
     };
-    capped_copy::copy(context, collection, size, &to, refuse_existing).await?;
+    context.require_on(&to, &[PrivilegeAction::CreateIndex, PrivilegeAction::Insert])?;
+    capped_copy::copy(context, (collection, PrivilegeAction::Find), size, &to, refuse_existing)
+        .await?;
     Ok(Reply::ok())
 }

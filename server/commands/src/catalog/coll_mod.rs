@@ -57,6 +57,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let dry_run = arguments.flag("dryRun")?;
     let change = CollectionChange::read(&namespace, &mut arguments, &constants)?;
     arguments.finish()?;
+    let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::CollMod])?;
     let only_converts = index.as_ref().is_some_and(IndexChange::only_converts);
     if dry_run && !(only_converts && change.is_empty()) {
         return Err(invalid("dryRun is only allowed together with an index's unique: true"));
@@ -70,9 +71,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
     let there = find(context, &namespace)?;
     change.check_pipeline(context.server, &there, &constants)?;
-    context
-        .group()
-        .sequencer
+    sequencer
         .change_catalog_within(context.concerns.deadline(), |catalog| {
             let there = catalog.find(&namespace).ok_or_else(|| missing(&namespace))?;
             let mut reply = Reply::ok();

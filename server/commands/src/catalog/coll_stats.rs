@@ -10,7 +10,7 @@ use quire_service::command::{Authorization, Command, DataUse, Handler, Privilege
 use quire_service::computed::oplog;
 use quire_service::reply::Reply;
 use quire_service::server::{Context, Server};
-use quire_service::views::Resolved;
+use quire_service::views::DescribedNamespace;
 
 pub const COMMAND: Command = Command::new(
     "collStats",
@@ -68,7 +68,7 @@ fn oplog_of(context: &Context<'_>, namespace: &Namespace) -> Option<oplog::Oplog
 /// The one document of `$collStats` about the collection that the pipeline is over.
 pub fn stage(
     context: &Context<'_>,
-    asked: &Resolved,
+    asked: &DescribedNamespace,
     options: RawValue<'_>,
 ) -> Result<Vec<DocBuf>> {
     let RawValue::Document(options) = options else {
@@ -120,7 +120,7 @@ pub fn stage(
 fn append_sizes(
     context: &Context<'_>,
     b: &mut DocBuilder,
-    asked: &Resolved,
+    asked: &DescribedNamespace,
     (storage, counts): (Option<RawDoc<'_>>, bool),
 ) -> Result<()> {
     let (collection, namespace) = (asked.collection.as_deref(), &asked.namespace);

@@ -25,15 +25,22 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     target::refuse_series(&namespace, None)?;
     // MongoDB looks at no other field.
     let size = capped_copy::take_size(&mut context.arguments()?)?;
-    if computed::find(context, &namespace).is_some() {
+    if computed::exists(context, &namespace) {
         return Err(CommandError::bad_value(format!("{namespace} cannot be made a capped one")));
     }
-    let sequencer = &context.group().sequencer;
+    let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::ConvertToCapped])?;
     let catalog = sequencer.documents().catalog();
     target::refuse_series(&namespace, catalog.find(&namespace).map(|there| &**there))?;
     let collection = target::existing(&catalog, &namespace, missing)?;
     check_writable(&namespace)?;
     let _hold = sequencer.hold_collection(collection.id).await;
-    capped_copy::copy(context, collection, size, &namespace, |_| Ok(())).await?;
+    capped_copy::copy(
+        context,
+        (collection, PrivilegeAction::ConvertToCapped),
+        size,
+        &namespace,
+        |_| Ok(()),
+    )
+    .await?;
     Ok(Reply::ok())
 }

@@ -10,10 +10,12 @@ use options::CreateOptions;
 use quire_bson::{RawDoc, RawValue, shell_text};
 use quire_documents::{Collection, Layout, Namespace, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
+use quire_execution::Sequencer;
 use quire_execution::{
     BUCKETS, Creation, NewCollection, create_collection_within, create_with_uuid,
 };
 use quire_query::Vocabulary;
+use quire_service::access::target_of;
 use quire_service::arguments::integer;
 use quire_service::command::{
     AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
@@ -77,7 +79,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         ));
     }
     let deadline = context.concerns.deadline();
-    let sequencer = &context.group().sequencer;
+    let sequencer = open_catalog(context, &new)?;
     let creation = match context.transaction {
         Some(transaction) => transaction.open().create(deadline, server.as_ref(), &new).await?,
         None => create_collection_within(deadline, sequencer, server.as_ref(), &new).await?,
@@ -94,11 +96,19 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
+/// An insert creates a collection implicitly, so its privilege suffices for anything but a view.
+fn open_catalog<'a>(context: &Context<'a>, new: &NewCollection) -> Result<&'a Sequencer> {
+    use PrivilegeAction::{CreateCollection, Insert};
+    let inserts =
+        new.layout != Layout::View && context.allows(&target_of(&new.namespace), &[Insert]);
+    context.catalog_writer(&new.namespace, &[if inserts { Insert } else { CreateCollection }])
+}
+
 /// Creates what the command asks for with a UUID that is given, as a copy has to have its original's.
 pub async fn create_as(context: &Context<'_>, uuid: [u8; 16]) -> Result<()> {
     let new = wanted(context)?;
     let creation =
-        create_with_uuid(context.concerns.deadline(), &context.group().sequencer, uuid, &new);
+        create_with_uuid(context.concerns.deadline(), open_catalog(context, &new)?, uuid, &new);
     match creation.await? {
         Creation::Exists(there) if there.uuid != uuid => Err(CommandError::new(
             Code::NamespaceExists,

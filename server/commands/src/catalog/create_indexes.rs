@@ -87,6 +87,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
     let (specs, quorum) = read(context, &namespace)?;
     quire_execution::check_writable(&namespace)?;
+    let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::CreateIndex])?;
+    let redacted = |error| context.redact_error(&namespace, error);
     if let Some(transaction) = context.transaction {
         return in_transaction::create(context, transaction.open(), &namespace, &specs).await;
     }
@@ -106,14 +108,15 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
                 let watch = context.operation.as_ref();
                 match server.index_builds.claim(collection, indexes, watch) {
                     Some(build) => {
-                        index_build::adopt(&context.group().sequencer, &server.index_builds, build)
-                            .await?;
+                        index_build::adopt(sequencer, &server.index_builds, build)
+                            .await
+                            .map_err(redacted)?;
                     }
                     None => server.index_builds.changed().changed_since(generation).await,
                 }
             }
             Plan::Build { before, after, build } => {
-                index_build::build(&context.group().sequencer, build).await?;
+                index_build::build(sequencer, build).await.map_err(redacted)?;
                 quorum.wait(context.server.replica_set.as_deref()).await?;
                 return Ok(built(before, after, false));
             }
@@ -219,8 +222,7 @@ async fn plan<'a>(
     specs: &[IndexSpec],
 ) -> Result<Plan<'a>> {
     context
-        .group()
-        .sequencer
+        .catalog_writer(namespace, &[PrivilegeAction::CreateIndex])?
         .change_catalog_by_contents(&CommitDeadline::endless(), |catalog, is_empty| {
             if catalog.find(namespace).is_none() {
                 return plan_with_collection(context, catalog, namespace, specs);

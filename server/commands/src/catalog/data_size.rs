@@ -54,6 +54,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         (Some(min), Some(max)) => Some(KeyRange { pattern, min, max }),
         _ => return Err(CommandError::bad_value("only one of min or max specified")),
     };
+    context.require_on(&namespace, &[PrivilegeAction::Find])?;
     let documents = &context.group().documents;
     let catalog = documents.catalog();
     let counts = match catalog.find(&namespace) {

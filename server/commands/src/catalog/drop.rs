@@ -31,8 +31,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     check_droppable(context, &namespace)?;
     let dropped = context
-        .group()
-        .sequencer
+        .catalog_writer(&namespace, &[PrivilegeAction::DropCollection])?
         .change_catalog_within(context.concerns.deadline(), |catalog| {
             let going = going(catalog, &namespace);
             let dropped = going.first().map(|first| Dropped {

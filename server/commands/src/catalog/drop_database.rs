@@ -31,8 +31,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         ));
     }
     let existed = context
-        .group()
-        .sequencer
+        .database_writer(database, &[PrivilegeAction::DropDatabase])?
         .change_catalog_within(context.concerns.deadline(), |catalog| {
             let collections = catalog.collections_of(database);
             let mut drops: Vec<Effect> =

@@ -27,8 +27,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let wanted = arguments.take("index").ok_or_else(|| arguments.missing("index"))?;
     arguments.finish()?;
     let before = context
-        .group()
-        .sequencer
+        .catalog_writer(&namespace, &[PrivilegeAction::DropIndex])?
         .change_catalog_within(context.concerns.deadline(), |catalog| {
             let missing = || format!("ns not found {namespace}");
             let collection = target::existing(catalog, &namespace, missing)?;

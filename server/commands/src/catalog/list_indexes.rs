@@ -36,7 +36,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
             "Only one of 'includeBuildUUIDs' and 'includeIndexBuildInfo' can be true",
         ));
     }
-    if computed::find(context, &namespace).is_some() {
+    if computed::exists(context, &namespace) {
         // What is stored nowhere needs none.
         return first_batch::answer(context, namespace.to_string(), Vec::new(), batch_size);
     }

@@ -36,11 +36,13 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let collection =
         target::existing(&context.group().documents.catalog(), &namespace, missing)?.clone();
     target::refuse_series(&namespace, Some(&collection))?;
-    let _hold = context.group().sequencer.hold_collection(collection.id).await;
+    let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::ReIndex])?;
+    let _hold = sequencer.hold_collection(collection.id).await;
     // The old indexes are gone by then, so the new ones are wanted whatever becomes of the command.
     let watch = BackgroundWork(server);
     if let Some(build) = replace(context, &watch, &namespace).await? {
-        index_build::build(&context.group().sequencer, build).await?;
+        let built = index_build::build(sequencer, build).await;
+        built.map_err(|error| context.redact_error(&namespace, error))?;
     }
     let catalog = context.group().documents.catalog();
     let rebuilt = target::existing(&catalog, &namespace, missing)?;
@@ -64,8 +66,7 @@ async fn replace<'a>(
     namespace: &quire_documents::Namespace,
 ) -> Result<Option<Build<'a>>> {
     context
-        .group()
-        .sequencer
+        .catalog_writer(namespace, &[PrivilegeAction::ReIndex])?
         .change_catalog(|catalog| {
             let missing = || format!("collection does not exist: {namespace}");
             let collection = target::existing(catalog, namespace, missing)?;

@@ -6,7 +6,7 @@ use super::target;
 use quire_bson::RawValue;
 use quire_documents::{Catalog, Collection, CollectionId, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::{check_case, check_creatable};
+use quire_execution::{Sequencer, check_case, check_creatable};
 use quire_service::arguments::is_true;
 use quire_service::command::{
     AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
@@ -25,34 +25,58 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// Within a database it takes one action. Into another one a collection goes as if it were copied and dropped;
-/// who may do that may rename it in any case.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    use PrivilegeAction::{CreateIndex, DropCollection, Find, Insert, RenameCollectionSameDB};
     let to = asked.body().get("to").and_then(RawValue::as_str);
-    let names = asked.named().as_str().and_then(|from| from.split_once('.'));
+    let from = asked.named().as_str().and_then(|from| from.split_once('.'));
     // What is no name is refused for that.
-    let Some(((from, source), (into, target))) = names.zip(to.and_then(|to| to.split_once('.')))
-    else {
-        return Ok(());
-    };
-    // Who may do it with all of a database's collections may not with those of the server.
-    let is_of_server = [source, target].iter().any(|name| name.starts_with("system."));
-    let (database, source) = (AccessTarget::database(from), AccessTarget::collection(from, source));
-    let target = AccessTarget::collection(into, target);
-    let drops = asked.body().get("dropTarget").is_some_and(is_true);
-    if drops {
-        demands.add(target.clone(), &[DropCollection]);
+    let Some((from, to)) = from.zip(to.and_then(|to| to.split_once('.'))) else { return Ok(()) };
+    let (source, target) =
+        (AccessTarget::collection(from.0, from.1), AccessTarget::collection(to.0, to.1));
+    if asked.body().get("dropTarget").is_some_and(is_true) {
+        demands.add(target.clone(), &[PrivilegeAction::DropCollection]);
     }
-    // Nobody gets to see by a new name what he could not see by the old one.
-    let reveals = asked.may(&target, &[Find]) && !asked.may(&source, &[Find]);
-    if from == into && !is_of_server && !reveals && asked.may(&database, &[RenameCollectionSameDB])
-    {
-        return Ok(());
+    if !is_plain_rename(from, to, |target, action| asked.may(target, &[action])) {
+        demands.add(source, MOVE_FROM);
+        demands.add(target, MOVE_TO);
     }
-    demands.add(source, &[Find, DropCollection]);
-    demands.add(target, &[CreateIndex, Insert]);
     Ok(())
+}
+
+/// The privileges of copying and dropping a collection, which allow any rename.
+const MOVE_FROM: &[PrivilegeAction] = &[PrivilegeAction::Find, PrivilegeAction::DropCollection];
+const MOVE_TO: &[PrivilegeAction] = &[PrivilegeAction::CreateIndex, PrivilegeAction::Insert];
+
+/// Whether the user has `renameCollectionSameDB` and it suffices: the names are of ordinary collections in one
+/// database, and the new name does not let the user read more than the old one.
+fn is_plain_rename(
+    from: (&str, &str),
+    to: (&str, &str),
+    may: impl Fn(&AccessTarget, PrivilegeAction) -> bool,
+) -> bool {
+    let reads =
+        |(database, name)| may(&AccessTarget::collection(database, name), PrivilegeAction::Find);
+    from.0 == to.0
+        && ![from.1, to.1].iter().any(|name| name.starts_with("system."))
+        && (reads(from) || !reads(to))
+        && may(&AccessTarget::database(from.0), PrivilegeAction::RenameCollectionSameDB)
+}
+
+fn open_catalog<'a>(
+    context: &Context<'a>,
+    from: &Namespace,
+    to: &Namespace,
+    drop_target: DropTarget,
+) -> Result<&'a Sequencer> {
+    if drop_target != DropTarget::No {
+        context.require_on(to, &[PrivilegeAction::DropCollection])?;
+    }
+    let names = ((from.database(), from.collection()), (to.database(), to.collection()));
+    if is_plain_rename(names.0, names.1, |target, action| context.allows(target, &[action])) {
+        return context
+            .database_writer(from.database(), &[PrivilegeAction::RenameCollectionSameDB]);
+    }
+    context.catalog_writer(to, MOVE_TO)?;
+    context.catalog_writer(from, MOVE_FROM)
 }
 
 /// What is to become of a collection that has the new name.
@@ -92,10 +116,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             "Cannot rename collections between a replicated and an unreplicated database",
         ));
     }
-    context
-        .server
-        .group_of(from.database())
-        .sequencer
+    open_catalog(context, &from, &to, drop_target)?
         .change_catalog_within(context.concerns.deadline(), |catalog| {
             Ok((vec![rename(catalog, &from, &to, drop_target)?], ()))
         })

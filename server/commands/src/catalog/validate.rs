@@ -39,6 +39,7 @@ const NOT_COMPLIANT: &str =
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.sought_namespace()?;
     let repair = Repair::read(&mut context.arguments()?, SetMembership::of(context))?;
+    context.require_on(&namespace, &[PrivilegeAction::Validate])?;
     let view = context.group().documents.view();
     let missing = || format!("Collection '{namespace}' does not exist to validate.");
     let found = target::existing(view.catalog(), &namespace, missing);

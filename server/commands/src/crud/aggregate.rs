@@ -13,11 +13,10 @@ mod tests;
 use super::batch::{CursorOptions, ReplyBatch, open_cursor, reply};
 use super::reading::{PreparedQuery, hint, prepare_resolved};
 use super::{collation, explain};
-use quire_bson::{ArrayBuilder, RawDoc, RawValue};
+use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::pipeline::{Pipeline, fills_sink};
 use quire_query::{Constants, ValueOrder, Vocabulary};
-use quire_service::access::{limits_of, own_digest};
 use quire_service::arguments::Arguments;
 use quire_service::change_streams::are_watched;
 use quire_service::command::{
@@ -29,10 +28,10 @@ use quire_service::query_settings::kept::heed;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
 use quire_service::stable_api::{Api, check_pipeline};
-use quire_service::views::{self, Resolved};
+use quire_service::views;
 pub(crate) use sinks::PipelineDocuments;
 use sinks::{Sink, SinkContext};
-pub use sources::{check_in_view, prepare as prepare_source};
+pub use sources::{check_in_view, prepare as prepare_source, prepare_on as prepare_source_on};
 pub use stage_demands::demand as demand_stages;
 use std::sync::Arc;
 
@@ -200,9 +199,6 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             let message = "what is in 'local' cannot be kept by a member that takes no writes: the primary has another";
             return Err(CommandError::new(Code::CommandNotSupported, message));
         }
-        if limits_of(context)?.is_some() {
-            sources::check_elsewhere(request.pipeline)?;
-        }
         return forwarding::ask_primary(context).await;
     }
     heed(context, context.body(), false)?;
@@ -260,21 +256,26 @@ pub fn prepare(
     };
     let namespace = quire_service::server::namespace(context.database(), name)?;
     let shown = namespace.to_string();
-    let own = own_digest(context.server, context.client);
-    let of_sessions = list_sessions::as_filter(own, &namespace, request.pipeline)?;
-    let stages = of_sessions.as_ref().map_or(request.pipeline, |stages| stages.as_raw());
-    let resolved = match sources::is_about_itself(stages) {
-        true => views::resolve_itself(context, namespace)?,
-        false => views::resolve(context, namespace)?,
+    let of_sessions = list_sessions::open(context, &namespace, request.pipeline)?;
+    if sources::starts_with_source(request.pipeline) {
+        let order = asked.unwrap_or_else(|| collation::of_collection(context, &namespace));
+        let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
+        let pipeline = Pipeline::parse(request.pipeline, &constants)?;
+        let sink = sink(context, &pipeline, &constants)?;
+        let catalog = context.catalog()?;
+        let prepared = sources::prepare_on(context, &catalog, namespace, pipeline, &constants)?;
+        return Ok(Planned { namespace: shown, prepared, sink, constants });
+    }
+    let (resolved, rewritten) = match of_sessions {
+        Some((resolved, stages)) => (resolved, Some(stages)),
+        None => (views::resolve(context, namespace)?, None),
     };
+    let stages = rewritten.as_ref().map_or(request.pipeline, |stages| stages.as_raw());
     let order = resolved.order(asked)?;
     let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
-    let pipeline = whole(&resolved, stages, &constants)?;
+    let pipeline = resolved.parse(stages, &constants)?;
     let sink = sink(context, &pipeline, &constants)?;
-    let prepared = match pipeline.source() {
-        Some(_) => sources::prepare(context, Some(&resolved), pipeline, &constants)?,
-        None => prepare_resolved(&resolved, pipeline, hint.as_ref(), &constants)?,
-    };
+    let prepared = prepare_resolved(context, &resolved, pipeline, hint.as_ref(), &constants)?;
     Ok(Planned { namespace: shown, prepared, sink, constants })
 }
 
@@ -286,19 +287,6 @@ fn sink(
     // What a sink is read for does not depend on how its documents are checked later.
     let asked = SinkContext { context, constants, bypass_validation: false };
     pipeline.sink().map(|endpoint| sinks::parse(&asked, endpoint)).transpose()
-}
-
-/// The pipelines of the views, and behind them the client's.
-fn whole(resolved: &Resolved, stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
-    if !resolved.is_view {
-        return Pipeline::parse(stages, constants);
-    }
-    let mut all = ArrayBuilder::detached();
-    resolved.append_stages(&mut all);
-    for stage in stages {
-        all.push(stage.value());
-    }
-    Pipeline::parse(all.finish().as_raw(), constants)
 }
 
 /// A pipeline over the database is asked for by a one in place of the collection's name.

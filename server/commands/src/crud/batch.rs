@@ -227,7 +227,7 @@ pub async fn open_cursor(
             query,
             lsid: context.generic.lsid.clone(),
             owner: owner(context.server, context.client),
-            demands: operation.demands.get().cloned().unwrap_or_default(),
+            demands: operation.demands.lock().clone(),
             transaction: context.transaction.map(TransactionStatement::cursor_owner),
             api: context.generic.api,
             no_timeout: options.no_timeout,

@@ -14,7 +14,7 @@ mod results;
 mod tests;
 
 use super::write_batch::StatementBatch;
-use super::write_demands::{BYPASS, demand_update};
+use super::write_demands::{BYPASS, demand_update, update_actions};
 use super::{collation, delete, insert, update};
 use quire_bson::RawDoc;
 use quire_errors::{CommandError, Result};
@@ -174,7 +174,13 @@ impl<'a, 'c> Execution<'a, 'c> {
         // The request was refused if there were none.
         let (namespace, constants) =
             known.ok_or_else(|| CommandError::bad_value("an operation has no namespace"))?;
-        let writer = self.context.writer(namespace, constants, self.request.bypass_validation);
+        let actions = match &step.operation.action {
+            Action::Insert(_) => &[PrivilegeAction::Insert],
+            Action::Update(statement) => update_actions(statement.upsert),
+            Action::Delete(_) => &[PrivilegeAction::Remove],
+        };
+        let bypass_validation = self.request.bypass_validation;
+        let writer = self.context.writer(namespace, actions, constants, bypass_validation)?;
         let more_follows = step.next.is_some_and(|next| next.needs_no_look());
         Ok(self.batch.writer(writer, step.position, more_follows))
     }

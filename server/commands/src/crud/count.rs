@@ -80,7 +80,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         context.operation.figures.note_plan("RECORD_STORE_FAST_COUNT");
         return Ok(answer(request.window(all)));
     }
-    let mut prepared = prepare(&resolved, &request, &constants)?;
+    let mut prepared = prepare(context, &resolved, &request, &constants)?;
     context.operation.figures.note_plan(prepared.summary);
     let mut count = 0u64;
     each(context, &mut prepared.query, |_| {
@@ -93,6 +93,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 
 /// Plans a count as the pipeline whose documents are counted.
 pub fn prepare(
+    context: &Context<'_>,
     resolved: &Resolved,
     request: &CountRequest<'_>,
     constants: &Arc<Constants>,
@@ -112,7 +113,15 @@ pub fn prepare(
     let hint = hint(request.hint)?;
     let stages = stages.finish();
     let filter = request.filter;
-    prepare_query(resolved, filter, stages.as_raw(), AskedAnswer::Number, hint.as_ref(), constants)
+    prepare_query(
+        context,
+        resolved,
+        filter,
+        stages.as_raw(),
+        AskedAnswer::Number,
+        hint.as_ref(),
+        constants,
+    )
 }
 
 fn answer(count: u64) -> Reply {

@@ -91,7 +91,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let mut batch = StatementBatch::begin(context, statements.len(), ordered).await?;
     let order = collation::of_collection(context, &namespace);
     let constants = context.constants(variables, order)?;
-    let writer = context.writer(&namespace, &constants, false);
+    let writer = context.writer(&namespace, &[PrivilegeAction::Remove], &constants, false)?;
     let mut deleted = 0u64;
     for (index, statement) in statements.iter().enumerate() {
         if batch.come_to(index, |_| Ok(()))?.is_some() {
@@ -151,7 +151,8 @@ async fn delete(
         selection: Selection::parse(statement.filter, None, statement.hint, &constants)?,
         multi: statement.multi,
     };
-    let deleted = writes::delete(writer, &statement).await?;
+    let deleted = writes::delete(writer, &statement).await;
+    let deleted = deleted.map_err(|error| context.redact_error(writer.namespace, error))?;
     counters.docs_deleted.fetch_add(deleted, Ordering::Relaxed);
     context.operation.figures.deleted.fetch_add(deleted, Ordering::Relaxed);
     Ok(deleted)

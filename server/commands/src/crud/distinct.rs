@@ -74,7 +74,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let resolved = views::resolve(context, namespace)?;
     let order = resolved.order(request.collation.clone())?;
     let constants = context.constants(None, order)?;
-    let mut prepared = prepare(&resolved, &request, &constants)?;
+    let mut prepared = prepare(context, &resolved, &request, &constants)?;
     context.operation.figures.note_plan(prepared.summary);
     let path: Vec<&str> = request.key.split('.').collect();
     let budget = constants.workspace.memory.clone();
@@ -92,13 +92,14 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 
 /// Plans the search for the documents whose values are collected.
 pub fn prepare(
+    context: &Context<'_>,
     resolved: &Resolved,
     request: &DistinctRequest<'_>,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
     let hint = hint(request.hint)?;
     let asked = AskedAnswer::Values(request.key);
-    prepare_query(resolved, request.filter, RawDoc::EMPTY, asked, hint.as_ref(), constants)
+    prepare_query(context, resolved, request.filter, RawDoc::EMPTY, asked, hint.as_ref(), constants)
 }
 
 /// The values so far by their keys, in whose order they are shown.

@@ -22,6 +22,7 @@ use quire_query::Vocabulary;
 use quire_query::pipeline::Pipeline;
 use quire_service::command::{
     AccessRequest, Authorization, Command, CommandProperties, DataUse, Demands, Handler,
+    PrivilegeAction,
 };
 use quire_service::query_settings::kept::heed;
 use quire_service::reply::Reply;
@@ -99,6 +100,8 @@ struct Question<'a> {
     writes: bool,
     /// What would be done to the documents that it finds.
     update: Option<TriedUpdate>,
+    /// The collection of an explained write, whose documents the user may be unable to read.
+    written: Option<Resolved>,
     given: Given,
     /// How long it took to plan it.
     planning: Duration,
@@ -139,6 +142,7 @@ impl<'a> Question<'a> {
             is_pipeline: resolved.is_view,
             writes: false,
             update: None,
+            written: None,
             given: Given::Documents,
             planning: Duration::ZERO,
         }
@@ -154,6 +158,7 @@ impl<'a> Question<'a> {
             is_pipeline: true,
             writes,
             update: None,
+            written: None,
             given: Given::Documents,
             planning: Duration::ZERO,
         }
@@ -215,7 +220,7 @@ fn ask<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
 }
 
 /// What the explained command's first field names.
-fn target(context: &Context<'_>, command: RawDoc<'_>) -> Result<Resolved> {
+fn target(context: &Context<'_>, command: RawDoc<'_>, action: PrivilegeAction) -> Result<Resolved> {
     let value = command.nth(0).map_or(RawValue::Null, |element| element.value());
     let RawValue::String(collection) = value else {
         return Err(CommandError::new(
@@ -224,15 +229,15 @@ fn target(context: &Context<'_>, command: RawDoc<'_>) -> Result<Resolved> {
         ));
     };
     let namespace = quire_service::server::namespace(context.database(), collection)?;
-    views::resolve(context, namespace)
+    views::resolve_for(context, namespace, action)
 }
 
 fn of_find<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
     let request = FindRequest::read(command)?;
-    let resolved = target(context, command)?;
+    let resolved = target(context, command, PrivilegeAction::Find)?;
     let order = resolved.order(request.collation.clone())?;
     let constants = context.constants(request.variables, order)?;
-    let mut prepared = find::prepare(&resolved, &request, &constants)?;
+    let mut prepared = find::prepare(context, &resolved, &request, &constants)?;
     // A find on a log is one, and not a pipeline as on a view.
     if !resolved.is_view || resolved.log().is_some() {
         window::take_in_find(&mut prepared.plan, &request);
@@ -256,9 +261,9 @@ fn of_map_reduce<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Quest
 
 fn of_count<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
     let request = CountRequest::read(command)?;
-    let resolved = target(context, command)?;
+    let resolved = target(context, command, PrivilegeAction::Find)?;
     let constants = context.constants(None, resolved.order(request.collation.clone())?)?;
-    let mut prepared = count::prepare(&resolved, &request, &constants)?;
+    let mut prepared = count::prepare(context, &resolved, &request, &constants)?;
     if !resolved.is_view {
         prepared.plan.put_above(|tree| match tree.stage {
             "RECORD_STORE_FAST_COUNT" => tree,
@@ -275,9 +280,9 @@ fn of_count<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'
 
 fn of_distinct<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
     let request = DistinctRequest::read(command)?;
-    let resolved = target(context, command)?;
+    let resolved = target(context, command, PrivilegeAction::Find)?;
     let constants = context.constants(None, resolved.order(request.collation.clone())?)?;
-    let prepared = distinct::prepare(&resolved, &request, &constants)?;
+    let prepared = distinct::prepare(context, &resolved, &request, &constants)?;
     Ok(Question::of_read(&resolved, prepared, command))
 }
 
@@ -286,9 +291,14 @@ async fn answer(
     mut question: Question<'_>,
     verbosity: Verbosity,
 ) -> Result<Reply> {
+    let written = question.written.as_ref().map(|resolved| resolved.namespace.clone());
+    let redacted = |error| match &written {
+        Some(namespace) => context.redact_error(namespace, error),
+        None => error,
+    };
     let ran = match verbosity {
         Verbosity::QueryPlanner => None,
-        _ => Some(execute(context, &mut question).await?),
+        _ => Some(execute(context, &mut question).await.map_err(redacted)?),
     };
     if question.is_pipeline {
         window::take_in(&mut question.prepared.plan);
@@ -296,7 +306,7 @@ async fn answer(
     let others = match verbosity {
         Verbosity::AllPlansExecution => {
             let trials = Trials::of(context, &question)?;
-            Some(trials.run(context).await?)
+            Some(trials.run(context).await.map_err(redacted)?)
         }
         _ => None,
     };

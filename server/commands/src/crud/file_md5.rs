@@ -41,7 +41,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let stages = DocBuf::from(&stages);
     let stages =
         stages.as_raw().get("stages").and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
-    let mut prepared = prepare_pipeline(&resolved, stages, None, &constants)?;
+    let mut prepared = prepare_pipeline(context, &resolved, stages, None, &constants)?;
     let (mut digest, mut count) = (Md5::new(), 0_i64);
     each(context, &mut prepared.query, |chunk| {
         let number = chunk.get("n").and_then(as_exact_i64);

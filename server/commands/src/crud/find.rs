@@ -93,7 +93,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let resolved = views::resolve(context, namespace.clone())?;
     let order = resolved.order(request.collation.clone())?;
     let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
-    let prepared = prepare(&resolved, &request, &constants)?;
+    let prepared = prepare(context, &resolved, &request, &constants)?;
     let is_empty = || super::count::is_empty(context, resolved.collection.as_deref());
     // There is no place to wait at in a collection that has no documents yet.
     let tailable = request.tailable && (resolved.log().is_some() || !is_empty()?);
@@ -118,12 +118,13 @@ pub async fn each_found(
     let request = FindRequest::read(body)?;
     let resolved = views::resolve(context, namespace)?;
     let constants = context.constants(None, resolved.order(None)?)?;
-    let mut prepared = prepare(&resolved, &request, &constants)?;
+    let mut prepared = prepare(context, &resolved, &request, &constants)?;
     each(context, &mut prepared.query, visit).await
 }
 
 /// Plans a find, on a collection or on a view.
 pub fn prepare(
+    context: &Context<'_>,
     resolved: &Resolved,
     request: &FindRequest<'_>,
     constants: &Arc<Constants>,
@@ -132,7 +133,7 @@ pub fn prepare(
         return on_log::prepare(log, request, constants);
     }
     if resolved.is_view {
-        return on_view::prepare(resolved, request, constants);
+        return on_view::prepare(context, resolved, request, constants);
     }
     let filter = Arc::new(Filter::parse_query(request.filter, constants)?);
     // `$near` sorts by distance unless the client asks for another order.

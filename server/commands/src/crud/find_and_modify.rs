@@ -2,7 +2,7 @@
 
 use super::collation;
 use super::write_batch::{StatementBatch, WriteReport};
-use super::write_demands::demand_bypass;
+use super::write_demands::{demand_bypass, update_actions};
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::{ShownChange, StatementResult};
@@ -137,6 +137,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
     check_writable(&namespace)?;
     let request = Request::read(context)?;
+    // Also for a retry, which is answered with the recorded document.
+    context.require_on(&namespace, &[PrivilegeAction::Find])?;
     let mut batch = StatementBatch::begin(context, 1, true).await?;
     let shown = |result: &StatementResult| retrying::shown(result, request.asked()).cloned();
     if let Some(earlier) = batch.come_to(0, shown)? {
@@ -157,7 +159,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
     let shown = Shown { request: &request, filter, projection, recorded: Mutex::default() };
     let show = |found: &FoundAndModified| shown.result(found);
-    let writer = context.writer(&namespace, &constants, request.bypass_validation);
+    let actions = match request.update {
+        Some(_) => update_actions(request.upsert),
+        None => &[PrivilegeAction::Remove],
+    };
+    let writer = context.writer(&namespace, actions, &constants, request.bypass_validation)?;
     let writer = batch.showing(writer, &show);
     let found = match request.update {
         Some(update) => {

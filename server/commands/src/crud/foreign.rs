@@ -6,16 +6,15 @@
 #[cfg(test)]
 mod tests;
 
-use super::aggregate::prepare_source;
-use super::reading::PreparedQuery;
-use quire_bson::ArrayBuilder;
-use quire_documents::ReadView;
+use super::aggregate::{prepare_source, prepare_source_on};
+use super::reading::{PreparedQuery, prepare_resolved};
+use quire_documents::{Catalog, Namespace, ReadView};
 use quire_errors::Result;
 use quire_execution::{COLLECTION_SCAN, ForeignPlanner, Query};
 use quire_query::Constants;
-use quire_query::pipeline::{ForeignQuery, ForeignSource, Pipeline, within};
+use quire_query::pipeline::{ForeignQuery, ForeignSource, Pipeline};
 use quire_service::server::{Context, namespace};
-use quire_service::views::{self, Resolved};
+use quire_service::views;
 use std::sync::Arc;
 
 /// Plans what the stages of a request's query ask for.
@@ -30,29 +29,29 @@ impl ForeignPlanner for Foreign<'_> {
             ForeignSource::Pipeline => prepare_source(context, None, pipeline, constants)?,
             ForeignSource::Collection(name) => {
                 let name = namespace(context.database(), name)?;
-                let resolved = views::resolve_in(context, view.catalog(), name)?;
-                let pipeline = match resolved.is_view {
-                    true => behind_views(&resolved, pipeline, constants)?,
-                    false => pipeline,
-                };
-                prepare_source(context, Some(&resolved), pipeline, constants)?
+                prepare_named(context, view.catalog(), name, pipeline, constants)?
             }
         };
         Ok((prepared.query, prepared.summary == COLLECTION_SCAN))
     }
 }
 
-/// The stages of the views, and behind them those that were asked for. Whoever reads a view compares as it
-/// does.
-fn behind_views(
-    resolved: &Resolved,
+fn prepare_named(
+    context: &Context<'_>,
+    catalog: &Catalog,
+    name: Namespace,
     pipeline: Pipeline,
     constants: &Arc<Constants>,
-) -> Result<Pipeline> {
+) -> Result<PreparedQuery> {
+    if pipeline.source().is_some() {
+        return prepare_source_on(context, catalog, name, pipeline, constants);
+    }
+    let resolved = views::resolve_foreign(context, catalog, name, constants)?;
+    if !resolved.is_view {
+        return prepare_resolved(context, &resolved, pipeline, None, constants);
+    }
+    // A query on a view must use the view's collation.
     resolved.order(Some(constants.order.clone()))?;
-    let mut stages = ArrayBuilder::detached();
-    resolved.append_stages(&mut stages);
-    let stages = stages.finish();
-    let constants = Arc::new(within(constants, stages.as_raw().count())?);
-    Ok(Pipeline::parse(stages.as_raw(), &constants)?.then(pipeline))
+    let (pipeline, constants) = resolved.prepend_to(pipeline, constants)?;
+    prepare_resolved(context, &resolved, pipeline, None, &constants)
 }

@@ -52,13 +52,14 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     };
     let bypass_validation = arguments.flag("bypassDocumentValidation")?;
     arguments.finish()?;
+    let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
+    let writer =
+        context.writer(&namespace, &[PrivilegeAction::Insert], &constants, bypass_validation)?;
     if let Some(series) = series {
         // Every other insert would have room for it.
-        return Box::pin(insert_buckets(context, &series, &documents, options)).await;
+        return Box::pin(insert_buckets(context, writer, &series, &documents, options)).await;
     }
     let mut batch = StatementBatch::begin(context, documents.len(), options.ordered).await?;
-    let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
-    let writer = context.writer(&namespace, &constants, bypass_validation);
     let inserted = carry_out(context, &batch.writer(writer, 0, false), &documents, options).await?;
     batch.found_done(inserted.retried);
     for (position, error) in inserted.errors {
@@ -77,6 +78,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 /// among all measurements of the command, for a bucket may take several entries of the log.
 async fn insert_buckets(
     context: &Context<'_>,
+    buckets: WriteContext<'_>,
     series: &Collection,
     documents: &[RawDoc<'_>],
     options: InsertOptions,
@@ -87,7 +89,8 @@ async fn insert_buckets(
     }
     let fields = series.time_series();
     let fields = fields.ok_or_else(|| CommandError::internal("a time series has no fields"))?;
-    let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
+    // The privilege on `system.buckets.…` covers the time series that stores them.
+    let writer = WriteContext { namespace: &series.namespace, bypass_validation: true, ..buckets };
     let mut batch = StatementBatch::begin(context, documents.len(), options.ordered).await?;
     let (mut n, mut measured) = (0, 0);
     for (position, bucket) in documents.iter().enumerate() {
@@ -102,7 +105,6 @@ async fn insert_buckets(
             }
         };
         let measurements: Vec<RawDoc<'_>> = measurements.iter().map(DocBuf::as_raw).collect();
-        let writer = context.writer(&series.namespace, &constants, true);
         let writer = batch.writer(writer, measured, position + 1 < documents.len());
         let inserted = carry_out(context, &writer, &measurements, options).await?;
         measured += measurements.len();

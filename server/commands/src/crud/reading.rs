@@ -3,6 +3,7 @@
 //! Owns planning for `find`, `aggregate`, `count`, `distinct` and their explanations, on
 //! collections and views alike.
 
+use super::aggregate::prepare_source;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::{Collection, FieldOrder, IndexKind};
 use quire_errors::{Code, CommandError, Result};
@@ -18,6 +19,7 @@ use quire_query::sort::SortPattern;
 use quire_query::{Constants, NeededFields, RowDetail};
 use quire_service::change_streams::{ChangeStream, LargeEvents};
 use quire_service::computed::{Computed, ComputedWalk};
+use quire_service::server::Context;
 use quire_service::views::Resolved;
 use std::sync::Arc;
 
@@ -225,23 +227,19 @@ pub enum AskedAnswer<'a> {
 
 /// Plans a pipeline over a collection or view. `stages` is the client's array.
 pub fn prepare_pipeline(
+    context: &Context<'_>,
     resolved: &Resolved,
     stages: RawDoc<'_>,
     hint: Option<&Hint>,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
-    let mut all = ArrayBuilder::detached();
-    resolved.append_stages(&mut all);
-    for stage in stages {
-        all.push(stage.value());
-    }
-    let pipeline = Pipeline::parse(all.finish().as_raw(), constants)?;
-    prepare_resolved(resolved, pipeline, hint, constants)
+    prepare_resolved(context, resolved, resolved.parse(stages, constants)?, hint, constants)
 }
 
 /// Plans a question of those who do not see the order of the answers, and the stages behind it, over a
 /// collection or view. Over a view the question is a stage like any other.
 pub fn prepare_query(
+    context: &Context<'_>,
     resolved: &Resolved,
     filter: RawDoc<'_>,
     stages: RawDoc<'_>,
@@ -265,16 +263,21 @@ pub fn prepare_query(
     for stage in stages {
         all.push(stage.value());
     }
-    prepare_pipeline(resolved, all.finish().as_raw(), hint, constants)
+    prepare_pipeline(context, resolved, all.finish().as_raw(), hint, constants)
 }
 
 /// Plans the whole of a pipeline, that of the views included, over what a name stands for.
 pub fn prepare_resolved(
+    context: &Context<'_>,
     resolved: &Resolved,
     pipeline: Pipeline,
     hint: Option<&Hint>,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
+    if pipeline.source().is_some() {
+        // A view's definition starts with a stage such as `$collStats`, and gives no access to the documents.
+        return prepare_source(context, Some(&resolved.described()), pipeline, constants);
+    }
     match &resolved.computed {
         Some(computed) => {
             let pipeline = pipeline.optimised()?;

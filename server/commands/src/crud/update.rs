@@ -1,7 +1,7 @@
 //! `update`: documents that change, and documents that are inserted because none was there to change.
 
 use super::write_batch::{StatementBatch, WriteReport, is_ordered};
-use super::write_demands::{demand_bypass, demand_update};
+use super::write_demands::{demand_bypass, demand_update, update_actions};
 use super::{collation, statements, write_reply};
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -174,7 +174,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let mut batch = StatementBatch::begin(context, statements.len(), ordered).await?;
     let order = collation::of_collection(context, &namespace);
     let constants = context.constants(variables, order)?;
-    let writer = context.writer(&namespace, &constants, bypass_validation);
+    let actions = update_actions(statements.iter().any(|statement| statement.upsert));
+    let writer = context.writer(&namespace, actions, &constants, bypass_validation)?;
     let mut done = Done::default();
     for (index, statement) in statements.iter().enumerate() {
         let outcome = match batch.come_to(index, retrying::updated)? {
@@ -223,7 +224,8 @@ async fn update(
         retrying::refuse_many(writer, "multi=true")?;
     }
     dollar_names::check_update(context.server.facts.persona, statement.update)?;
-    let updated = writes::update(writer, &statement.parse(writer.constants)?).await?;
+    let updated = writes::update(writer, &statement.parse(writer.constants)?).await;
+    let updated = updated.map_err(|error| context.redact_error(writer.namespace, error))?;
     count(context, &updated);
     Ok(updated)
 }

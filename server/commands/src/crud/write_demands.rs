@@ -14,10 +14,16 @@ pub fn demand_bypass(asked: &AccessRequest<'_>, demands: &mut Demands) {
     }
 }
 
+/// The privileges of an update statement.
+pub fn update_actions(upserts: bool) -> &'static [PrivilegeAction] {
+    match upserts {
+        true => &[PrivilegeAction::Update, PrivilegeAction::Insert],
+        false => &[PrivilegeAction::Update],
+    }
+}
+
 /// Adds what updates take: those that insert when there is nothing to update take more.
 pub fn demand_update(target: &AccessTarget, statements: &[RawDoc<'_>], demands: &mut Demands) {
-    demands.add(target.clone(), &[PrivilegeAction::Update]);
-    if statements.iter().any(|statement| statement.get("upsert").is_some_and(is_true)) {
-        demands.add(target.clone(), &[PrivilegeAction::Insert]);
-    }
+    let upserts = statements.iter().any(|statement| statement.get("upsert").is_some_and(is_true));
+    demands.add(target.clone(), update_actions(upserts));
 }

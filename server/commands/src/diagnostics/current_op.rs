@@ -44,7 +44,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         all_users: !own,
         ..CurrentOpFilter::default()
     };
-    for document in current_op::documents(context, shown) {
+    for document in current_op::documents(context, shown)? {
         if filter.matches(document.as_raw())? {
             matching.push(document);
         }

@@ -9,7 +9,9 @@ use quire_documents::{Collection, EngineError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_service::arguments::Arguments;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
+use quire_service::command::{
+    AccessTarget, Authorization, Command, DataUse, Handler, PrivilegeAction, Resource,
+};
 use quire_service::own_thread::on_a_thread;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
@@ -39,6 +41,7 @@ const SHARED_SYSTEM: [&str; 7] = [
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let wanted = wanted(context.arguments()?)?;
+    context.require(AccessTarget::database(context.database()), &[PrivilegeAction::DbHash])?;
     let view = context.group().documents.view();
     let of_database = view.catalog().collections_of(context.database());
     let collections: Vec<_> =

@@ -1,12 +1,11 @@
 //! `commitTransaction` and `abortTransaction`: a transaction ends.
 
-use crate::administration::check_user_writes;
 use quire_errors::Result;
 use quire_service::command::{Authorization, Command, DataUse, Handler, own_things};
 use quire_service::reply::Reply;
 use quire_service::server::Context;
 use quire_service::stable_api::Api;
-use quire_service::transactions;
+use quire_service::{transactions, write_block};
 
 pub const COMMIT: Command = Command::new(
     "commitTransaction",
@@ -32,7 +31,7 @@ pub const ABORT: Command = Command::new(
 
 async fn commit(context: &Context<'_>) -> Result<Reply> {
     check_arguments(context)?;
-    transactions::commit(context, check_user_writes).await?;
+    transactions::commit(context, write_block::check).await?;
     Ok(Reply::ok())
 }
 

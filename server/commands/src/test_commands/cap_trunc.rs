@@ -5,7 +5,7 @@ use quire_documents::{Collection, Direction, Range};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_execution::writes::{self, DeleteStatement, Selection};
-use quire_service::command::{Authorization, Command, DataUse, Handler};
+use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction};
 use quire_service::reply::Reply;
 use quire_service::server::Context;
 use std::ops::ControlFlow;
@@ -44,7 +44,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
     let kept = usize::from(!inclusive);
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
-    let writer = context.writer(&namespace, &constants, true);
+    let writer = context.writer(&namespace, &[PrivilegeAction::Remove], &constants, false)?;
     for filter in filters.iter().rev().skip(kept) {
         let selection = Selection::parse(filter.as_raw(), None, None, &constants)?;
         writes::delete(&writer, &DeleteStatement { selection, multi: false }).await?;

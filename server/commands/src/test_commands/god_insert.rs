@@ -5,7 +5,7 @@
 use quire_errors::Result;
 use quire_execution::check_writable;
 use quire_execution::writes::{self, InsertOptions};
-use quire_service::command::{Authorization, Command, DataUse, Handler};
+use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction};
 use quire_service::reply::Reply;
 use quire_service::server::Context;
 
@@ -26,7 +26,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let document = args.doc("obj")?;
     args.finish()?;
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
-    let writer = context.writer(&namespace, &constants, true);
+    let writer = context.writer(&namespace, &[PrivilegeAction::Insert], &constants, true)?;
     let options = InsertOptions { ordered: true, keep_empty_timestamps: true, refuse: None };
     let inserted = writes::insert(&writer, &[document], options).await?;
     match inserted.errors.into_iter().next() {

@@ -33,6 +33,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         let message = format!("each member has '{to}' for itself");
         return Err(CommandError::new(Code::IllegalOperation, message));
     }
+    quire_service::write_block::admit_user_write(context)?;
     if drop_target {
         server.end_transactions(|_, transaction| transaction.open.writes_in(to));
     }

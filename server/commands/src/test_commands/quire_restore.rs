@@ -34,6 +34,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     };
     args.finish()?;
     let server = context.server;
+    quire_service::write_block::admit_user_write(context)?;
     // A transaction that a test has left open would keep all others waiting for its time to be up.
     server.end_transactions(|_, transaction| match &databases {
         None => transaction.open.has_written(),

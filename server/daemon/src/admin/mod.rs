@@ -6,9 +6,10 @@
 
 mod respond;
 
+use std::collections::HashMap;
 use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,10 +19,11 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
 use tokio::time;
 
 use crate::tls::TlsContext;
-use respond::respond;
+use respond::{ResponseDelay, respond, shows_figures};
 
 /// What this port tells about the server.
 pub(crate) trait AdminSource: Send + Sync + 'static {
@@ -31,8 +33,15 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
     /// Why not, in a few words.
     fn ready(&self) -> Result<(), String>;
 
-    /// Whether a reader may see figures, by where he comes from and what he says of himself.
-    fn admits(&self, remote: Option<SocketAddr>, authorization: Option<&str>) -> bool;
+    /// Checks that a client may see the status page and the metrics.
+    ///
+    /// # Errors
+    /// How long to delay the rejection.
+    fn admit(
+        &self,
+        remote: Option<SocketAddr>,
+        authorization: Option<&str>,
+    ) -> Result<(), Duration>;
 
     /// The page for people, in HTML.
     fn page(&self) -> String;
@@ -44,7 +53,7 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
 /// The limits of this port.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AdminLimits {
-    /// More are closed at once.
+    /// Beyond this, a new connection evicts an old one: idle clients must not lock out a health check.
     pub(crate) connections_max: usize,
     /// How long a request may take to arrive, a handshake before it, and a connection to stay idle.
     pub(crate) request_timeout: Duration,
@@ -65,6 +74,15 @@ impl Default for AdminLimits {
 /// The request line and headers together; hyper refuses less than this.
 const REQUEST_BYTES_MAX: usize = 8192;
 const HEADERS_MAX: usize = 64;
+
+/// Threads that verify passwords and render figures at one time. Health checks do not wait for them.
+const WORKERS_MAX: usize = 2;
+
+#[derive(Clone)]
+struct Responder {
+    source: Arc<dyn AdminSource>,
+    workers: Arc<Semaphore>,
+}
 
 /// The bound port.
 pub(crate) struct AdminServer {
@@ -97,7 +115,9 @@ impl AdminServer {
 
     /// Serves until `stop` is done. Connections that are open then end with their tasks.
     pub(crate) async fn serve(self, source: Arc<dyn AdminSource>, stop: impl Future<Output = ()>) {
-        let permits = Arc::new(Semaphore::new(self.limits.connections_max));
+        let source = Responder { source, workers: Arc::new(Semaphore::new(WORKERS_MAX)) };
+        // Oldest first.
+        let mut open: Vec<(IpAddr, JoinHandle<()>)> = Vec::new();
         tokio::pin!(stop);
         loop {
             let accepted = tokio::select! {
@@ -105,20 +125,35 @@ impl AdminServer {
                 accepted = self.listener.accept() => accepted,
             };
             match accepted {
-                Ok((stream, _)) => {
-                    let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
-                    let source = Arc::clone(&source);
-                    let (limits, tls) = (self.limits, self.tls.clone());
-                    tokio::spawn(async move {
-                        greet(stream, tls, source, limits).await;
-                        drop(permit);
-                    });
+                Ok((stream, remote)) => {
+                    open.retain(|(_, task)| !task.is_finished());
+                    if open.len() >= self.limits.connections_max {
+                        let addresses: Vec<IpAddr> = open.iter().map(|(from, _)| *from).collect();
+                        if let Some(victim) = victim(&addresses) {
+                            let (_, task) = open.remove(victim);
+                            task.abort();
+                            // Its socket is closed before another one is accepted.
+                            let _ = task.await;
+                        }
+                    }
+                    let served = greet(stream, self.tls.clone(), source.clone(), self.limits);
+                    open.push((remote.ip(), tokio::spawn(served)));
                 }
                 // Out of file descriptors, most likely: trying again at once would spin.
                 Err(_) => time::sleep(Duration::from_millis(100)).await,
             }
         }
     }
+}
+
+/// The connection to evict: the oldest one of the address that has the most. `addresses` is ordered oldest first.
+fn victim(addresses: &[IpAddr]) -> Option<usize> {
+    let mut counts: HashMap<IpAddr, usize> = HashMap::new();
+    for address in addresses {
+        *counts.entry(*address).or_default() += 1;
+    }
+    let most = counts.values().max();
+    addresses.iter().position(|address| counts.get(address) == most)
 }
 
 /// What a handshake of TLS begins with, and no request.
@@ -129,7 +164,7 @@ const TLS_HANDSHAKE: u8 = 22;
 async fn greet(
     stream: TcpStream,
     tls: Option<Arc<TlsContext>>,
-    source: Arc<dyn AdminSource>,
+    source: Responder,
     limits: AdminLimits,
 ) {
     let (remote, reached) = (stream.peer_addr().ok(), stream.local_addr().ok());
@@ -161,15 +196,30 @@ fn comes_from_here(remote: Option<SocketAddr>, reached: Option<SocketAddr>) -> b
 async fn serve_connection<S>(
     stream: S,
     remote: Option<SocketAddr>,
-    source: Arc<dyn AdminSource>,
+    source: Responder,
     limits: AdminLimits,
 ) where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     // What is told is read from files of the system and of the log, for which no client has to wait.
-    let service = service_fn(move |request| {
-        let source = Arc::clone(&source);
-        tokio::task::spawn_blocking(move || respond(&request, remote, source.as_ref()))
+    let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
+        let Responder { source, workers } = source.clone();
+        async move {
+            let permit = match shows_figures(request.uri().path()) {
+                true => workers.acquire_owned().await.ok(),
+                false => None,
+            };
+            // The thread owns the permit, because it keeps running if the connection is closed.
+            let response = tokio::task::spawn_blocking(move || {
+                let _permit = permit;
+                respond(&request, remote, source.as_ref())
+            })
+            .await?;
+            if let Some(ResponseDelay(delay)) = response.extensions().get().copied() {
+                time::sleep(delay).await;
+            }
+            Ok::<_, tokio::task::JoinError>(response)
+        }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

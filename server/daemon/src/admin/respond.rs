@@ -10,11 +10,21 @@ use hyper::{Method, Request, Response, StatusCode};
 
 use super::AdminSource;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const PAGE: &str = "text/html; charset=utf-8";
 /// The format that every Prometheus reads.
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// An extension of a response that must not be sent at once.
+#[derive(Clone, Copy)]
+pub(super) struct ResponseDelay(pub(super) Duration);
+
+/// Whether a path needs a login and is expensive to answer, unlike the health checks.
+pub(super) fn shows_figures(path: &str) -> bool {
+    matches!(path, "/" | "/metrics")
+}
 
 /// Answers a request; its body, if it has one, is not read.
 pub(super) fn respond<B>(
@@ -34,11 +44,14 @@ pub(super) fn respond<B>(
     }
     // Whoever only asks whether the server is well has no name.
     let said = request.headers().get(AUTHORIZATION).and_then(|said| said.to_str().ok());
-    if matches!(path, "/" | "/metrics") && !source.admits(remote, said) {
+    if shows_figures(path)
+        && let Err(delay) = source.admit(remote, said)
+    {
         let words = "a user of admin who may run serverStatus\n".to_owned();
         let mut response = text(StatusCode::UNAUTHORIZED, TEXT, words);
         let asks = HeaderValue::from_static("Basic realm=\"quire\", charset=\"UTF-8\"");
         response.headers_mut().insert(WWW_AUTHENTICATE, asks);
+        response.extensions_mut().insert(ResponseDelay(delay));
         return response;
     }
     match path {

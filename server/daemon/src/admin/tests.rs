@@ -1,6 +1,6 @@
 //! The admin port as a scraper sees it, over real sockets.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use super::{AdminLimits, AdminServer, AdminSource, comes_from_here};
+use super::{AdminLimits, AdminServer, AdminSource, comes_from_here, victim};
 use crate::tls::TlsContext;
 use crate::tls::tests::certified_by;
 use quire_x509::authority::TestAuthority;
@@ -29,9 +29,15 @@ impl AdminSource for Source {
         }
     }
 
-    fn admits(&self, remote: Option<SocketAddr>, authorization: Option<&str>) -> bool {
+    fn admit(
+        &self,
+        remote: Option<SocketAddr>,
+        authorization: Option<&str>,
+    ) -> Result<(), Duration> {
         assert!(remote.is_some_and(|remote| remote.ip().is_loopback()));
-        !self.is_guarded.load(Ordering::Relaxed) || authorization == Some("Basic YTpi")
+        let admits =
+            !self.is_guarded.load(Ordering::Relaxed) || authorization == Some("Basic YTpi");
+        admits.then_some(()).ok_or(Duration::ZERO)
     }
 
     fn page(&self) -> String {
@@ -214,25 +220,23 @@ async fn a_connection_does_not_live_for_ever() {
 }
 
 #[tokio::test]
-async fn connections_beyond_the_limit_are_closed_at_once() {
-    let port = open(AdminLimits { connections_max: 1, ..AdminLimits::default() }).await;
-    let mut first = port.connect().await;
-    first.write_all(b"GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n").await.expect("sent");
-    let mut buffer = [0; 64];
-    assert!(first.read(&mut buffer).await.expect("answered") > 0);
+async fn a_connection_beyond_the_limit_evicts_an_idle_one() {
+    let request_timeout = Duration::from_secs(300);
+    let port =
+        open(AdminLimits { connections_max: 1, request_timeout, ..AdminLimits::default() }).await;
+    let mut idle = port.connect().await;
     let mut second = port.connect().await;
-    assert_eq!(until_closed(&mut second).await, b"");
-    drop(first);
-    for _ in 0..100 {
-        let mut third = port.connect().await;
-        let request = b"GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
-        let _ = third.write_all(request).await;
-        if until_closed(&mut third).await.starts_with(b"HTTP/1.1 200") {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    panic!("the place of a closed connection was never free again");
+    let request = b"GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
+    second.write_all(request).await.expect("sent");
+    assert!(until_closed(&mut second).await.starts_with(b"HTTP/1.1 200"));
+    assert_eq!(until_closed(&mut idle).await, b"");
+}
+
+#[test]
+fn eviction_picks_the_oldest_connection_of_the_busiest_address() {
+    let (probe, flood) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
+    assert_eq!(victim(&[probe, flood, flood]), Some(1));
+    assert_eq!(victim(&[probe, flood]), Some(0));
 }
 
 #[tokio::test]

@@ -52,6 +52,7 @@ mod replace_root;
 mod row_queue;
 mod run;
 mod sample;
+mod security_barrier;
 mod set_window_fields;
 mod sort;
 mod sort_key;
@@ -83,10 +84,10 @@ pub use stage::StageSpec;
 pub use table::{fills_sink, is_in_stable_api, movable_stage_names, stage_names};
 pub use unavailable::no_search_service;
 
-use crate::Constants;
 use crate::expression::Variables;
 use crate::field_set::FieldSet;
 use crate::filter::Filter;
+use crate::{Constants, RowDetail};
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -95,6 +96,24 @@ impl Pipeline {
     /// Parses the stages, given as a BSON array.
     pub fn parse(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
         parse::pipeline(stages, constants)
+    }
+
+    /// Parses a view's `definition`, followed by the client's `stages`. With `hides_source`, the client's stages get
+    /// neither index keys nor the view's sort keys, which may hold fields that the view removes, and they run behind a
+    /// security barrier.
+    pub fn parse_behind_view(
+        definition: RawDoc<'_>,
+        hides_source: bool,
+        stages: RawDoc<'_>,
+        constants: &Arc<Constants>,
+    ) -> Result<Pipeline> {
+        let view = Arc::new(constants.for_view_definition());
+        if hides_source {
+            view.details.remove(RowDetail::IndexKey);
+            view.details.remove(RowDetail::SortKey);
+        }
+        let prefix = parse::ViewPrefix { stages: definition, constants: &view, hides_source };
+        parse::behind_view(Some(prefix), stages, constants)
     }
 
     /// Parses stages that follow a client's question to a collection, which unlike a `$match` may

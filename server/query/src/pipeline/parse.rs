@@ -10,8 +10,8 @@ use super::parsed::Pipeline;
 use super::sort_key::tell_sort_keys;
 use super::stage::{StageKind, StageSpec};
 use super::table::{self, StagePosition};
-use crate::Constants;
 use crate::vocabulary::Vocabulary;
+use crate::{Constants, RowDetail};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
@@ -19,9 +19,29 @@ use std::sync::Arc;
 /// How many stages a pipeline may have.
 pub(super) const STAGES_MAX: usize = 1000;
 
+/// The stages of a view's definition, which run before the client's.
+#[derive(Clone, Copy)]
+pub(super) struct ViewPrefix<'a> {
+    pub(super) stages: RawDoc<'a>,
+    pub(super) constants: &'a Arc<Constants>,
+    pub(super) hides_source: bool,
+}
+
 pub(super) fn pipeline(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
+    behind_view(None, stages, constants)
+}
+
+pub(super) fn behind_view(
+    view: Option<ViewPrefix<'_>>,
+    stages: RawDoc<'_>,
+    constants: &Arc<Constants>,
+) -> Result<Pipeline> {
     let mut pipeline = Pipeline::default();
-    let count = stages.count();
+    let view_stages = view.map_or(RawDoc::EMPTY, |view| view.stages);
+    let view_count = view_stages.count();
+    let count = view_count.saturating_add(stages.count());
+    // How many of the parsed stages belong to the view.
+    let mut view_end = 0;
     if count > STAGES_MAX {
         return Err(CommandError::location(
             7_749_501,
@@ -30,7 +50,7 @@ pub(super) fn pipeline(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result
     }
     // Told only where each stage makes sense by itself.
     let mut misplaced: Option<CommandError> = None;
-    for (at, element) in stages.iter().enumerate() {
+    for (at, element) in view_stages.iter().chain(stages.iter()).enumerate() {
         let (name, spec) = single_field(element.value())?;
         let entry = table::find_in(constants.vocabulary, name).ok_or_else(|| unrecognized(name))?;
         let follows_no_op = at == 1 && name == "$geoNear" && is_no_op(&pipeline);
@@ -45,11 +65,19 @@ pub(super) fn pipeline(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result
         misplaced = misplaced.or(refusal);
         match entry.parse {
             table::StageParser::Stages(parse) => {
-                let parsed = parse(entry.name, spec, constants)?;
+                // `$sample` has no expressions, and checks at run time which details the whole command asks for.
+                let own = view.filter(|_| at < view_count && entry.name != "$sample");
+                let parsed = parse(entry.name, spec, own.map_or(constants, |view| view.constants))?;
+                if let Some(view) = own {
+                    constants.details.add_all(&view.constants.details);
+                }
                 if at > 0 && parsed.iter().any(StageSpec::searches_text) {
                     misplaced = misplaced.or_else(|| Some(late_text()));
                 }
                 pipeline.stages.extend(parsed);
+                if at < view_count {
+                    view_end = pipeline.stages.len();
+                }
             }
             table::StageParser::Source => pipeline.source = Some(Endpoint::new(entry.name, spec)),
             table::StageParser::Sink => pipeline.sink = Some(Endpoint::new(entry.name, spec)),
@@ -63,7 +91,18 @@ pub(super) fn pipeline(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result
         return Err(error);
     }
     bound_sorts(&mut pipeline.stages);
-    tell_sort_keys(&mut pipeline.stages, constants);
+    let Some(view) = view.filter(|view| view.hides_source) else {
+        tell_sort_keys(&mut pipeline.stages, constants);
+        return Ok(pipeline);
+    };
+    let mut own = pipeline.stages.split_off(view_end.min(pipeline.stages.len()));
+    tell_sort_keys(&mut pipeline.stages, view.constants);
+    tell_sort_keys(&mut own, constants);
+    let own = Pipeline { stages: own, ..Pipeline::default() }.behind_security_barrier()?;
+    pipeline.stages.extend(own.stages);
+    if !view.constants.details.has(RowDetail::IndexKey) {
+        constants.details.remove(RowDetail::IndexKey);
+    }
     Ok(pipeline)
 }
 

@@ -1,9 +1,9 @@
-//! Slowing down who guesses passwords.
+//! Delays the replies to repeated failed logins.
 //!
-//! Whoever fails now and then notices nothing. Whoever fails again and again has to wait for his turn before his
-//! next guess is looked at, also the right one, and over however many connections he comes: so that guesses come
-//! to no more than a few per second. Others are not held up by him: neither those at other addresses, nor those who
-//! got in from his before.
+//! A correct password is never delayed or rejected. Before its proof is verified, a legitimate client cannot be told
+//! from others at its address (NAT, or old instances after a password rotation), so any limit on attempts would lock
+//! it out. Like PostgreSQL's `auth_delay`, this slows clients that wait for their replies, and keeps misconfigured
+//! ones from flooding the log. It does not stop an attacker who disconnects instead of waiting.
 
 use crate::sessions::digest_of;
 use parking_lot::Mutex;
@@ -12,123 +12,78 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-/// Failures that are nobody's business, for one user at one address and for all users there.
+/// Failures that are answered at once: for one user at one address, and for all users there.
 const FREE_FOR_ONE: u32 = 10;
 const FREE_FOR_ALL: u32 = 100;
 
-/// Between two guesses of one who is slowed down.
+/// The interval between two delayed replies.
 const EVERY: Duration = Duration::from_millis(200);
 
-/// Failures are forgotten after so long without another one.
+/// Failures are forgotten after this long without another one.
 const MEMORY: Duration = Duration::from_secs(60);
 
-/// Nobody waits longer; whoever would is refused at once.
-const WAIT_MAX: Duration = Duration::from_secs(10);
+/// Below the drivers' connection timeout, so that a client still learns that its password is wrong.
+const DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// So many are remembered; when more guess, it is the oldest that are forgotten.
-const GUESSERS_MAX: usize = 10_000;
+/// The number of sources that are tracked. Beyond it the oldest are evicted.
+const SOURCES_MAX: usize = 10_000;
 
-/// Who guesses: from where, and at whose password, or at anybody's.
+/// An address, with one user or with all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Guesser {
+struct Source {
     address: Option<IpAddr>,
-    /// Not the name itself: a stranger makes it as long as his messages may be.
+    /// A digest, because the client chooses the length of the name.
     user: Option<[u8; 32]>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Guesses {
-    failures: u32,
+struct Failures {
+    count: u32,
     last: Instant,
-    /// When the next one may be looked at.
-    next: Instant,
-    /// This user has got in from there.
-    is_known: bool,
+    /// When the most recent failure is answered.
+    answered: Instant,
 }
 
-/// Who failed lately.
+/// Recent failed logins.
 #[derive(Debug, Default)]
 pub(super) struct LoginAttempts {
-    guessers: Mutex<HashMap<Guesser, Guesses>>,
+    sources: Mutex<HashMap<Source, Failures>>,
 }
 
-/// He guesses so fast that his turn would never come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct TooFast;
-
 impl LoginAttempts {
-    /// How long it takes until the turn comes of one who wants to log in now.
-    pub(super) fn turn(
+    /// Records a failed login, and returns how long its reply is delayed.
+    #[must_use]
+    pub(super) fn failed(
         &self,
         address: Option<IpAddr>,
         user: &UserName,
         now: Instant,
-    ) -> Result<Duration, TooFast> {
-        let mut guessers = self.guessers.lock();
-        let mut wait = Duration::ZERO;
-        for (guesser, free) in both(address, user) {
-            let Some(known) = guessers.get_mut(&guesser) else { continue };
-            if known.failures < free || now.saturating_duration_since(known.last) > MEMORY {
-                if known.is_known {
-                    break;
-                }
-                continue;
+    ) -> Duration {
+        let (address, digest) = (address.map(network), digest_of(&user.user, &user.database));
+        let mut sources = self.sources.lock();
+        let mut delay = Duration::ZERO;
+        for (user, free) in [(Some(digest), FREE_FOR_ONE), (None, FREE_FOR_ALL)] {
+            let source = Source { address, user };
+            if sources.len() >= SOURCES_MAX && !sources.contains_key(&source) {
+                evict(&mut sources, now);
             }
-            let turn = known.next.max(now);
-            let until = turn.saturating_duration_since(now);
-            if until > WAIT_MAX {
-                return Err(TooFast);
+            let failures =
+                sources.entry(source).or_insert(Failures { count: 0, last: now, answered: now });
+            if now.saturating_duration_since(failures.last) > MEMORY {
+                failures.count = 0;
             }
-            known.next = turn + EVERY;
-            wait = wait.max(until);
+            failures.count = failures.count.saturating_add(1);
+            failures.last = now;
+            if failures.count > free {
+                failures.answered = (failures.answered.max(now) + EVERY).min(now + DELAY_MAX);
+                delay = delay.max(failures.answered.saturating_duration_since(now));
+            }
         }
-        Ok(wait)
-    }
-
-    /// He was wrong.
-    pub(super) fn failed(&self, address: Option<IpAddr>, user: &UserName, now: Instant) {
-        let mut guessers = self.guessers.lock();
-        for (guesser, _) in both(address, user) {
-            let known = remembered(&mut guessers, guesser, now);
-            if now.saturating_duration_since(known.last) > MEMORY {
-                known.failures = 0;
-            }
-            known.failures = known.failures.saturating_add(1);
-            known.last = now;
-        }
-    }
-
-    /// He was right, so what he got wrong before was no guess.
-    pub(super) fn succeeded(&self, address: Option<IpAddr>, user: &UserName, now: Instant) {
-        let mut guessers = self.guessers.lock();
-        let [(guesser, _), _] = both(address, user);
-        let known = remembered(&mut guessers, guesser, now);
-        *known = Guesses { failures: 0, last: now, next: now, is_known: true };
+        delay
     }
 }
 
-fn remembered(
-    guessers: &mut HashMap<Guesser, Guesses>,
-    guesser: Guesser,
-    now: Instant,
-) -> &mut Guesses {
-    if guessers.len() >= GUESSERS_MAX && !guessers.contains_key(&guesser) {
-        make_room(guessers, now);
-    }
-    let fresh = Guesses { failures: 0, last: now, next: now, is_known: false };
-    guessers.entry(guesser).or_insert(fresh)
-}
-
-fn both(address: Option<IpAddr>, user: &UserName) -> [(Guesser, u32); 2] {
-    let address = address.map(network);
-    let digest = digest_of(&user.user, &user.database);
-    [
-        (Guesser { address, user: Some(digest) }, FREE_FOR_ONE),
-        (Guesser { address, user: None }, FREE_FOR_ALL),
-    ]
-}
-
-/// Who has one address of IPv6 has all that begin with the same 64 bits.
+/// An IPv6 host usually controls a whole /64.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
@@ -138,21 +93,21 @@ fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Forgets who is quiet, and at worst the older half.
-fn make_room(guessers: &mut HashMap<Guesser, Guesses>, now: Instant) {
-    guessers.retain(|_, known| now.saturating_duration_since(known.last) <= MEMORY);
-    if guessers.len() < GUESSERS_MAX {
+/// Evicts expired sources or, if there are none, the older half.
+fn evict(sources: &mut HashMap<Source, Failures>, now: Instant) {
+    sources.retain(|_, known| now.saturating_duration_since(known.last) <= MEMORY);
+    if sources.len() < SOURCES_MAX {
         return;
     }
-    let mut times: Vec<Instant> = guessers.values().map(|known| known.last).collect();
+    let mut times: Vec<Instant> = sources.values().map(|known| known.last).collect();
     times.sort_unstable();
     let middle = times.get(times.len() / 2).copied().unwrap_or(now);
-    guessers.retain(|_, known| known.last > middle);
+    sources.retain(|_, known| known.last > middle);
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{EVERY, GUESSERS_MAX, Guesser, Guesses, LoginAttempts, MEMORY, TooFast};
+    use super::{DELAY_MAX, EVERY, Failures, LoginAttempts, MEMORY, SOURCES_MAX, Source};
     use quire_access::UserName;
     use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
     use std::time::{Duration, Instant};
@@ -164,76 +119,48 @@ mod tests {
     }
 
     #[test]
-    fn who_fails_often_waits_and_others_do_not() {
+    fn repeated_failures_are_delayed_per_user_and_address() {
         let (attempts, now) = (LoginAttempts::default(), Instant::now());
-        let turn = |name: &str, from| attempts.turn(from, &user(name), now);
+        let fail = |name: &str, from| attempts.failed(from, &user(name), now);
         for _ in 0..10 {
-            assert_eq!(turn("a", HERE), Ok(Duration::ZERO));
-            attempts.failed(HERE, &user("a"), now);
+            assert_eq!(fail("a", HERE), Duration::ZERO);
         }
-        assert_eq!(turn("a", HERE), Ok(Duration::ZERO), "the first of a row");
-        assert_eq!(turn("a", HERE), Ok(EVERY));
-        assert_eq!(turn("a", HERE), Ok(EVERY * 2), "by whatever connection it comes");
-        assert_eq!(turn("b", HERE), Ok(Duration::ZERO));
-        assert_eq!(turn("a", None), Ok(Duration::ZERO));
-        let later = now + MEMORY + EVERY;
-        assert_eq!(attempts.turn(HERE, &user("a"), later), Ok(Duration::ZERO));
+        assert_eq!(fail("a", HERE), EVERY);
+        assert_eq!(fail("a", HERE), EVERY * 2);
+        assert_eq!(fail("b", HERE), Duration::ZERO);
+        assert_eq!(fail("a", None), Duration::ZERO);
+        assert_eq!(attempts.failed(HERE, &user("a"), now + MEMORY + EVERY), Duration::ZERO);
     }
 
     #[test]
-    fn a_crowd_of_guesses_is_refused_instead_of_kept_waiting() {
+    fn the_delay_is_bounded() {
         let (attempts, now) = (LoginAttempts::default(), Instant::now());
-        for _ in 0..10 {
-            attempts.failed(HERE, &user("a"), now);
-        }
-        let waiting = (0..1000).map_while(|_| attempts.turn(HERE, &user("a"), now).ok()).count();
-        assert!(waiting < 100, "{waiting}");
-        assert_eq!(attempts.turn(HERE, &user("a"), now), Err(TooFast));
+        let longest = (0..1000).map(|_| attempts.failed(HERE, &user("a"), now)).max();
+        assert_eq!(longest, Some(DELAY_MAX));
     }
 
     #[test]
-    fn who_tries_many_names_waits_as_well() {
+    fn failures_for_many_users_are_delayed() {
         let (attempts, now) = (LoginAttempts::default(), Instant::now());
         for n in 0..100 {
-            attempts.failed(HERE, &user(&n.to_string()), now);
+            assert_eq!(attempts.failed(HERE, &user(&n.to_string()), now), Duration::ZERO);
         }
-        assert_eq!(attempts.turn(HERE, &user("new"), now), Ok(Duration::ZERO));
-        assert_eq!(attempts.turn(HERE, &user("newer"), now), Ok(EVERY));
+        assert_eq!(attempts.failed(HERE, &user("new"), now), EVERY);
     }
 
-    #[test]
-    fn who_has_got_in_is_not_held_up_by_others_at_his_address() {
-        let (attempts, now) = (LoginAttempts::default(), Instant::now());
-        for _ in 0..20 {
-            attempts.failed(HERE, &user("known"), now);
-        }
-        attempts.succeeded(HERE, &user("known"), now);
-        for n in 0..200 {
-            attempts.failed(HERE, &user(&n.to_string()), now);
-        }
-        for _ in 0..1000 {
-            assert_eq!(attempts.turn(HERE, &user("known"), now), Ok(Duration::ZERO));
-        }
-        for _ in 0..10 {
-            attempts.failed(HERE, &user("known"), now);
-        }
-        attempts.turn(HERE, &user("known"), now).unwrap();
-        assert_eq!(attempts.turn(HERE, &user("known"), now), Ok(EVERY), "somebody guesses his");
-    }
-
-    /// What can be copied owns nothing beside itself.
+    /// A `Copy` type owns no heap memory.
     fn bytes_of<T: Copy>() -> usize {
         size_of::<T>()
     }
 
     #[test]
-    fn guesses_from_everywhere_take_no_more_than_some_memory() {
+    fn memory_is_bounded() {
         let (attempts, now) = (LoginAttempts::default(), Instant::now());
-        for n in 0..2 * GUESSERS_MAX as u64 {
+        for n in 0..2 * SOURCES_MAX as u64 {
             let from = IpAddr::V6(Ipv6Addr::from_bits(u128::from(n) << 64));
-            attempts.failed(Some(from), &user("a"), now + Duration::from_micros(n));
+            let _ = attempts.failed(Some(from), &user("a"), now + Duration::from_micros(n));
         }
-        assert!(attempts.guessers.lock().len() <= GUESSERS_MAX + 1);
-        assert!(bytes_of::<(Guesser, Guesses)>() <= 128, "however long the names are");
+        assert!(attempts.sources.lock().len() <= SOURCES_MAX + 1);
+        assert!(bytes_of::<(Source, Failures)>() <= 128, "however long the names are");
     }
 }

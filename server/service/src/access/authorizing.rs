@@ -4,7 +4,8 @@ use super::first_user::{current_rights, lacks_first_user};
 use super::rights::AccessRights;
 use super::sasl::ends;
 use crate::client::Client;
-use crate::command::{AccessRequest, Authorization, CommandProperties};
+use crate::command::{AccessRequest, Authorization};
+use crate::operations::Operation;
 use crate::redaction;
 use crate::server::{Context, Server};
 use quire_access::{
@@ -20,15 +21,12 @@ use std::sync::Arc;
 /// The bytes of a refused command that its error shows.
 const SHOWN_BYTES_MAX: usize = 1_000;
 
-/// Refuses a request that its client may not make, and gives what it takes. Everything that runs has come by here.
-pub fn authorize(
-    server: &Server,
-    client: &Client,
-    command: &CommandProperties,
-    request: &Request,
-) -> Result<Demands> {
+/// Rejects a request whose text asks for more than its user's privileges. Otherwise records the user's rights in the
+/// operation, for the checks of the namespaces that it opens. Every command passes here.
+pub fn authorize(server: &Server, operation: &Operation, request: &Request) -> Result<()> {
+    let (client, command) = (&operation.client, operation.command);
     if !server.access.is_enforced() || matches!(command.authorization, Authorization::Anyone) {
-        return Ok(Demands::default());
+        return Ok(());
     }
     if client.login.current().is_some_and(|user| user.has_expired(server.now_millis())) {
         let message = format!(
@@ -52,13 +50,15 @@ pub fn authorize(
     let vocabulary = server.facts.persona.vocabulary();
     let asked = AccessRequest { request, rights: &rights, user, vocabulary };
     command.authorization.demand(&asked, &mut demands)?;
-    match demands.are_met_by(&rights.privileges) {
-        true => Ok(demands),
-        false => Err(refusal(request)),
+    if !demands.are_met_by(&rights.privileges) {
+        return Err(refusal(request));
     }
+    *operation.demands.lock() = demands;
+    let _ = operation.rights.set(rights);
+    Ok(())
 }
 
-fn refusal(request: &Request) -> CommandError {
+pub(super) fn refusal(request: &Request) -> CommandError {
     let shown = redaction::command(request.body(), SHOWN_BYTES_MAX);
     let shown = shell_text(DocBuf::from(&shown).as_raw());
     let database = request.database();

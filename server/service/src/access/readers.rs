@@ -3,8 +3,7 @@
 //! Owns that the figures are for those who may run `serverStatus`. Such a reader shows his name and password with each
 //! request (RFC 7617), and is slowed and told of like anybody who logs in.
 
-use super::rights::AccessRights;
-use super::sasl::{credentials, look_up, mechanisms_of, refuse, wait_for_turn};
+use super::sasl::{credentials, look_up, mechanisms_of, refuse};
 use crate::client::Client;
 use crate::server::Server;
 use base64::Engine;
@@ -13,25 +12,33 @@ use quire_access::{AccessTarget, ActionSet, PrivilegeAction, UserName};
 use quire_auth::{ScramMechanism, Zeroizing};
 use quire_errors::Result;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// What the logs call this way in.
 const PLAINLY: &str = "Basic";
 
-/// Whether somebody may read the server's figures, who says this of himself.
-pub async fn admits_reader(
+/// Checks the `Authorization` header of a request for the server's figures. Derives a key from the password, so it
+/// blocks for milliseconds. The error is how long the caller has to delay the rejection.
+pub fn admit_reader(
     server: &Server,
     remote: Option<SocketAddr>,
     authorization: Option<&str>,
-) -> bool {
+) -> std::result::Result<(), Duration> {
     if !server.access.is_enforced() {
-        return true;
+        return Ok(());
     }
-    let Some((user, password)) = authorization.and_then(shown) else { return false };
-    let rights = rights_of_reader(server, &Client::new(0, remote), &user, &password).await;
+    let (user, password) = authorization.and_then(shown).ok_or(Duration::ZERO)?;
+    let client = Client::new(0, remote);
+    if !is_password_of(server, &user, &password).map_err(|_| Duration::ZERO)? {
+        refuse((server, &client), &user, PLAINLY, "wrong password");
+        let address = remote.map(|remote| remote.ip());
+        return Err(server.access.attempts.failed(address, &user, Instant::now()));
+    }
     let status = ActionSet::of(&[PrivilegeAction::ServerStatus]);
-    rights.is_ok_and(|rights| rights.privileges.allow(&AccessTarget::Cluster, status))
+    match look_up(server, &client, (&user, None), PLAINLY) {
+        Ok((_, rights)) if rights.privileges.allow(&AccessTarget::Cluster, status) => Ok(()),
+        _ => Err(Duration::ZERO),
+    }
 }
 
 /// A user of `admin` and his password.
@@ -45,24 +52,12 @@ fn shown(authorization: &str) -> Option<(UserName, Zeroizing<String>)> {
     Some((UserName::new(user, "admin"), Zeroizing::new(password.to_owned())))
 }
 
-async fn rights_of_reader(
-    server: &Server,
-    client: &Client,
-    user: &UserName,
-    password: &str,
-) -> Result<Arc<AccessRights>> {
-    wait_for_turn(server, client, user, PLAINLY).await?;
+fn is_password_of(server: &Server, user: &UserName, password: &str) -> Result<bool> {
     let offered = mechanisms_of(server, user)?;
     let mut known = ScramMechanism::ALL.into_iter();
     let kept = match known.find(|mechanism| offered.contains(&mechanism.name())) {
         Some(mechanism) => credentials(server, mechanism, user)?,
         None => Vec::new(),
     };
-    let (address, now) = (client.remote.map(|remote| remote.ip()), Instant::now());
-    if !kept.iter().any(|kept| kept.are_of(&user.user, password)) {
-        server.access.attempts.failed(address, user, now);
-        return Err(refuse((server, client), user, PLAINLY, "that is not his password"));
-    }
-    server.access.attempts.succeeded(address, user, now);
-    Ok(look_up(server, client, (user, None), PLAINLY)?.1)
+    Ok(kept.iter().any(|kept| kept.are_of(&user.user, password)))
 }

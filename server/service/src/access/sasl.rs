@@ -3,7 +3,6 @@
 //! Owns whose credentials a proof is held against, and what becomes of a connection that has proven itself. Whoever
 //! fails is told nothing but that: a name that nobody has looks like any other until the end.
 
-use super::attempts::TooFast;
 use super::first_user::{current_rights, expected_record};
 use super::login::{LoggedIn, SaslConversation, SaslStep};
 use super::members::MemberKeys;
@@ -131,13 +130,19 @@ pub async fn proceed(
             return tokens::finish(server, client, payload, is_speculative);
         }
     };
-    wait_for_turn(server, client, &user, mechanism).await?;
-    let address = client.remote.map(|remote| remote.ip());
-    let signature = answered.judge(payload).map_err(|fault| {
-        server.access.attempts.failed(address, &user, Instant::now());
-        refuse((server, client), &user, mechanism, &fault.to_string())
-    })?;
-    server.access.attempts.succeeded(address, &user, Instant::now());
+    let signature = match answered.judge(payload) {
+        Ok(signature) => signature,
+        Err(fault) => {
+            // Logged first, because the client may disconnect during the delay.
+            let error = refuse((server, client), &user, mechanism, &fault.to_string());
+            let address = client.remote.map(|remote| remote.ip());
+            let delay = server.access.attempts.failed(address, &user, Instant::now());
+            if !delay.is_zero() {
+                server.host.sleep(delay).await;
+            }
+            return Err(error);
+        }
+    };
     let rights = look_up(server, client, (&user, None), mechanism)?;
     let logged_in = Arc::new(LoggedIn::new(user.clone(), mechanism, None, rights));
     if skips_last {
@@ -152,24 +157,6 @@ pub async fn proceed(
 
 fn protocol_error(words: &str) -> CommandError {
     CommandError::new(Code::ProtocolError, words)
-}
-
-/// Holds up who guesses; his right guesses as well, so that he does not see them by their haste.
-pub(super) async fn wait_for_turn(
-    server: &Server,
-    client: &Client,
-    user: &UserName,
-    mechanism: &str,
-) -> Result<()> {
-    let address = client.remote.map(|remote| remote.ip());
-    match server.access.attempts.turn(address, user, Instant::now()) {
-        Ok(wait) if wait.is_zero() => {}
-        Ok(wait) => server.host.sleep(wait).await,
-        Err(TooFast) => {
-            return Err(refuse((server, client), user, mechanism, "too many wrong passwords"));
-        }
-    }
-    Ok(())
 }
 
 /// What a proof is held against: where there is no such user, credentials that no password fits.

@@ -6,7 +6,7 @@
 //! otherwise change something and leave no trace, by hanging up at once or by giving it a millisecond.
 
 use super::telling::named;
-use super::{AuditEvent, by_hand, on_behalf, replaced};
+use super::{AuditEvent, by_hand, replaced};
 use crate::command::{Authorization, CommandProperties, OperationClass};
 use crate::redaction;
 use crate::server::{Context, namespace};
@@ -99,10 +99,7 @@ impl Drop for AuditedCommand<'_> {
 impl BeforeCommand {
     fn tell(&self, context: &Context<'_>, error: Option<&CommandError>) {
         let server = context.server;
-        let tell = |event| match on_behalf::user_of(context.client, context.body()) {
-            None => server.audit(Some(context.client), event),
-            user => server.audit_of(Some(context.client), user, event),
-        };
+        let tell = |event| server.audit(Some(context.client), event);
         let is_refused = error.is_some_and(|error| error.code() == Code::Unauthorized);
         let is_for_everybody =
             matches!(context.operation.command.authorization, Authorization::Anyone);

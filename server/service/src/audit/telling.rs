@@ -14,38 +14,10 @@ pub(super) fn named(user: &UserName) -> Document {
     doc! { "user": &*user.user, "db": &*user.database }
 }
 
-/// Who has caused something.
-pub(super) struct RecordedUser {
-    pub(super) name: Document,
-    pub(super) roles: Vec<Document>,
-}
-
-impl RecordedUser {
-    /// Who a client is, if it has said so.
-    pub(super) fn of(client: &Client) -> Option<RecordedUser> {
-        let user = client.login.current()?;
-        let roles = user.roles().into_iter();
-        let roles = roles.map(|given| doc! { "role": given.role, "db": given.database }).collect();
-        Some(RecordedUser { name: named(&user.name), roles })
-    }
-}
-
 impl Server {
     /// Writes an event into the audit log if there is one, and if it is wanted there. What nobody has caused
     /// from outside has no client.
     pub fn audit(&self, client: Option<&Client>, event: AuditEvent) {
-        if self.audit_log.is_some() {
-            self.audit_of(client, client.and_then(RecordedUser::of), event);
-        }
-    }
-
-    /// The same of somebody who need not be the connection's.
-    pub(super) fn audit_of(
-        &self,
-        client: Option<&Client>,
-        user: Option<RecordedUser>,
-        event: AuditEvent,
-    ) {
         let Some(log) = &self.audit_log else { return };
         let connection = self.connection_uuid(client.map_or(0, |client| client.id));
         let end = |address: fn(&Client) -> Option<SocketAddr>| match client {
@@ -57,7 +29,11 @@ impl Server {
                 None => doc! { "unix": "anonymous" },
             },
         };
-        let (users, roles) = user.map(|user| (vec![user.name], user.roles)).unwrap_or_default();
+        let user = client.and_then(|client| client.login.current());
+        let users: Vec<Document> = user.iter().map(|user| named(&user.name)).collect();
+        let roles = user.iter().flat_map(|user| user.roles());
+        let roles: Vec<Document> =
+            roles.map(|given| doc! { "role": given.role, "db": given.database }).collect();
         let record = doc! {
             "atype": event.kind,
             "ts": DateTime::from_millis(self.now_millis()),

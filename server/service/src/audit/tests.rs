@@ -247,6 +247,7 @@ fn what_a_member_sends_for_its_client_is_told_as_that_ones() {
     };
     rig.ok("db", sent("a"));
     rig.client.login.enter_as_server();
+    rig.client.note_internal();
     rig.ok("db", doc! {"create": "b"});
     rig.ok("db", sent("c"));
     let records = std::mem::take(&mut *rig.host.audited.lock());

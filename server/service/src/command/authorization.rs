@@ -1,7 +1,7 @@
 //! Who may run a command, in MongoDB's terms: privileges, each an action on a resource.
 //!
-//! Each command says here what it takes, or it does not compile. What its clients may is held against that in one
-//! place, [`crate::access::authorize`], before the command runs.
+//! Each command says here what it takes, or it does not compile. [`crate::access::authorize`] checks that before
+//! the command runs. The namespaces that the command then opens are checked again.
 
 use crate::access::AccessRights;
 use quire_access::{ActionSet, UserName};

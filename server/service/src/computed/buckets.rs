@@ -30,7 +30,7 @@ const ROWS_BYTES_MAX: usize = 4 << 20;
 const MEASUREMENTS_MAX: usize = 1000;
 const BUCKET_BYTES_MAX: usize = 125 * 1024;
 
-pub fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
+pub(super) fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
     let name = asked.collection().strip_prefix(BUCKETS)?;
     let catalog = context.catalog().ok()?;
     let collection = catalog.find_by_name(asked.database(), name)?.clone();

@@ -24,7 +24,7 @@ pub const DATABASE: &str = "local";
 pub const NAME: &str = "oplog.rs";
 pub const NAMESPACE: &str = "local.oplog.rs";
 
-pub fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
+pub(super) fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
     context.server.replica_set.as_ref()?;
     let log = context.server.group.replica().log().clone();
     let begin = move |walk: &ComputedWalk<'_>| {

@@ -16,7 +16,7 @@ pub const NAME: &str = "system.views";
 /// What a definition tells of a view.
 const TOLD: [&str; 3] = ["viewOn", "pipeline", "collation"];
 
-pub fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
+pub(super) fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
     let database = asked.database().to_owned();
     of_database(&*context.catalog().ok()?, &database).next()?;
     Some(Computed::from_makers(move || Definitions { database: Some(database.clone()) }))

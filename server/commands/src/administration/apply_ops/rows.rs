@@ -11,6 +11,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, DeleteStatement, Selection, UpdateStatement, WriteContext};
 use quire_query::update::Update;
+use quire_service::command::PrivilegeAction;
 use quire_service::server::Context;
 
 pub(super) async fn carry_out(
@@ -39,7 +40,11 @@ pub(super) async fn carry_out(
         ));
     }
     let constants = context.constants(None, order_of_collection(context, namespace))?;
-    let writer = context.writer(namespace, &constants, manner.bypass_validation);
+    let actions: &[_] = match row.kind {
+        RowOperationKind::Delete => &[PrivilegeAction::Remove],
+        _ => &[PrivilegeAction::Insert, PrivilegeAction::Update],
+    };
+    let writer = context.writer(namespace, actions, &constants, manner.bypass_validation)?;
     let writer = WriteContext { only: Some(collection.uuid), ..writer };
     let selection = Selection::parse(of_id(row.id).as_raw(), None, None, &constants)?;
     if row.kind == RowOperationKind::Delete {
@@ -49,7 +54,8 @@ pub(super) async fn carry_out(
     let upsert = row.kind == RowOperationKind::Insert || row.upserts || manner.upserts;
     let update = Update::from_oplog(row.o, &constants)?;
     let statement = UpdateStatement { selection, update, multi: false, upsert };
-    let updated = writes::update(&writer, &statement).await?;
+    let updated = writes::update(&writer, &statement).await;
+    let updated = updated.map_err(|error| context.redact_error(namespace, error))?;
     if updated.matched == 0 && updated.upserted.is_none() {
         return Err(CommandError::new(
             Code::UpdateOperationFailed,

@@ -254,7 +254,9 @@ pub async fn check_unique(
     }
     context.group().sequencer.caught_up().await;
     let watch = context.operation.as_ref();
-    let found = find_duplicates(&context.group().sequencer, &index, watch, VIOLATIONS_MAX).await?;
+    let found = find_duplicates(&context.group().sequencer, &index, watch, VIOLATIONS_MAX).await;
+    let redacted = |error| context.redact_error(&collection.namespace, error);
+    let found = found.map_err(redacted)?;
     if found.is_empty() {
         return Ok(());
     }
@@ -272,12 +274,12 @@ pub async fn check_unique(
             });
         }
     });
-    Err(CommandError::new(
+    let error = CommandError::new(
         Code::CannotConvertIndexToUnique,
         "Cannot convert the index to unique. Please resolve conflicting documents before running \
          collMod again.",
-    )
-    .with_extra(extra.finish().into_bytes()))
+    );
+    Err(redacted(error.with_extra(extra.finish().into_bytes())))
 }
 
 /// The `_id`s of documents that share a value, each in a document of its own.

@@ -13,9 +13,11 @@ use quire_bson::RawValue;
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::pipeline::Pipeline;
+use quire_service::access::target_of;
 use quire_service::change_streams::{
     ChangeStream, LargeEvents, PreImage, STAGE, StreamOptions, StreamScope,
 };
+use quire_service::command::{AccessTarget, PrivilegeAction};
 use quire_service::persona::Behaviour;
 use quire_service::server::{Context, namespace};
 
@@ -42,6 +44,12 @@ pub fn prepare(
     options.image_lifetime = image_lifetime(context.server)?;
     options.names_kinds = context.server.facts.persona.has(Behaviour::ChangesNameKinds);
     let (scope, shown) = scope(context, target, &options)?;
+    let watched = match &scope {
+        StreamScope::Collection(collection) => target_of(collection),
+        StreamScope::Database(database) => AccessTarget::database(database),
+        StreamScope::Deployment => AccessTarget::AnyNormal,
+    };
+    context.require(watched, &[PrivilegeAction::ChangeStream, PrivilegeAction::Find])?;
     pipeline.check_for_changes()?;
     check_catch_up(&scope, &options, &pipeline)?;
     let applied = context.group().replica().applied();

@@ -2,14 +2,15 @@
 //!
 //! Owns handing it on to the primary and the answer back. MongoDB's secondaries read for such a
 //! pipeline and send what they write to the primary; here the primary does both. What is written is
-//! the same, because only what is committed can be read anywhere.
+//! the same, because only what is committed can be read anywhere. The primary runs the pipeline as the
+//! client's user.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_replset::ReplicaSet;
+use quire_service::access::{IMPERSONATION_ARGUMENT, append_impersonation};
 use quire_service::arguments::integer;
-use quire_service::audit::on_behalf;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
 use std::time::Duration;
@@ -59,7 +60,7 @@ fn deposed(host: &str) -> CommandError {
 
 /// What is said in another way there: the primary believes another member more than its client.
 const SAID_ANEW: &[&str] =
-    &[on_behalf::ARGUMENT, "$clusterTime", "$readPreference", "lsid", "maxTimeMS"];
+    &[IMPERSONATION_ARGUMENT, "$clusterTime", "$readPreference", "lsid", "maxTimeMS"];
 
 /// The command with the time that is left for it. Whoever gets it and is not primary refuses it.
 fn command(context: &Context<'_>) -> DocBuf {
@@ -69,7 +70,7 @@ fn command(context: &Context<'_>) -> DocBuf {
         // With its user, who is not the one that asks.
         command.append_doc("lsid", lsid.as_raw());
     }
-    on_behalf::append_user(&mut command, context.client);
+    append_impersonation(&mut command, context.client);
     command.append_with("$readPreference", |preference| {
         preference.append_str("mode", "primary");
     });

@@ -5,20 +5,24 @@
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
+use quire_service::access::own_digest;
+use quire_service::server::Context;
 use quire_service::sessions::{Listing, collection_namespace};
+use quire_service::views::{self, Resolved};
 
 const STAGE: &str = "$listSessions";
 
-/// The pipeline with a filter in the stage's place; `None` when it does not begin with it. `own` is who asks.
-pub fn as_filter(
-    own: [u8; 32],
+/// Opens the sessions collection, and returns the pipeline with a filter in place of the stage. Returns `None` if the
+/// pipeline does not start with the stage.
+pub fn open(
+    context: &Context<'_>,
     namespace: &Namespace,
     stages: RawDoc<'_>,
-) -> Result<Option<DocBuf>> {
+) -> Result<Option<(Resolved, DocBuf)>> {
     let first = stages.nth(0).and_then(|first| first.value().as_document());
     let only = first.filter(|first| first.iter().count() == 1).and_then(|first| first.nth(0));
     let Some(stage) = only.filter(|stage| stage.key() == STAGE) else { return Ok(None) };
-    let listing = Listing::parse(STAGE, stage.value(), own)?;
+    let listing = Listing::parse(STAGE, stage.value(), own_digest(context.server, context.client))?;
     if *namespace != collection_namespace()? {
         return Err(CommandError::new(
             Code::InvalidNamespace,
@@ -31,5 +35,5 @@ pub fn as_filter(
     for stage in stages.iter().skip(1) {
         all.push(stage.value());
     }
-    Ok(Some(all.finish()))
+    Ok(Some((views::resolve_sessions(context, &listing)?, all.finish())))
 }

@@ -3,6 +3,7 @@
 use quire_bson::{DocBuf, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_service::arguments::Arguments;
+use quire_service::command::{AccessTarget, PrivilegeAction};
 use quire_service::query_stats::Disguise;
 use quire_service::server::Context;
 
@@ -26,6 +27,11 @@ pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<Doc
             "$queryStats must be run against the 'admin' database with {aggregate: 1}",
         ));
     }
+    let action = match disguise {
+        Some(_) => PrivilegeAction::QueryStatsReadTransformed,
+        None => PrivilegeAction::QueryStatsRead,
+    };
+    context.require(AccessTarget::Cluster, &[action])?;
     Ok(context.server.query_stats.documents(context.server.now_millis(), disguise.as_ref()))
 }
 

@@ -21,7 +21,7 @@ use quire_query::pipeline::{Endpoint, Flow, Stopped};
 use quire_query::{Constants, PipelineRow};
 use quire_service::persona::Behaviour;
 use quire_service::server::Context;
-use quire_service::views;
+use quire_service::views::Resolved;
 use std::sync::Arc;
 
 /// Documents and bytes that are read before they are written.
@@ -94,12 +94,12 @@ impl<'a> PipelineDocuments<'a> {
     /// All documents of a collection in the order in which they stand.
     pub(crate) fn of_collection(
         context: &'a Context<'a>,
-        collection: &Collection,
+        resolved: &Resolved,
         constants: &Arc<Constants>,
     ) -> Result<PipelineDocuments<'a>> {
         let natural = Hint::Natural { backwards: false };
-        let resolved = views::resolve(context, collection.namespace.clone())?;
-        let prepared = prepare_pipeline(&resolved, RawDoc::EMPTY, Some(&natural), constants)?;
+        let prepared =
+            prepare_pipeline(context, resolved, RawDoc::EMPTY, Some(&natural), constants)?;
         PipelineDocuments::of(context, prepared.query)
     }
 

@@ -3,9 +3,9 @@
 //! Owns the table of sources: where each may be read, and where its documents come from.
 
 use super::query_stats;
-use crate::crud::reading::{PreparedQuery, prepare_resolved};
+use crate::crud::reading::PreparedQuery;
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawElement, RawValue, doc};
-use quire_documents::{Collection, IndexUses};
+use quire_documents::{Catalog, Collection, IndexUses, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{PlanCacheEntry, plans_of};
 use quire_query::Constants;
@@ -13,12 +13,13 @@ use quire_query::pipeline::{self, Endpoint, Pipeline, fills_sink};
 use quire_service::access::own_digest;
 use quire_service::arguments::Arguments;
 use quire_service::change_streams::{STAGE, are_watched};
+use quire_service::command::{AccessTarget, PrivilegeAction};
 use quire_service::concerns::ReadConcernLevel;
 use quire_service::current_op;
 use quire_service::query_settings::kept;
 use quire_service::server::{Context, Server};
 use quire_service::sessions::{Listing, SessionEntry};
-use quire_service::views::Resolved;
+use quire_service::views::{self, DescribedNamespace};
 use std::sync::Arc;
 
 /// What a source is read with.
@@ -27,7 +28,7 @@ struct Reading<'a> {
     source: &'a Endpoint,
     pipeline: &'a Pipeline,
     constants: &'a Arc<Constants>,
-    resolved: Option<&'a Resolved>,
+    resolved: Option<&'a DescribedNamespace>,
 }
 
 impl<'a> Reading<'a> {
@@ -39,8 +40,8 @@ impl<'a> Reading<'a> {
 /// What a source is about.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum About {
-    /// A collection.
-    Collection,
+    /// A collection, on which it requires this privilege.
+    Collection(PrivilegeAction),
     /// A database: `{aggregate: 1}`.
     Database,
 }
@@ -49,12 +50,12 @@ enum About {
 type Documents = fn(&Reading<'_>) -> Result<Vec<DocBuf>>;
 
 const SOURCES: &[(&str, About, Documents)] = &[
-    ("$collStats", About::Collection, collection_stats),
+    ("$collStats", About::Collection(PrivilegeAction::CollStats), collection_stats),
     ("$currentOp", About::Database, current_operations),
     ("$documents", About::Database, documents),
-    ("$indexStats", About::Collection, index_stats),
+    ("$indexStats", About::Collection(PrivilegeAction::IndexStats), index_stats),
     ("$listLocalSessions", About::Database, sessions),
-    ("$planCacheStats", About::Collection, plan_cache_stats),
+    ("$planCacheStats", About::Collection(PrivilegeAction::PlanCacheRead), plan_cache_stats),
     ("$querySettings", About::Database, query_settings),
     ("$queryStats", About::Database, query_statistics),
 ];
@@ -63,25 +64,40 @@ const SOURCES: &[(&str, About, Documents)] = &[
 const LOCAL_ONLY: [&str; 4] =
     ["$currentOp", "$listLocalSessions", "$planCacheStats", "$queryStats"];
 
-/// Whether a pipeline asks how a collection or view is, and not what is in it: then a view is not followed.
-pub fn is_about_itself(stages: RawDoc<'_>) -> bool {
-    let first = stages.nth(0).and_then(|stage| stage.value().as_document());
-    first.and_then(|stage| stage.nth(0)).is_some_and(|stage| stage.key() == "$collStats")
+/// Whether the first stage is one of the sources here.
+pub fn starts_with_source(stages: RawDoc<'_>) -> bool {
+    name_of(stages.nth(0)).is_some_and(|first| SOURCES.iter().any(|(name, ..)| *name == first))
 }
 
-/// Plans a pipeline over a database, or one that begins with a source.
-pub fn prepare(
+/// Plans a pipeline that starts with a source and names a collection or view.
+pub fn prepare_on(
     context: &Context<'_>,
-    resolved: Option<&Resolved>,
+    catalog: &Catalog,
+    namespace: Namespace,
     pipeline: Pipeline,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
-    let Some(source) = pipeline.source() else {
-        return match resolved {
-            Some(resolved) => prepare_resolved(resolved, pipeline, None, constants),
-            None => Err(needs_collection(&pipeline)),
-        };
+    let name = pipeline.source().map_or("", Endpoint::name);
+    let action = match SOURCES.iter().find(|(known, ..)| *known == name) {
+        Some((_, About::Collection(action), _)) => *action,
+        Some((_, About::Database, _)) => return Err(needs_database(name)),
+        None => {
+            let message = format!("{name} may not be run against {namespace} in a sub-pipeline");
+            return Err(CommandError::new(Code::InvalidNamespace, message));
+        }
     };
+    let described = views::describe(context, catalog, namespace, (name, action), constants)?;
+    prepare(context, Some(&described), pipeline, constants)
+}
+
+/// Plans a pipeline that starts with a source. `resolved` is `None` for a pipeline over a database.
+pub fn prepare(
+    context: &Context<'_>,
+    resolved: Option<&DescribedNamespace>,
+    pipeline: Pipeline,
+    constants: &Arc<Constants>,
+) -> Result<PreparedQuery> {
+    let Some(source) = pipeline.source() else { return Err(needs_collection(&pipeline)) };
     let name = source.name();
     let Some((_, about, read)) = SOURCES.iter().find(|(known, ..)| *known == name) else {
         return Err(CommandError::new(
@@ -124,15 +140,18 @@ pub fn check_in_view(server: &Server, source: &Endpoint) -> Result<()> {
 
 fn check_target(name: &str, about: About, on_collection: bool) -> Result<()> {
     let message = match about {
-        About::Collection if !on_collection => {
+        About::Collection(_) if !on_collection => {
             format!("{{aggregate: 1}} is not valid for '{name}'; a collection is required.")
         }
-        About::Database if on_collection => {
-            format!("'{name}' can only be run with {{aggregate: 1}}")
-        }
-        About::Collection | About::Database => return Ok(()),
+        About::Database if on_collection => return Err(needs_database(name)),
+        About::Collection(_) | About::Database => return Ok(()),
     };
     Err(CommandError::new(Code::InvalidNamespace, message))
+}
+
+fn needs_database(name: &str) -> CommandError {
+    let message = format!("'{name}' can only be run with {{aggregate: 1}}");
+    CommandError::new(Code::InvalidNamespace, message)
 }
 
 fn name_of(stage: Option<RawElement<'_>>) -> Option<&str> {
@@ -165,20 +184,6 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
         }
         _ => Ok(()),
     }
-}
-
-/// Refuses what the primary cannot tell in the place of this member: there the client would be a member itself, and
-/// see as its own what others have sent on to it.
-pub fn check_elsewhere(stages: RawDoc<'_>) -> Result<()> {
-    for stage in stages.iter().filter_map(|stage| stage.value().as_document()?.nth(0)) {
-        let name = stage.key();
-        if LOCAL_ONLY.contains(&name) || name == "$listSessions" {
-            let message = format!("{name} cannot be kept by a member that takes no writes");
-            return Err(CommandError::new(Code::CommandNotSupported, message));
-        }
-        pipeline::inner_pipelines(stage).try_for_each(check_elsewhere)?;
-    }
-    Ok(())
 }
 
 /// Refuses what no transaction does: it reads documents alone, and writes what its client sends.
@@ -246,12 +251,13 @@ fn current_operations(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
         ));
     }
     let shown = current_op::CurrentOpFilter::parse(reading.source.options())?;
-    Ok(current_op::documents(reading.context, shown))
+    current_op::documents(reading.context, shown)
 }
 
 fn sessions(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     let own = own_digest(reading.context.server, reading.context.client);
     let listing = Listing::parse(reading.source.name(), reading.source.options(), own)?;
+    views::authorize_listing(reading.context, &listing)?;
     let all = reading.context.server.sessions.list();
     let shown = all.iter().filter(|session| listing.shows(&session.key));
     Ok(shown.map(SessionEntry::document).collect())
@@ -282,6 +288,7 @@ fn query_settings(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
         let why = format!("{name} must be run against the 'admin' database with {{aggregate: 1}}");
         return Err(CommandError::new(Code::InvalidNamespace, why));
     }
+    reading.context.require(AccessTarget::Cluster, &[PrivilegeAction::QuerySettings])?;
     kept::documents(reading.context.server, with_shapes)
 }
 

@@ -2,6 +2,9 @@
 //!
 //! Owns a word about every stage: whether it reads what comes to it, or other collections, or writes. A view
 //! takes `find` on itself, whatever its stages read: whoever defined it had to be allowed that.
+//!
+//! This check precedes execution, so a pipeline is rejected even if it would never reach the stage. Each namespace is
+//! checked again when a stage opens it.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};

@@ -8,6 +8,7 @@ use quire_execution::wait::yield_now;
 use quire_execution::{Hit, PlanNode, RejectedPlan, Scan, TimeSlice, Watch};
 use quire_query::filter::Filter;
 use quire_query::pipeline::{Flow, Stopped};
+use quire_service::command::PrivilegeAction;
 use quire_service::operations::Operation;
 use quire_service::server::Context;
 use std::sync::Arc;
@@ -38,9 +39,10 @@ impl Trials {
     pub fn of(context: &Context<'_>, question: &Question<'_>) -> Result<Trials> {
         let plan = &question.prepared.plan;
         let (filter, rejected) = (plan.filter.clone(), plan.rejected());
-        let collection = match rejected.is_empty() {
-            true => None,
-            false => target(context, question.command)?.collection,
+        let collection = match &question.written {
+            _ if rejected.is_empty() => None,
+            Some(written) => written.collection.clone(),
+            None => target(context, question.command, PrivilegeAction::Find)?.collection,
         };
         Ok(Trials { collection, filter, rejected })
     }

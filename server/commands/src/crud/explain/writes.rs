@@ -12,6 +12,7 @@ use quire_query::Constants;
 use quire_query::filter::Filter;
 use quire_query::update::{Update, UpdateOptions, UpdateOutcome};
 use quire_service::arguments::integer;
+use quire_service::command::PrivilegeAction;
 use quire_service::server::Context;
 use std::sync::Arc;
 
@@ -56,7 +57,12 @@ pub fn ask<'a>(
     command: RawDoc<'a>,
     name: &'static str,
 ) -> Result<Question<'a>> {
-    let resolved = target(context, command)?;
+    let action = match name {
+        "update" => PrivilegeAction::Update,
+        "delete" => PrivilegeAction::Remove,
+        _ => PrivilegeAction::Find,
+    };
+    let resolved = target(context, command, action)?;
     if resolved.is_view {
         let asked = command.nth(0).and_then(|element| element.value().as_str()).unwrap_or_default();
         return Err(CommandError::new(
@@ -68,7 +74,7 @@ pub fn ask<'a>(
     let request = FindRequest::read(search.as_raw())?;
     let variables = command.get("let").and_then(RawValue::as_document);
     let constants = context.constants(variables, resolved.order(request.collation.clone())?)?;
-    let mut prepared = find::prepare(&resolved, &request, &constants)?;
+    let mut prepared = find::prepare(context, &resolved, &request, &constants)?;
     let removes = name == "delete" || command.get("remove").is_some_and(is_true);
     let (stage, update) = match removes {
         true => ("DELETE", None),
@@ -89,7 +95,8 @@ pub fn ask<'a>(
         "findAndModify" => Given::Documents,
         _ => Given::Nothing,
     };
-    Ok(Question { update, given, ..Question::of_read(&resolved, prepared, command) })
+    let question = Question::of_read(&resolved, prepared, command);
+    Ok(Question { update, written: Some(resolved), given, ..question })
 }
 
 /// A write that is for one document stops by itself.

@@ -8,6 +8,7 @@ use quire_documents::{Layout, id_row_key};
 use quire_errors::Result;
 use quire_execution::{EXPRESS, Watch, local_failure};
 use quire_query::filter::is_operator_document;
+use quire_service::command::PrivilegeAction;
 use quire_service::generic::is_generic;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
@@ -27,6 +28,9 @@ pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
     let collection = view.catalog().find_by_name(context.database(), name)?;
     if collection.layout != Layout::ById {
         return None;
+    }
+    if let Err(refused) = context.require_on(&collection.namespace, &[PrivilegeAction::Find]) {
+        return Some(Err(refused));
     }
     collection.id_index().iter().for_each(|index| context.operation.uses(index));
     let mut found = Ok(false);

@@ -5,10 +5,12 @@ use super::{FindRequest, append_window};
 use quire_bson::ArrayBuilder;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::Constants;
+use quire_service::server::Context;
 use quire_service::views::Resolved;
 use std::sync::Arc;
 
 pub fn prepare(
+    context: &Context<'_>,
     resolved: &Resolved,
     request: &FindRequest<'_>,
     constants: &Arc<Constants>,
@@ -29,7 +31,7 @@ pub fn prepare(
         });
     }
     let hint = hint(request.hint)?;
-    prepare_pipeline(resolved, stages.finish().as_raw(), hint.as_ref(), constants)
+    prepare_pipeline(context, resolved, stages.finish().as_raw(), hint.as_ref(), constants)
 }
 
 /// Refuses what has no meaning in an aggregation.

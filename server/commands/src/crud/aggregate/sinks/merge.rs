@@ -6,6 +6,7 @@
 use super::on::{On, with_id_first};
 use super::spec::{MergeSpec, WhenMatched, WhenNotMatched};
 use super::{PipelineDocuments, Sink, SinkContext, refuse_view};
+use crate::crud::write_demands::update_actions;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
@@ -18,6 +19,7 @@ use quire_execution::writes::{
 use quire_query::Constants;
 use quire_query::expression::{Env, Variables};
 use quire_query::update::{Update, UpdateOptions};
+use quire_service::command::PrivilegeAction;
 use std::sync::Arc;
 
 /// How often a document is tried again whose counterpart came or went meanwhile.
@@ -68,19 +70,29 @@ impl Sink for Merge {
 }
 
 impl Merge {
+    /// The privileges that the modes need on the target.
+    fn actions(&self) -> &'static [PrivilegeAction] {
+        let inserts = self.spec.when_not_matched == WhenNotMatched::Insert;
+        match self.spec.when_matched {
+            WhenMatched::KeepExisting | WhenMatched::Fail if inserts => &[PrivilegeAction::Insert],
+            _ => update_actions(inserts),
+        }
+    }
+
     async fn write_all(
         &self,
         asked: &SinkContext<'_>,
         mut documents: PipelineDocuments<'_>,
     ) -> Result<()> {
         let target = &self.spec.target;
-        let sequencer = &asked.context.server.group_of(target.database()).sequencer;
+        let (constants, bypass) = (asked.constants, asked.bypass_validation);
+        let writer = asked.context.writer(target, self.actions(), constants, bypass)?;
+        let sequencer = writer.sequencer;
         let deadline = asked.context.concerns.deadline();
         let catalog = sequencer.documents().catalog();
         catalog.find(target).map_or(Ok(()), |there| refuse_target(there))?;
         let on = &self.spec.on.over(&catalog, target, asked.constants)?;
         let backlog = CommitBacklog::default();
-        let writer = asked.context.writer(target, asked.constants, asked.bypass_validation);
         // Who finds documents by other fields looks at the applied state between them.
         let writer =
             WriteContext { backlog: Some(&backlog), more_follows: on.is_id_alone(), ..writer };
@@ -90,7 +102,8 @@ impl Merge {
                 if batch.is_empty() {
                     return Ok(());
                 }
-                self.write(&writer, on, batch).await?;
+                let written = self.write(&writer, on, batch).await;
+                written.map_err(|error| asked.context.redact_error(target, error))?;
                 backlog.settle_within(sequencer, deadline).await?;
             }
         };

@@ -8,6 +8,7 @@ use quire_errors::{CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{CollectionShape, Replacement, Watch};
 use quire_service::arguments::Arguments;
+use quire_service::command::PrivilegeAction;
 
 const STAGE: &str = "$out";
 
@@ -65,7 +66,10 @@ impl Out {
         mut documents: PipelineDocuments<'_>,
     ) -> Result<()> {
         let server = asked.context.server.as_ref();
-        let sequencer = &server.group_of(self.target.database()).sequencer;
+        let actions = [PrivilegeAction::Insert, PrivilegeAction::Remove];
+        let (constants, bypass) = (asked.constants, asked.bypass_validation);
+        let writer = asked.context.writer(&self.target, &actions, constants, bypass)?;
+        let sequencer = writer.sequencer;
         let temporaries = &server.temporaries;
         let replacement =
             Replacement::begin(sequencer, server, temporaries, &self.target, |there| {
@@ -80,8 +84,6 @@ impl Out {
                     return replacement.complete(sequencer).await;
                 }
                 let batch: Vec<RawDoc<'_>> = batch.iter().map(DocBuf::as_raw).collect();
-                let (constants, bypass) = (asked.constants, asked.bypass_validation);
-                let writer = asked.context.writer(&self.target, constants, bypass);
                 replacement.insert(writer, &batch, false).await?;
             }
         };

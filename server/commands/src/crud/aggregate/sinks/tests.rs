@@ -1,6 +1,5 @@
 //! `$out` and `$merge` through the whole command.
 
-use crate::crud::aggregate::sources::check_elsewhere;
 use quire_bson::{Bson, DocBuf, Document, bson, doc};
 use quire_documents::{Collection, Namespace};
 use quire_errors::Result;
@@ -435,17 +434,6 @@ fn a_secondary_without_a_primary_writes_nothing() {
     assert_eq!(rig.refused("db", command.clone()).0, 13435);
     command.insert("$readPreference", doc! {"mode": "secondary"});
     assert_eq!(rig.refused("db", command).0, 10107);
-}
-
-#[test]
-fn no_member_keeps_what_the_primary_takes_for_its_own_operations() {
-    let within = doc! {"$unionWith": {"pipeline": [{"$listLocalSessions": {}}]}};
-    for stage in [doc! {"$currentOp": {}}, within] {
-        let pipeline =
-            DocBuf::from(&doc! {"0": {"$documents": []}, "1": stage, "2": {"$out": "o"}});
-        let refused = check_elsewhere(pipeline.as_raw()).unwrap_err();
-        assert_eq!(refused.code().number(), 115);
-    }
 }
 
 #[test]

@@ -1,0 +1,81 @@
+//! Keeps a client's expressions from being evaluated on documents that a view filters out.
+//!
+//! The optimiser moves filters towards the scan, possibly past the view's own. An `$expr` can fail with a message that
+//! quotes its input, so it must stay behind the view. Other conditions cannot fail on a document, and may still use
+//! indexes. PostgreSQL's `security_barrier` views and `LEAKPROOF` functions follow the same rule.
+
+use super::flow::{Flow, Output, Stage};
+use super::parsed::Pipeline;
+use super::stage::{Definition, Rows, StageKind, StageSpec};
+use crate::expression::Variables;
+use crate::field_set::FieldSet;
+use crate::filter::Filter;
+use crate::row::PipelineRow;
+use memchr::memmem;
+use quire_bson::{DocBuf, RawDoc, RawValue};
+use quire_errors::Result;
+use std::sync::Arc;
+
+/// Passes documents on unchanged, but claims to write every field, so that no filter moves past it.
+#[derive(Debug)]
+struct SecurityBarrier;
+
+impl Definition for SecurityBarrier {
+    fn start(&self, _: &Variables) -> Box<dyn Stage> {
+        Box::new(SecurityBarrier)
+    }
+
+    fn rows(&self) -> Rows {
+        Rows::OneToOne
+    }
+
+    fn writes(&self) -> FieldSet {
+        FieldSet::ALL
+    }
+
+    fn reads(&self) -> FieldSet {
+        FieldSet::ALL
+    }
+}
+
+impl Stage for SecurityBarrier {
+    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+        output.take(row)
+    }
+
+    fn needs(&self, wanted: u64) -> u64 {
+        wanted
+    }
+}
+
+/// A false positive costs only an optimisation.
+fn may_leak(filter: &DocBuf) -> bool {
+    memmem::find(filter.as_bytes(), b"$expr\0").is_some()
+}
+
+impl Pipeline {
+    /// Inserts a barrier before the first filter that has an `$expr`. Its other conditions stay in front.
+    pub fn behind_security_barrier(mut self) -> Result<Pipeline> {
+        let first = self.stages.iter().enumerate().find_map(|(at, stage)| match &stage.kind {
+            StageKind::Match(filter) if may_leak(stage.to_bson()) => {
+                Some((at, filter.conditions()))
+            }
+            _ => None,
+        });
+        let Some((at, conditions)) = first else { return Ok(self) };
+        let (leaky, leakproof): (Vec<Filter>, Vec<Filter>) =
+            conditions.into_iter().partition(|condition| may_leak(&condition.to_bson()));
+        let stage_of = |conditions: Vec<Filter>| -> Result<Option<StageSpec>> {
+            match conditions.is_empty() {
+                true => Ok(None),
+                false => Ok(Some(StageSpec::filter(Arc::new(Filter::all_of(conditions)?)))),
+            }
+        };
+        let (options, kind) =
+            (RawValue::Document(RawDoc::EMPTY), StageKind::other(SecurityBarrier));
+        let barrier = StageSpec::new("$_internalInhibitOptimization", options, kind);
+        let replacement = [stage_of(leakproof)?, Some(barrier), stage_of(leaky)?];
+        self.stages.splice(at..=at, replacement.into_iter().flatten());
+        Ok(self)
+    }
+}

@@ -1,0 +1,96 @@
+"""Clients without a valid password cannot lock out logins or health checks."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import socket
+import struct
+import time
+import urllib.request
+from collections.abc import Iterator
+
+import bson
+import pytest
+from pymongo import MongoClient
+from quired import Quired
+from waiting import until
+
+FAILED_LOGIN = '"id":5286307,'
+
+
+class Server(Quired):
+    def __init__(self) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as unused:
+            self.http_port = unused.getsockname()[1]
+        super().__init__("--auth", "--httpPort", str(self.http_port), is_guarded=False)
+
+    def get(self, path: str, **headers: str) -> int:
+        request = urllib.request.Request(f"http://127.0.0.1:{self.http_port}{path}", headers=headers)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as response:
+            return response.status
+
+    def failed_logins(self) -> int:
+        return sum(FAILED_LOGIN in line for line in self.lines)
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    with Server() as started:
+        with MongoClient(started.address, directConnection=True) as first:
+            first.admin.command("createUser", "root", pwd="right", roles=["root"])
+        yield started
+
+
+def send(connection: socket.socket, command: dict) -> None:
+    body = b"\0\0\0\0\0" + bson.encode(command | {"$db": "admin"})
+    connection.sendall(struct.pack("<iiii", 16 + len(body), 1, 0, 2013) + body)
+
+
+def receive(connection: socket.socket) -> dict:
+    with connection.makefile("rb") as stream:
+        (length,) = struct.unpack("<i", stream.read(4))
+        return bson.decode(stream.read(length - 4)[17:])
+
+
+def send_wrong_proof(server: Server) -> socket.socket:
+    """Starts a login as root with a wrong password, without waiting for the rejection."""
+    connection = socket.create_connection(("127.0.0.1", server.port), timeout=60)
+    send(connection, {"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"n,,n=root,r=nonce"})
+    nonce = receive(connection)["payload"].split(b",")[0]
+    proof = b"c=biws," + nonce + b",p=" + base64.b64encode(bytes(32))
+    send(connection, {"saslContinue": 1, "conversationId": 1, "payload": proof})
+    return connection
+
+
+def basic(password: str) -> str:
+    return "Basic " + base64.b64encode(f"root:{password}".encode()).decode()
+
+
+def test_the_right_password_is_accepted_among_wrong_ones(server: Server) -> None:
+    with contextlib.ExitStack() as stack:
+        client = stack.enter_context(MongoClient(server.address, directConnection=True, username="root", password="right"))
+        for _ in range(200):
+            stack.enter_context(send_wrong_proof(server))
+        assert server.get("/metrics", Authorization=basic("right")) == 200
+        client.admin.command("listDatabases")
+        until(lambda: server.failed_logins() == 200, "only the wrong passwords are rejected", timeout=30.0)
+
+
+def test_repeated_failures_are_answered_late(server: Server) -> None:
+    began = time.monotonic()
+    for _ in range(15):
+        with send_wrong_proof(server) as connection:
+            assert receive(connection)["code"] == 18
+    assert time.monotonic() - began >= 0.8
+
+
+@pytest.mark.parametrize("sent", ["", "GET /heal", f"GET /metrics HTTP/1.1\r\nhost: x\r\nauthorization: {basic('wrong')}\r\n\r\n"], ids=["idle", "partial", "wrong_password"])
+def test_open_connections_do_not_fail_the_health_check(server: Server, sent: str) -> None:
+    with contextlib.ExitStack() as stack:
+        for _ in range(100):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", server.http_port)))
+            with contextlib.suppress(ConnectionError):
+                connection.sendall(sent.encode())
+        assert server.get("/healthz") == 200
+        assert server.get("/readyz") == 200

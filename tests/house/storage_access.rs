@@ -1,0 +1,64 @@
+//! Commands reach storage only through the functions that check privileges (`server/service/src/access/namespaces.rs`).
+//!
+//! The storage interfaces are public because the daemon and background jobs use them, so visibility alone cannot keep
+//! a command from calling them. This test lists the exceptions. Each must check the privilege itself, or receive
+//! something that was opened with a check.
+
+use crate::sources::files;
+
+const COMMANDS: &str = "server/commands/src/";
+
+/// Calls that bypass the checks, and the files that may contain them.
+const RESTRICTED: &[(&[&str], &[&str])] = &[
+    // These scan the collection of a `Resolved`.
+    (&["Scan::new("], &["crud/reading.rs", "crud/explain/trials.rs"]),
+    (&["ChangeStream::open("], &["crud/aggregate/change_stream.rs"]),
+    (
+        &[".get_row(", ".get_rows(", ".scan_rows(", ".documents_hash(", ".replica().log()"],
+        &[
+            "access_control/stored.rs",
+            "catalog/coll_mod/index.rs",
+            "crud/find/by_id.rs",
+            "diagnostics/db_hash.rs",
+            "test_commands/cap_trunc.rs",
+        ],
+    ),
+    // A sequencer can write anything.
+    (
+        &["group().sequencer", "group.sequencer", "database()).sequencer", "database).sequencer"],
+        &[
+            // These only wait for it, or read its state.
+            "administration/fsync.rs",
+            "catalog/coll_mod/index.rs",
+            "crud/get_more.rs",
+            "crud/write_batch.rs",
+            "diagnostics/current_op.rs",
+            "test_commands/quire_expire.rs",
+            "test_commands/sleep.rs",
+            // These require privileges on all databases.
+            "test_commands/quire_fork.rs",
+            "test_commands/quire_restore.rs",
+            "test_commands/quire_snapshot.rs",
+        ],
+    ),
+    // A writer for another namespace than the one that was checked.
+    (&["WriteContext{namespace", "WriteContext{sequencer"], &["crud/insert.rs"]),
+];
+
+#[test]
+fn commands_do_not_bypass_the_privilege_checks() {
+    let mut found = Vec::new();
+    for (path, text) in files("rs") {
+        let Some(file) = path.strip_prefix(COMMANDS) else { continue };
+        if file.ends_with("tests.rs") || file.contains("tests/") {
+            continue;
+        }
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        let code: String = code.split_whitespace().collect();
+        for (calls, _) in RESTRICTED.iter().filter(|(_, allowed)| !allowed.contains(&file)) {
+            let used = calls.iter().filter(|call| code.contains(**call));
+            found.extend(used.map(|call| format!("{path}: {call}")));
+        }
+    }
+    assert!(found.is_empty(), "use views::resolve or a writer of the Context: {found:#?}");
+}
