@@ -116,6 +116,8 @@ pub struct Storage {
     pub cache_bytes: Option<u64>,
     /// Check everything and exit instead of serving.
     pub repair: bool,
+    /// The first log entry that a repair discards.
+    pub discard_log_from: Option<u64>,
 }
 
 impl Storage {
@@ -614,11 +616,13 @@ fn storage(all: &SettingFields<'_>) -> Result<Storage, InvalidConfig> {
         "ephemeralForTest" => StorageEngine::EphemeralForTest,
         _ => StorageEngine::WiredTiger,
     };
+    let discard_log_from = all.optional_number("storage.discardLogFrom")?;
     Ok(Storage {
         db_path: all.text("storage.dbPath")?.into(),
         engine,
         cache_bytes: all.gigabytes("storage.wiredTiger.engineConfig.cacheSizeGB")?,
-        repair: all.flag("storage.repair")?,
+        repair: all.flag("storage.repair")? || discard_log_from.is_some(),
+        discard_log_from,
     })
 }
 

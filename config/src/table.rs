@@ -310,6 +310,12 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("storage.repair", Bool, "Recover and check all data, report damage, and exit.")
         .flags(&[means("repair", "true")])
         .default("false"),
+    Setting::new(
+        "storage.discardLogFrom",
+        Int { min: 1, max: i64::MAX },
+        "Discard this log entry, which cannot be applied, and all later ones. Implies --repair.",
+    )
+    .flags(&[takes("discardLogFrom")]),
     Setting::new("storage.restore", Bool, "Finish a selective restore.")
         .flags(&[means("restore", "true")])
         .refused(OFF_WORDS, "there is no selective restore"),

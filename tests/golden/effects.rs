@@ -89,7 +89,6 @@ impl Store {
             payload: effects.encode(),
         };
         self.documents.apply(&[entry]).unwrap();
-        assert_eq!(self.documents.refused_effects(), 0, "an effect did not fit");
     }
 
     /// The effect that a command names, as a leader would propose it.

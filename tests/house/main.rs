@@ -4,6 +4,7 @@
 //! Reads the sources and `cargo metadata`; builds nothing but itself.
 
 mod circles;
+mod defaults;
 mod documents;
 mod imports;
 mod modules;

@@ -41,6 +41,7 @@ mod spilling;
 mod stopping;
 mod streams;
 mod time;
+mod unappliable;
 mod versions;
 
 use quire_tests::{Daemon, DaemonLaunch};

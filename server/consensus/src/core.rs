@@ -107,6 +107,8 @@ struct Agreement {
 
 /// What the core wants done, in this order.
 pub(crate) struct CoreWork {
+    /// Why the entries have no timestamps. They must not be written then.
+    pub(crate) unstamped: Option<LogError>,
     pub(crate) send_first: Vec<Consensus>,
     pub(crate) entries: Vec<Entry>,
     /// Must be synced with the entries, before anything else is sent.
@@ -445,8 +447,9 @@ impl Core {
             .collect();
         let committed = convert::entries_from_raft(ready.take_committed_entries());
         let mut entries = convert::entries_from_raft(ready.take_entries());
-        self.stamp(&mut entries);
+        let unstamped = self.stamp(&mut entries).err();
         Some(CoreWork {
+            unstamped,
             send_first,
             entries,
             hard_state,
@@ -459,18 +462,20 @@ impl Core {
 
     /// The entry that starts a term is stamped by nobody: its time follows from its place, so that
     /// every member gives it the same.
-    fn stamp(&mut self, entries: &mut [Entry]) {
-        let Some(first) = entries.first() else { return };
-        let before = first.index.0.saturating_sub(1);
-        let mut time =
-            if before == self.newest.0 { self.newest.1 } else { self.raw.store().time_of(before) };
-        for entry in entries.iter_mut() {
+    fn stamp(&mut self, entries: &mut [Entry]) -> Result<(), LogError> {
+        for entry in entries {
             if entry.timestamp == Timestamp::ZERO {
+                let before = entry.index.0.saturating_sub(1);
+                let time = if before == self.newest.0 {
+                    self.newest.1
+                } else {
+                    self.raw.store().time_of(before)?
+                };
                 entry.timestamp = time.next();
             }
-            time = entry.timestamp;
-            self.newest = (entry.index.0, time);
+            self.newest = (entry.index.0, entry.timestamp);
         }
+        Ok(())
     }
 
     /// Everything in `work` was done, but for applying.

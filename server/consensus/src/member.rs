@@ -10,6 +10,7 @@
 //! | the log's disk is full | the tail is cut back, leadership and what was on its way are lost; it goes on when there is room |
 //! | the log failed otherwise | the member cannot vouch for anything any more and stops |
 //! | apply failed | the entry stays; proposers hear that the outcome is unknown; it is tried again |
+//! | apply found corruption | the member stops serving and replaces its state with a snapshot (`resync`) |
 
 mod applying;
 mod contradicting;
@@ -20,6 +21,7 @@ mod logging;
 mod missing;
 mod proposing;
 mod recurring;
+mod resync;
 mod snapshots;
 mod status;
 
@@ -40,6 +42,7 @@ use logging::LogTrouble;
 use proposing::{InFlight, Reads};
 use quire_log::{Gap, LogIndex, LogStore, StateMachine, Term};
 use recurring::Recurring;
+use resync::ApplyCorruption;
 use snapshots::{SnapshotInstall, SnapshotSends};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -74,6 +77,9 @@ pub struct Member {
     counted_on: Option<Gap>,
     counted_often: u32,
     contradiction: Option<Contradiction>,
+    corruption: Option<ApplyCorruption>,
+    /// Ticks until this leader lets another corrupt member resynchronise.
+    resync_pause: usize,
     inquiry: Inquiry,
     /// A member that was asked whether it means the term it told of.
     asked_again: Option<(u64, Term)>,
@@ -189,6 +195,8 @@ impl Member {
             counted_on: None,
             counted_often: 0,
             contradiction: None,
+            corruption: None,
+            resync_pause: 0,
             inquiry: Inquiry::default(),
             asked_again: None,
             trouble: None,
@@ -243,6 +251,7 @@ impl Member {
         self.stalled_ticks =
             if self.apply_failures.is_failing() { self.stalled_ticks + 1 } else { 0 };
         self.tick_contradiction();
+        self.tick_resync();
         if self.trouble.is_none() {
             self.tick_inquiry();
             self.end_unknown_gap();
@@ -268,6 +277,8 @@ impl Member {
                 *known = (*known).max(applied);
             }
             Message::Progress { .. } => {}
+            Message::ResyncRequest { through } => self.resync_requested(from, through),
+            Message::ResyncGrant { through } => self.resync_granted(from, through),
             copying => self.receive_copying(from, copying),
         }
     }
@@ -314,6 +325,7 @@ impl Member {
             && !self.is_left_behind()
             && self.missing().is_none()
             && self.contradiction.is_none()
+            && self.corruption.is_none()
     }
 
     /// Holds entries back until they are so old.

@@ -37,6 +37,15 @@ pub enum Message {
     CopyDone {
         token: u64,
     },
+    /// The sender cannot apply the entries up to `through` to its corrupt state, and asks the leader
+    /// whether it may replace that state with a copy.
+    ResyncRequest {
+        through: LogIndex,
+    },
+    /// The leader has applied those entries and can send a copy.
+    ResyncGrant {
+        through: LogIndex,
+    },
     /// A member that cannot tell what it has promised asks how far the others are.
     WhereAreYou {
         token: u64,

@@ -38,6 +38,8 @@ pub enum LostCause {
     Stalled,
     /// The same on a node that is alone: it takes effect once the disk is well again, or has room.
     Unapplied { no_space: bool },
+    /// A committed entry cannot be applied because this node's data is corrupt.
+    Corrupt,
     /// The local log or state failed.
     Failed,
 }

@@ -130,7 +130,7 @@ pub(crate) fn follow_copy(
 ) -> Result<(), RecoveryError> {
     let AppliedPosition { index, term, .. } = machine.applied();
     let log_first = log.first_index();
-    let last_term = log.term(log.last_index())?.unwrap_or_default();
+    let last_term = log.required_term(log.last_index())?;
     if incarnation_of(term) > incarnation_of(last_term) {
         log.append(&[], Some(HardState { commit: LogIndex::ZERO, ..log.hard_state() }))?;
         log.restart_after(index, term)?;
@@ -175,7 +175,7 @@ pub(crate) fn hard_state(
     machine: &dyn StateMachine,
 ) -> Result<HardState, RecoveryError> {
     let kept = log.hard_state();
-    let last_term = log.term(log.last_index())?.unwrap_or_default();
+    let last_term = log.required_term(log.last_index())?;
     let commit = kept.commit.max(machine.applied().index).min(log.last_index());
     let commit = commit.max(LogIndex(log.first_index().0.saturating_sub(1)));
     if is_absurd(kept.term) && !is_absurd(last_term) {

@@ -1,4 +1,4 @@
-//! What a forced configuration makes this member give up, kept beside the data.
+//! Log entries that a forced configuration or `--discardLogFrom` gives up, kept beside the data.
 //!
 //! Owns the files: one for each time it happens, BSON documents one after the other, each an entry
 //! with its position, its term, its time, and what it would have done.
@@ -25,7 +25,7 @@ impl Discarded {
         Discarded { folder: data.join(FOLDER), open: Mutex::new(None) }
     }
 
-    fn write(&self, entries: &[Entry]) -> io::Result<()> {
+    pub(crate) fn write(&self, entries: &[Entry]) -> io::Result<()> {
         let Some(first) = entries.first() else { return Ok(()) };
         let mut open = self.open.lock();
         let follows = open.as_ref().is_some_and(|(_, last)| last.next() == first.index);

@@ -11,6 +11,7 @@ mod check_health;
 mod compute_threads;
 mod connection;
 mod connections;
+mod corruption;
 mod data_directory;
 mod data_store;
 mod discarded;

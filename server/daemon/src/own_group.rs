@@ -55,6 +55,7 @@ pub(crate) fn storage_within(storage: &Storage) -> Storage {
     Storage {
         db_path: storage.db_path.join(LOCAL),
         cache_bytes: Some(CACHE_BYTES),
+        discard_log_from: None,
         ..storage.clone()
     }
 }

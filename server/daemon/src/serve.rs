@@ -26,8 +26,8 @@ use crate::tls::{TlsContext, keep_stapled, watch_expiry};
 use crate::traffic::Traffic;
 use crate::wall_clock::WallClock;
 use crate::{
-    audit_file, background, first_start, fork, lone, machine, oplog_size, own_group, repair,
-    request_memory, standalone, starting_log,
+    audit_file, background, corruption, first_start, fork, lone, machine, oplog_size, own_group,
+    repair, request_memory, standalone, starting_log,
 };
 use quire_bson::{Bson, Document, ObjectId};
 use quire_config::exit::{ABRUPT, BAD_OPTIONS, NET_ERROR, UNCAUGHT};
@@ -164,7 +164,10 @@ async fn run(
         replication.initiate_unasked(&shutdown);
     }
     announce(&settings, &logging)?;
-    shutdown.begun().await;
+    tokio::select! {
+        () = shutdown.begun() => {}
+        error = corruption::unrecoverable(&server, replication.is_some()) => return Err(error),
+    }
     go_down(&server, &shutdown, acceptors, replication.as_ref()).await?;
     drop(stores);
     Ok(())

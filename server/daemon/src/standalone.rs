@@ -9,7 +9,7 @@ use crate::stores;
 use quire_consensus::{
     Candidacy, Membership, RecoveryError, Replica, ReplicaOptions, Retention, Surroundings,
 };
-use quire_log::{Completeness, EntryKind, LogStore, StateMachine};
+use quire_log::{Completeness, EntryKind, Fatal, FatalKind, LogStore, StateMachine};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -43,7 +43,10 @@ pub(crate) fn open(
     let replica = Replica::join(log, machine.clone(), options, Surroundings::default())?;
     replica.set_candidacy(1, Candidacy { stands: false, delay_ticks: 0 });
     // What was not applied yet may say who belongs to the set.
-    wait_until(|| replica.applied().index >= committed);
+    wait_until(|| replica.applied().index >= committed || replica.view().corruption.is_some());
+    if let Some(reason) = replica.view().corruption {
+        return Err(Fatal { reason: reason.to_string(), kind: FatalKind::Corruption }.into());
+    }
     let takes_writes = is_alone(machine.as_ref(), node);
     if takes_writes {
         replica.set_candidacy(2, Candidacy { stands: true, delay_ticks: 0 });
@@ -55,7 +58,7 @@ pub(crate) fn open(
 }
 
 /// Whether a log that may not be applied yet is that of a set: its configuration is among the first entries.
-fn begins_a_set(log: &dyn LogStore) -> Result<bool, RecoveryError> {
+pub(crate) fn begins_a_set(log: &dyn LogStore) -> Result<bool, RecoveryError> {
     let first = log.first_index().0;
     let entries = log.read(first..=first.saturating_add(FOUNDING_ENTRIES), FOUNDING_BYTES)?;
     Ok(entries.iter().any(|entry| entry.kind == EntryKind::Configuration))

@@ -17,8 +17,8 @@ use quire_execution::wait::Signal;
 use quire_execution::{Announcing, Clock, Sequencer};
 use quire_failpoints::FailPoints;
 use quire_log::{
-    DiskFiles, LogError, LogStore, SEGMENT_BYTES, SegmentFiles, SegmentLog, StateMachine,
-    VOLATILE_SEGMENT_BYTES, VolatileFiles,
+    DiskFiles, FatalKind, LogError, LogStore, SEGMENT_BYTES, SegmentFiles, SegmentLog,
+    StateMachine, VOLATILE_SEGMENT_BYTES, VolatileFiles,
 };
 use quire_service::RaftGroup;
 use std::path::Path;
@@ -67,6 +67,9 @@ impl Stores {
                      'log.acknowledged' in the data directory to go on without what is missing"
                 ),
             ),
+            RecoveryError::Apply(fatal) if fatal.kind == FatalKind::Corruption => {
+                refused(UNCAUGHT, &format!("{error}. {}", crate::corruption::ADVICE))
+            }
             _ => refused(UNCAUGHT, &error.to_string()),
         })?;
         let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);

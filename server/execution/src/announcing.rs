@@ -37,9 +37,8 @@ impl Announcing {
             if rest.is_empty() {
                 return Ok(());
             }
-            let step = self.history.next_step(rest).map_err(|error| Fatal {
-                reason: format!("the state before a step cannot be kept: {error}"),
-                no_space: false,
+            let step = self.history.next_step(rest).map_err(|error| {
+                Fatal::retryable(format!("the state before a step cannot be kept: {error}"))
             })?;
             let (step, behind) = rest.split_at(step.clamp(1, rest.len()));
             self.documents.apply(step)?;

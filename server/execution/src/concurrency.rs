@@ -28,6 +28,7 @@
 //! |---|---|
 //! | the row was written by somebody else | [`ChangeVerdict::Stale`]: read it again and evaluate again |
 //! | a unique value is taken | [`ChangeVerdict::Duplicate`] |
+//! | the entry is as expensive to apply as one may be | [`ChangeVerdict::Deferred`]: submit the rest again |
 //! | the collection was altered or dropped | [`BatchRefusal::CatalogChanged`]: plan again |
 //! | a change of the catalogue is on its way | [`BatchRefusal::CatalogBusy`]: wait for it, then plan again |
 //! | a transaction is writing the row | [`BatchRefusal::Claimed`]: wait for its end, then plan again |
@@ -63,7 +64,8 @@ use batch::Draft;
 use claims::KeyClaims;
 use pending::Pending;
 use quire_documents::{
-    Catalog, Collection, CollectionId, Effect, Effects, EntryNames, Layout, NextIds, ReadView,
+    Catalog, Collection, CollectionId, Effect, Effects, EntryNames, KeyError, Layout, NextIds,
+    ReadView,
 };
 use quire_errors::Result;
 use quire_log::Timestamp;
@@ -73,6 +75,13 @@ use unique::PreparedChange;
 
 /// What an entry of many rows weighs, but for the row that fills it: whoever comes next waits for it.
 pub(crate) const ENTRY_BYTES_AIM: usize = 4 << 20;
+
+/// An entry takes no further change once its index entries cost this much ([`quire_documents::KeyGenerator`]).
+/// With the limit for one document, this bounds the memory and time that applying an entry takes.
+pub(crate) const ENTRY_KEY_COST_AIM: usize = 4 << 20;
+
+/// An entry whose index entries cost this much takes milliseconds to apply, however short it is.
+pub(crate) const EXPENSIVE_KEY_COST: usize = 1 << 20;
 
 /// How many losses are remembered; nobody holds on to a timestamp for longer.
 const VOIDED_MAX: usize = 16;
@@ -186,7 +195,8 @@ impl ConcurrencyControl {
             check_unchanged(read.catalog(), writes.collection)?;
         }
         let rests_on = self.horizon();
-        let changes = batch.writes.iter().map(|writes| writes.changes.len()).sum();
+        let changes =
+            batch.writes.iter().map(|writes| writes.changes.len() + writes.deferred).sum();
         let mut draft = Draft::new(changes, now_millis);
         let holds = self.draft(read, batch.writes, batch.mode, &mut draft);
         if !matches!(holds, Ok(true)) {
@@ -194,13 +204,13 @@ impl ConcurrencyControl {
             holds?;
             draft.give_up(changes);
         }
-        let Draft { verdicts, mut effects, evicted, leaves_surplus, .. } = draft;
+        let Draft { verdicts, mut effects, evicted, leaves_surplus, key_cost, .. } = draft;
         if effects.is_empty() {
             return Ok(Admitted { verdicts, rests_on, entry: None, leaves_surplus });
         }
         effects.extend(batch.record.map(|record| record.into_effect(&verdicts, self.last)));
         let entry = self.entry(read.catalog(), effects, now_millis);
-        let entry = Some(PlannedEntry { evicted, ..entry });
+        let entry = Some(PlannedEntry { evicted, key_cost, ..entry });
         Ok(Admitted { verdicts, rests_on, entry, leaves_surplus })
     }
 
@@ -214,7 +224,10 @@ impl ConcurrencyControl {
         draft: &mut Draft,
     ) -> Result<bool, BatchRefusal> {
         let mut failed = false;
-        for PreparedWrites { collection, changes } in batch {
+        for PreparedWrites { collection, changes, deferred } in batch {
+            if *deferred > 0 && mode == BatchMode::Atomic {
+                return Err(key_error(&KeyError::TooLarge).into());
+            }
             let first = draft.effects.len();
             for change in std::mem::take(changes) {
                 if failed && mode == BatchMode::Ordered {
@@ -228,6 +241,9 @@ impl ConcurrencyControl {
                     return Ok(false);
                 }
             }
+            let is_stopped = failed && mode == BatchMode::Ordered;
+            let verdict = if is_stopped { ChangeVerdict::Skipped } else { ChangeVerdict::Deferred };
+            draft.verdicts.extend(std::iter::repeat_n(verdict, *deferred));
             if collection.layout == Layout::ByRevision {
                 self.evict(read, collection, first, draft)?;
             }
@@ -260,6 +276,7 @@ impl ConcurrencyControl {
         if let (Some(row_key), None) = (row_key, &change.seen) {
             self.keep_natural_order(read, collection, row_key, draft)?;
         }
+        draft.key_cost += change.key_cost;
         draft.effects.extend(change.image(collection));
         let revision = self.next_timestamp(draft.now_millis);
         let (accepted, effect) = change.into_effect(collection, revision);
@@ -298,6 +315,7 @@ impl ConcurrencyControl {
             parts: Vec::new(),
             evicted: Vec::new(),
             changes_catalog: false,
+            key_cost: 0,
         }
     }
 

@@ -44,7 +44,7 @@ impl StateMachine for Failing {
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
         if !passes(&self.points, entries) {
             let reason = "a test has switched applying off".to_owned();
-            return Err(Fatal { reason, no_space: false });
+            return Err(Fatal::retryable(reason));
         }
         self.machine.apply(entries)
     }

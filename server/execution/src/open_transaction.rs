@@ -124,6 +124,7 @@ impl OpenTransaction {
             let collection = known.ok_or_else(|| CommandError::internal("no such collection"))?;
             let verdicts = own.write(&collection, changes)?;
             check_size(own.pending_bytes(), self.bytes_max)?;
+            own.check_key_cost(self.bytes_max - own.pending_bytes())?;
             self.memory.lock().hold(own.bytes())?;
             verdicts
         };

@@ -24,8 +24,8 @@ pub(crate) use refusal::superseded;
 pub(crate) use transactions::ClaimRefusal;
 
 use crate::concurrency::{
-    BatchMode, BatchRefusal, ConcurrencyControl, CurrentRow, Lookup, PlannedEntry, PreparedWrites,
-    Progress, RowChange, TransactionId, WriteBatch,
+    BatchMode, BatchRefusal, ChangeVerdict, ConcurrencyControl, CurrentRow, EXPENSIVE_KEY_COST,
+    Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId, WriteBatch,
 };
 use crate::wait::Signal;
 use long_turns::LongTurns;
@@ -157,6 +157,24 @@ impl Sequencer {
         self.sequence_with(collection, changes, BatchOptions { ordered, more_follows: false }, None)
     }
 
+    /// Proposes unordered changes in as many entries as they need, and waits for each. Returns how many
+    /// were accepted.
+    pub async fn sequence_all(
+        &self,
+        collection: &Collection,
+        mut changes: Vec<RowChange>,
+    ) -> Result<u64, BatchRefusal> {
+        let mut accepted = 0;
+        while !changes.is_empty() {
+            let sequenced = self.sequence(collection, changes.clone(), false)?;
+            let Some(verdicts) = sequenced.committed(self).await? else { break };
+            let examined = verdicts.iter().filter(|v| !matches!(v, ChangeVerdict::Deferred));
+            changes.drain(..examined.count());
+            accepted += verdicts.iter().filter(|v| matches!(v, ChangeVerdict::Accepted)).count();
+        }
+        Ok(accepted as u64)
+    }
+
     /// [`Sequencer::sequence`], and tells how the batch is to be carried out and what is recorded of
     /// it for its session.
     pub fn sequence_with(
@@ -188,6 +206,7 @@ impl Sequencer {
         let read = if batch.needs_snapshot() { documents.view() } else { documents.live() };
         let mut admitted = state.control.admit(&read, batch, self.clock.now_millis())?;
         let pace = if more_follows { ProposalPace::MoreFollows } else { ProposalPace::AtOnce };
+        let is_expensive = admitted.entry.as_ref().is_some_and(is_expensive);
         let place = match &mut admitted.entry {
             None => BatchPlace::Nowhere,
             Some(entry) => {
@@ -198,7 +217,12 @@ impl Sequencer {
         if admitted.leaves_surplus {
             self.surplus.notify();
         }
-        Ok(Sequenced { verdicts: admitted.verdicts, place, rests_on: admitted.rests_on })
+        Ok(Sequenced {
+            verdicts: admitted.verdicts,
+            place,
+            rests_on: admitted.rests_on,
+            is_expensive,
+        })
     }
 
     /// Proposes an entry that was planned last, and tells its planner what came of it.
@@ -224,6 +248,8 @@ impl Sequencer {
         pace: ProposalPace,
     ) -> Result<Submitted, BatchRefusal> {
         gate.map_or(Ok(()), CommitGate::pass)?;
+        // The proposer's thread serves other clients, so it must not apply an expensive entry itself.
+        let pace = if is_expensive(entry) { ProposalPace::MoreFollows } else { pace };
         let PlannedEntry { epoch, timestamp, effects, parts, .. } = entry;
         let gives_space = || parts.is_empty() && effects.effects.iter().all(Effect::gives_space);
         if self.disk_room() < DiskRoom::Plenty && !gives_space() {
@@ -276,6 +302,10 @@ impl Sequencer {
         state.control.catch_up(progress(&self.documents, &self.replica, &self.applied));
         state
     }
+}
+
+fn is_expensive(entry: &PlannedEntry) -> bool {
+    entry.key_cost >= EXPENSIVE_KEY_COST
 }
 
 /// What goes into the log, with the documents that it does without, because what is pending keeps them.

@@ -9,9 +9,7 @@ mod clustered;
 
 use crate::concurrency::ENTRY_BYTES_AIM;
 use crate::wait::yield_now;
-use crate::{
-    BatchRefusal, ChangeVerdict, CurrentRow, RowChange, Sequencer, Watch, local_failure, rules_of,
-};
+use crate::{BatchRefusal, CurrentRow, RowChange, Sequencer, Watch, local_failure, rules_of};
 use quire_bson::RawValue;
 use quire_documents::{
     Collection, CollectionId, Direction, FieldOrder, Index, IndexId, IndexPlace, IndexState, Range,
@@ -174,15 +172,8 @@ async fn delete(
     collection: &Collection,
     changes: Vec<RowChange>,
 ) -> Result<u64> {
-    if changes.is_empty() {
-        return Ok(0);
-    }
-    match sequencer.sequence(collection, changes, false) {
-        Ok(sequenced) => {
-            let verdicts = sequenced.committed(sequencer).await?.unwrap_or_default();
-            let accepted = verdicts.iter().filter(|v| matches!(v, ChangeVerdict::Accepted));
-            Ok(accepted.count() as u64)
-        }
+    match sequencer.sequence_all(collection, changes).await {
+        Ok(deleted) => Ok(deleted),
         // What is skipped now is found again by the next pass.
         Err(BatchRefusal::CatalogChanged | BatchRefusal::Claimed { .. }) => Ok(0),
         Err(BatchRefusal::CatalogBusy { generation }) => {

@@ -18,15 +18,16 @@ pub struct CollectionCounts {
 }
 
 impl CollectionCounts {
-    /// Saturates: apply must not stop over a count, and `validate` finds a wrong one.
     pub(crate) fn add(&mut self, doc_bytes: usize) {
         self.documents = self.documents.saturating_add(1);
         self.bytes = self.bytes.saturating_add(doc_bytes as u64);
     }
 
-    pub(crate) fn subtract(&mut self, doc_bytes: usize) {
-        self.documents = self.documents.saturating_sub(1);
-        self.bytes = self.bytes.saturating_sub(doc_bytes as u64);
+    /// Returns `None` if the counts cannot have included such a document.
+    pub(crate) fn subtract(&mut self, doc_bytes: usize) -> Option<()> {
+        self.documents = self.documents.checked_sub(1)?;
+        self.bytes = self.bytes.checked_sub(doc_bytes as u64)?;
+        Some(())
     }
 
     pub(crate) fn write(self, out: &mut ShapeWriter) {

@@ -12,6 +12,7 @@
 //! | sphere, plane | `place` | a cell in which one of its places is |
 
 mod beside;
+mod budget;
 mod expand;
 mod path;
 mod place;
@@ -21,25 +22,22 @@ mod tests;
 mod text;
 mod wildcard;
 
+pub use budget::{KEY_COST_MAX, KeyGenerator};
 pub(crate) use reference::RowReference;
 pub use reference::{arrival_at, place_beside};
 
-use crate::{Index, IndexPlace};
-use quire_bson::{DocBuf, RawDoc, RawValue};
+use crate::Index;
+use budget::KeyBudget;
+use quire_bson::{DocBuf, RawDoc};
 use quire_geometry::GeometryError;
 use quire_keys::{IndexKind, IndexSpec};
 use quire_text::TextError;
 
-/// The most keys one document may have in one index, counted before equal ones are merged. An array
-/// that fills a document has fewer elements.
-pub const KEYS_MAX: usize = 2_000_000;
+/// The cost of generating and sorting a key, besides its bytes.
+const KEY_COST: usize = 8;
 
-/// The most bytes that the keys of one document in one index may take. An index with a long field
-/// beside a long array would otherwise take the product of both.
-pub const KEYS_BYTES_MAX: usize = 64 << 20;
-
-/// Why a document cannot be indexed. The text is what clients read. A leader refuses the write;
-/// apply, which never sees such a document from a correct leader, gives it no keys.
+/// Why a document cannot be indexed. The text is what clients read. The leader rejects the write, so
+/// a member that meets such a document while applying reports corruption.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// Two fields of the index hold arrays, whose product would have to be indexed. Code 171.
@@ -72,11 +70,16 @@ pub enum KeyError {
     /// A place lies beyond what the index has of the plane. Code 13027.
     #[error("point not in interval of {ends}")]
     PlaceBeyond { ends: String },
-    /// Code 17280.
+    /// Code 388.
     #[error(
-        "too many index keys for one document: more than {KEYS_MAX} keys or {KEYS_BYTES_MAX} bytes"
+        "the index entries of one document may take at most {} MiB in all indexes together; each \
+         entry contains the indexed values and the _id",
+        KEY_COST_MAX >> 20
     )]
     TooLarge,
+    /// See [`KeyGenerator::interruptible`].
+    #[error("operation was interrupted")]
+    Interrupted,
 }
 
 /// The different keys of one document in one index, in order.
@@ -92,7 +95,7 @@ pub struct IndexKeys {
 impl IndexKeys {
     /// The encoded fields of each key, ascending, no two alike.
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        self.spans.iter().map(|&(start, end)| self.bytes.get(start..end).unwrap_or_default())
+        self.spans.iter().map(|&(start, end)| &self.bytes[start..end])
     }
 
     pub fn len(&self) -> usize {
@@ -105,7 +108,7 @@ impl IndexKeys {
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {
-        let at = |&(start, end): &(usize, usize)| self.bytes.get(start..end).unwrap_or_default();
+        let at = |&(start, end): &(usize, usize)| &self.bytes[start..end];
         self.spans.binary_search_by(|span| at(span).cmp(key)).is_ok()
     }
 
@@ -117,7 +120,7 @@ impl IndexKeys {
     /// What the only key does not say of its document: the type of each value, as [`quire_keys::value_type`] has
     /// it, and behind them that of the `_id`. Empty where fields have arrays, and in other than plain indexes.
     pub fn types(&self) -> &[u8] {
-        self.bytes.get(self.types.0..self.types.1).unwrap_or_default()
+        &self.bytes[self.types.0..self.types.1]
     }
 
     fn note_types(&mut self, types: impl Iterator<Item = u8>) {
@@ -127,13 +130,15 @@ impl IndexKeys {
     }
 
     /// Adds the key whose bytes `write` appends, unless it equals the one before.
-    fn push(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Result<(), KeyError> {
+    fn push(
+        &mut self,
+        budget: &mut KeyBudget,
+        write: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<(), KeyError> {
         let start = self.bytes.len();
         write(&mut self.bytes);
         let end = self.bytes.len();
-        if self.spans.len() >= KEYS_MAX || end > KEYS_BYTES_MAX {
-            return Err(KeyError::TooLarge);
-        }
+        budget.charge(KEY_COST + end - start)?;
         let last = self.spans.last().and_then(|&(start, end)| self.bytes.get(start..end));
         if last.is_some_and(|last| Some(last) == self.bytes.get(start..end)) {
             self.bytes.truncate(start);
@@ -146,38 +151,34 @@ impl IndexKeys {
     fn sort(&mut self) {
         if self.spans.len() > 1 {
             let bytes = &self.bytes;
-            let at = |span: (usize, usize)| bytes.get(span.0..span.1).unwrap_or_default();
+            let at = |span: (usize, usize)| &bytes[span.0..span.1];
             self.spans.sort_unstable_by(|a, b| at(*a).cmp(at(*b)));
             self.spans.dedup_by(|a, b| at(*a) == at(*b));
         }
     }
 }
 
-/// The keys of `doc` in `index`. Whether a partial index wants the document is not looked at.
+/// The keys of `doc` in `index` alone, ignoring its partial filter. Code that writes entries must use a
+/// [`KeyGenerator`], which also counts the row key and the other indexes.
 pub fn keys_of(index: &Index, doc: RawDoc<'_>) -> Result<IndexKeys, KeyError> {
-    let mut keys = IndexKeys::default();
-    match index.place {
-        IndexPlace::Nowhere => {}
-        IndexPlace::Rows => {
-            let id = doc.get("_id").unwrap_or(RawValue::Null);
-            keys.push(|out| quire_keys::encode_value(out, id))?;
-        }
-        IndexPlace::Entries => {
-            add_keys(&index.spec, doc, &mut keys)?;
-            keys.sort();
-        }
-    }
-    Ok(keys)
+    KeyGenerator::new(doc, 0).keys(index)
 }
 
-fn add_keys(spec: &IndexSpec, doc: RawDoc<'_>, keys: &mut IndexKeys) -> Result<(), KeyError> {
+fn add_keys(
+    spec: &IndexSpec,
+    doc: RawDoc<'_>,
+    keys: &mut IndexKeys,
+    budget: &mut KeyBudget,
+) -> Result<(), KeyError> {
     match &spec.kind {
-        IndexKind::Plain => expand::expand(spec, doc, keys),
-        IndexKind::Wildcard(scope) => wildcard::add(spec, scope, doc, keys),
-        IndexKind::Text(rules) => text::add(spec, rules, doc, keys),
-        IndexKind::Sphere => place::add(spec, &place::on_sphere, doc, keys),
+        IndexKind::Plain => expand::expand(spec, doc, keys, budget),
+        IndexKind::Wildcard(scope) => wildcard::add(spec, scope, doc, keys, budget),
+        IndexKind::Text(rules) => text::add(spec, rules, doc, keys, budget),
+        IndexKind::Sphere => place::add(spec, &place::on_sphere, doc, keys, budget),
         IndexKind::Plane(grid) => {
-            place::add(spec, &|value, cells| place::on_plane(grid, value, cells), doc, keys)
+            let cells: &place::AddCells<'_> =
+                &|value, cells, budget| place::on_plane(grid, value, cells, budget);
+            place::add(spec, cells, doc, keys, budget)
         }
         IndexKind::Unknown => Ok(()),
     }

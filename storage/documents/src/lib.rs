@@ -38,7 +38,7 @@ pub use effect::{
 pub use fingerprint::Fingerprint;
 pub use ids::{CollectionId, IndexId};
 pub use index::{
-    IndexKeys, KEYS_BYTES_MAX, KEYS_MAX, KeyError, arrival_at, keys_of, place_beside, values_of,
+    IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, arrival_at, keys_of, place_beside, values_of,
 };
 pub use machine::{Documents, StoredBytes, UncommittedState};
 pub use namespace::{

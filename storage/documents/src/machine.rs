@@ -37,8 +37,8 @@ use proposed::ProposedEffects;
 use quire_engine::{Batch, Durability, Engine, EngineError, Read};
 use quire_keys::{Key, KeySpace};
 use quire_log::{
-    AppliedPosition, Bytes, Completeness, Entry, EntryKind, Fatal, LogIndex, SnapshotExport,
-    StateMachine, Timestamp,
+    AppliedPosition, Bytes, Completeness, Entry, EntryKind, Fatal, FatalKind, LogIndex,
+    SnapshotExport, StateMachine, Timestamp,
 };
 use std::collections::BTreeMap;
 use std::fmt;
@@ -59,7 +59,6 @@ pub struct Documents {
     counts: Mutex<BTreeMap<CollectionId, CollectionCounts>>,
     /// The copy that is coming in.
     arrival: Mutex<Option<InstalledSoFar>>,
-    refused: AtomicU64,
     /// Grows with each change of what `admin` keeps for the server, and of the catalogue.
     server_data_version: AtomicU64,
     written_bytes: AtomicU64,
@@ -108,7 +107,6 @@ impl Documents {
             store_state: RwLock::new(stored.store_state),
             counts: Mutex::new(stored.counts),
             arrival: Mutex::new(None),
-            refused: AtomicU64::new(0),
             server_data_version: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
             doubtful: AtomicBool::new(false),
@@ -186,12 +184,6 @@ impl Documents {
             Some(known) => Ok(Some(known)),
             None => self.live().session_header(session),
         }
-    }
-
-    /// How many effects did not fit the state they were applied to since the start. Anything but
-    /// zero is a defect of a leader.
-    pub fn refused_effects(&self) -> u64 {
-        self.refused.load(Ordering::Relaxed)
     }
 
     /// Grows with each change of the collections `admin.system.…`, where users and their roles are, and
@@ -342,11 +334,11 @@ impl Documents {
         // Entries are repeated after failures only; then those that took effect are left out.
         let done = |entry: &&Entry| entry.index > first && entry.index <= position;
         let skipped = entries.iter().take_while(done).count();
-        let left = entries.get(skipped..).unwrap_or_default();
+        let left = &entries[skipped..];
         let payloads = self.decode(left, manner, position)?;
         let mut written = 0;
         while let Some(left @ [_, ..]) = left.get(written..) {
-            let payloads = payloads.get(written..).unwrap_or_default();
+            let payloads = &payloads[written..];
             written += self.write_first(left, payloads, manner, &mut counts)?;
         }
         *self.tried_from.lock() = None;
@@ -408,7 +400,10 @@ impl Documents {
             step.stand_apart(is_apart);
             after.follow(entry, manner);
             step.enter(EntryOrigin { term: entry.term, wall_millis: content.wall_millis });
-            step.carry_out(entry, content, &mut after.staged).map_err(fatal)?;
+            step.carry_out(entry, content, &mut after.staged).map_err(|error| {
+                let Fatal { reason, kind } = fatal(error);
+                Fatal { reason: format!("entry {}: {reason}", entry.index), kind }
+            })?;
             written += 1;
         }
         if after.configuration != known {
@@ -437,7 +432,7 @@ impl Documents {
             let batch = std::mem::take(&mut outcome.batch);
             outcome.batch = pack(batch, packed, &*self.engine).map_err(fatal)?;
         }
-        let (changed_counts, refused) = (std::mem::take(&mut outcome.counts), outcome.refused);
+        let changed_counts = std::mem::take(&mut outcome.counts);
         let changes_server_data = outcome.changes_server_data;
         self.publish(outcome, after)?;
         if changes_server_data {
@@ -449,7 +444,6 @@ impl Documents {
                 None => counts.remove(&collection),
             };
         }
-        self.refused.fetch_add(refused, Ordering::Relaxed);
         Ok(written)
     }
 
@@ -583,10 +577,14 @@ impl StateMachine for Documents {
 }
 
 pub(crate) fn stopped(reason: String) -> Fatal {
-    Fatal { reason, no_space: false }
+    Fatal::retryable(reason)
 }
 
 pub(crate) fn fatal(error: EngineError) -> Fatal {
-    let no_space = matches!(error, EngineError::NoSpace(_));
-    Fatal { reason: error.to_string(), no_space }
+    let kind = match error {
+        EngineError::NoSpace(_) => FatalKind::NoSpace,
+        EngineError::Corruption(_) => FatalKind::Corruption,
+        EngineError::InUse(_) | EngineError::Io(_) => FatalKind::Retryable,
+    };
+    Fatal { reason: error.to_string(), kind }
 }

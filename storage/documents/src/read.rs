@@ -95,7 +95,7 @@ impl ReadView {
         }
         let mut rest = full.as_slice();
         let mut next = |row_key: &&[u8]| {
-            let (key, behind) = rest.split_at_checked(4 + row_key.len()).unwrap_or_default();
+            let (key, behind) = rest.split_at(4 + row_key.len());
             rest = behind;
             key
         };
@@ -105,10 +105,7 @@ impl ReadView {
             None => visit(n, None),
             Some(value) => match Row::decode(value) {
                 Some(row) => visit(n, Some(row)),
-                None => {
-                    let row_key = row_keys.get(n).copied().unwrap_or_default();
-                    outcome = Err(damaged_row(collection, row_key));
-                }
+                None => outcome = Err(damaged_row(collection, row_keys[n])),
             },
         })?;
         outcome

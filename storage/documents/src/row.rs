@@ -57,6 +57,14 @@ impl<'a> Row<'a> {
     }
 }
 
+/// Formats a key for a message. Keys can be megabytes long.
+pub(crate) fn abbreviated(key: &[u8]) -> String {
+    match key.get(..64).filter(|start| start.len() < key.len()) {
+        Some(start) => format!("{start:02x?}... ({} bytes)", key.len()),
+        None => format!("{key:02x?}"),
+    }
+}
+
 fn split_time(bytes: &[u8]) -> Option<(Timestamp, &[u8])> {
     let (time, rest) = bytes.split_first_chunk::<8>()?;
     Some((Timestamp(u64::from_le_bytes(*time)), rest))

@@ -1,18 +1,19 @@
 //! Checking that rows, index entries and counts of a collection agree.
 //!
 //! Owns the check behind the `validate` command and behind the crash tests. Reads one view and
-//! changes nothing. Memory stays small: every row's keys are looked up in the indexes, then every
-//! entry's row is looked up, so nothing has to be collected.
+//! changes nothing. Memory is bounded and time is linear: each row's keys are generated once and looked
+//! up in the indexes. Only an index with more entries than were found that way is searched for the
+//! entries that belong to no row.
 
 mod entries;
 
 use crate::catalog::{Collection, Index, IndexPlace, IndexState};
 use crate::codec::is_document;
 use crate::engine_keys::space;
-use crate::index::keys_of;
-use crate::row::Row;
-use crate::{CollectionCounts, ReadView};
-use entries::{ExpectedEntries, Walked, key_of};
+use crate::index::{IndexKeys, KeyGenerator};
+use crate::row::{Row, abbreviated};
+use crate::{CollectionCounts, IndexId, ReadView};
+use entries::{ExpectedEntries, ExpectedEntry, Walked, key_of};
 use quire_bson::RawDoc;
 use quire_engine::{Direction, EngineError};
 use quire_keys::{KeySpace, Range};
@@ -24,6 +25,12 @@ const FINDINGS_MAX: usize = 100;
 
 /// How many rows or entries are looked up at once.
 const CHUNK: usize = 512;
+
+/// A chunk also ends once its keys take this many bytes.
+const CHUNK_BYTES: usize = 4 << 20;
+
+/// For each index, how many of its entries belong to a row.
+type MatchedEntries = BTreeMap<IndexId, u64>;
 
 /// Tells whether a partial index wants a document. The filter is the query language's business, so
 /// whoever has one evaluates it; without one a partial index is not searched for missing entries.
@@ -66,7 +73,7 @@ impl ReadView {
         if collection.is_view() {
             return Ok(report);
         }
-        self.check_rows(collection, member, &mut report)?;
+        let matched = self.check_rows(collection, member, &mut report)?;
         let counted = self.counts(collection.id)?;
         if counted != report.counts {
             let walked = report.counts;
@@ -76,12 +83,14 @@ impl ReadView {
             let entries = match index.place {
                 IndexPlace::Rows => report.counts.documents,
                 IndexPlace::Nowhere => 0,
-                IndexPlace::Entries => self.check_index(collection, index, member, &mut report)?,
+                IndexPlace::Entries => {
+                    self.check_index(collection, index, &matched, member, &mut report)?
+                }
             };
             report.keys_per_index.insert(index.spec.name.clone(), entries);
         }
         if let Some(order) = collection.arrival_index() {
-            self.check_index(collection, &order, member, &mut report)?;
+            self.check_index(collection, &order, &matched, member, &mut report)?;
         }
         Ok(report)
     }
@@ -91,10 +100,17 @@ impl ReadView {
         &self,
         collection: &Collection,
         index: &Index,
+        matched: &MatchedEntries,
         member: Option<&PartialIndexTest<'_>>,
         report: &mut ValidationReport,
     ) -> Result<u64, EngineError> {
-        match self.check_entries(collection, index, member, report) {
+        let checked = self.count_entries(index, report).and_then(|entries| {
+            if entries > 0 && matched.get(&index.id) != Some(&entries) {
+                self.find_stray_entries(collection, index, member, report)?;
+            }
+            Ok(entries)
+        });
+        match checked {
             // an unreadable entry or row ends the check of this index only
             Err(EngineError::Corruption(text)) => {
                 report.add(Some(index), text);
@@ -110,8 +126,8 @@ impl ReadView {
         collection: &Collection,
         member: Option<&PartialIndexTest<'_>>,
         report: &mut ValidationReport,
-    ) -> Result<(), EngineError> {
-        let mut range = Range::ALL;
+    ) -> Result<MatchedEntries, EngineError> {
+        let (mut range, mut matched) = (Range::ALL, MatchedEntries::new());
         loop {
             let mut expected = ExpectedEntries::of(collection);
             let mut last = None;
@@ -119,16 +135,16 @@ impl ReadView {
             self.scan_raw_rows(collection.id, &range, &mut |row_key, value| {
                 check_row(collection, row_key, value, member, report, &mut expected);
                 rows += 1;
-                if rows < CHUNK {
+                if rows < CHUNK && expected.bytes < CHUNK_BYTES {
                     return ControlFlow::Continue(());
                 }
                 last = Some(row_key.to_vec());
                 ControlFlow::Break(())
             })?;
-            self.look_up(collection, &expected, report)?;
+            self.look_up(collection, &expected, &mut matched, report)?;
             match last {
                 Some(row_key) => range.lower = std::ops::Bound::Excluded(row_key),
-                None => return Ok(()),
+                None => return Ok(matched),
             }
         }
     }
@@ -137,88 +153,100 @@ impl ReadView {
         &self,
         collection: &Collection,
         expected: &ExpectedEntries,
+        matched: &mut MatchedEntries,
         report: &mut ValidationReport,
     ) -> Result<(), EngineError> {
-        let keys: Vec<&[u8]> = expected.keys.iter().map(Vec::as_slice).collect();
-        let mut wrong = Vec::new();
-        self.reader().get_many(space(KeySpace::Index), &keys, &mut |n, types| match types {
-            None => wrong.push((n, "a row's entry is missing")),
-            // Those from before types were noted have none.
-            Some([]) => {}
-            Some(types) if expected.types.get(n).is_some_and(|expected| **expected == *types) => {}
-            Some(_) => wrong.push((n, "an entry has other types than its row")),
-        })?;
-        for (n, why) in wrong {
-            let at = expected.indexes.get(n).copied().flatten();
-            let at = at.and_then(|at| collection.indexes.get(at));
-            let key = keys.get(n).copied().unwrap_or_default();
-            report.add(at.map(AsRef::as_ref), format!("{why}: {key:02x?}"));
+        for chunk in expected.entries.chunks(CHUNK) {
+            let keys: Vec<&[u8]> = chunk.iter().map(|entry| entry.key.as_slice()).collect();
+            self.reader().get_many(space(KeySpace::Index), &keys, &mut |n, stored| {
+                let ExpectedEntry { index, key, types, is_required } = &chunk[n];
+                *matched.entry(*index).or_default() += u64::from(stored.is_some());
+                let why = match stored {
+                    None if *is_required => "a row's entry is missing",
+                    // Those from before types were noted have none.
+                    Some(stored) if !stored.is_empty() && *stored != **types => {
+                        "an entry has other types than its row"
+                    }
+                    _ => return,
+                };
+                let is_arrival = expected.is_arrival(&chunk[n]);
+                let index = collection.index(*index).filter(|_| !is_arrival);
+                report.add(index.map(AsRef::as_ref), format!("{why}: {}", abbreviated(key)));
+            })?;
         }
         Ok(())
     }
 
-    /// Walks the entries of an index: each must be a key of the row it names. Gives their number.
-    fn check_entries(
+    /// Returns the number of entries in an index, and checks that those of a unique index differ.
+    fn count_entries(
+        &self,
+        index: &Index,
+        report: &mut ValidationReport,
+    ) -> Result<u64, EngineError> {
+        let unique = index.spec.unique && index.state == IndexState::Ready;
+        let (mut entries, mut previous) = (0_u64, Vec::new());
+        self.scan_index(index, &Range::ALL, Direction::Forward, &mut |entry| {
+            if unique {
+                if entries > 0 && previous == entry.fields {
+                    let key = abbreviated(entry.fields);
+                    report.add(Some(index), format!("a unique key is there twice: {key}"));
+                }
+                entry.fields.clone_into(&mut previous);
+            }
+            entries += 1;
+            ControlFlow::Continue(())
+        })?;
+        Ok(entries)
+    }
+
+    /// Walks the entries of a damaged index: each must be a key of the row it names.
+    fn find_stray_entries(
         &self,
         collection: &Collection,
         index: &Index,
         member: Option<&PartialIndexTest<'_>>,
         report: &mut ValidationReport,
-    ) -> Result<u64, EngineError> {
-        let mut entries = 0_u64;
-        let mut range = Range::ALL;
-        let mut previous: Option<Vec<u8>> = None;
-        let unique = index.spec.unique && index.state == IndexState::Ready;
-        loop {
-            let mut chunk: Vec<Walked> = Vec::new();
-            self.scan_index(index, &range, Direction::Forward, &mut |entry| {
-                chunk.push(entry.into());
-                if chunk.len() < CHUNK { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            })?;
-            entries = entries.saturating_add(chunk.len() as u64);
-            for Walked { fields, .. } in &chunk {
-                if unique && previous.as_ref() == Some(fields) {
-                    report.add(Some(index), format!("a unique key is there twice: {fields:02x?}"));
-                }
-                previous = Some(fields.clone());
-            }
-            self.check_owners((collection, index), &chunk, member, report)?;
-            match chunk.pop() {
-                Some(last) if chunk.len() + 1 >= CHUNK => {
-                    range.lower = std::ops::Bound::Excluded(last.key);
-                }
-                _ => return Ok(entries),
-            }
-        }
-    }
-
-    fn check_owners(
-        &self,
-        (collection, index): (&Collection, &Index),
-        chunk: &[Walked],
-        member: Option<&PartialIndexTest<'_>>,
-        report: &mut ValidationReport,
     ) -> Result<(), EngineError> {
-        let row_keys: Vec<&[u8]> = chunk.iter().map(|entry| entry.row_key.as_slice()).collect();
-        self.get_rows(index.collection, &row_keys, &mut |n, row| {
-            let Some(Walked { key, fields, row_key }) = chunk.get(n) else { return };
-            let finding = match row {
-                None => "an entry names a row that is not there",
-                Some(row) if !has_key(index, row.doc, fields) => {
-                    "an entry is no key of the row it names"
-                }
-                Some(row) if !is_wanted(index, row.doc, member).unwrap_or(true) => {
-                    "an entry names a row that the index's filter does not want"
-                }
-                Some(row)
-                    if key_of(collection, index, fields, row_key, row).as_ref() != Some(key) =>
-                {
-                    "an entry tells another arrival than the row it names"
-                }
-                Some(_) => return,
-            };
-            report.add(Some(index), format!("{finding}: {fields:02x?} of row {row_key:02x?}"));
-        })
+        let mut range = Range::ALL;
+        // The keys of the row that was examined last: neighbouring entries often name the same one.
+        let mut known: Option<(Vec<u8>, Option<IndexKeys>)> = None;
+        loop {
+            let (mut chunk, mut bytes) = (Vec::<Walked>::new(), 0);
+            self.scan_index(index, &range, Direction::Forward, &mut |entry| {
+                bytes += entry.key.len();
+                chunk.push(entry.into());
+                let is_full = chunk.len() >= CHUNK || bytes >= CHUNK_BYTES;
+                if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+            let row_keys: Vec<&[u8]> = chunk.iter().map(|entry| entry.row_key.as_slice()).collect();
+            self.get_rows(index.collection, &row_keys, &mut |n, row| {
+                let Walked { key, fields, row_key } = &chunk[n];
+                let mut has_key = |doc| {
+                    known.take_if(|(known, _)| known != row_key);
+                    let generate = || KeyGenerator::new(doc, row_key.len()).keys(index).ok();
+                    let (_, keys) = known.get_or_insert_with(|| (row_key.clone(), generate()));
+                    keys.as_ref().is_some_and(|keys| keys.contains(fields))
+                };
+                let finding = match row {
+                    None => "an entry names a row that is not there",
+                    Some(row) if !has_key(row.doc) => "an entry is no key of the row it names",
+                    Some(row) if is_wanted(index, row.doc, member) == Some(false) => {
+                        "an entry names a row that the index's filter does not want"
+                    }
+                    Some(row)
+                        if key_of(collection, index, fields, row_key, row).as_ref()
+                            != Some(key) =>
+                    {
+                        "an entry tells another arrival than the row it names"
+                    }
+                    Some(_) => return,
+                };
+                let (fields, row_key) = (abbreviated(fields), abbreviated(row_key));
+                report.add(Some(index), format!("{finding}: {fields} of row {row_key}"));
+            })?;
+            let Some(last) = chunk.pop() else { return Ok(()) };
+            range.lower = std::ops::Bound::Excluded(last.key);
+        }
     }
 }
 
@@ -231,42 +259,42 @@ fn check_row(
     expected: &mut ExpectedEntries,
 ) {
     let Some(row) = Row::decode(value) else {
-        report.add(None, format!("row {row_key:02x?} cannot be read"));
+        report.add(None, format!("row {} cannot be read", abbreviated(row_key)));
         return;
     };
     report.counts.add(row.doc.as_bytes().len());
     if !is_document(row.doc.as_bytes()) {
-        report.add(None, format!("row {row_key:02x?} is not valid BSON"));
+        report.add(None, format!("row {} is not valid BSON", abbreviated(row_key)));
     }
     let by_id = collection.layout == crate::Layout::ById;
     if by_id && collection.row_key(row.doc, row.revision) != row_key {
-        report.add(None, format!("row {row_key:02x?} has the _id of another row"));
+        report.add(None, format!("row {} has the _id of another row", abbreviated(row_key)));
     }
     if !expected.add_arrival(collection, row_key, row) {
         report.counts.unnoted = report.counts.unnoted.saturating_add(1);
     }
-    for (place, index) in collection.indexes.iter().enumerate() {
-        let wanted = is_wanted(index, row.doc, member).unwrap_or(false);
-        if !wanted || index.state != IndexState::Ready || index.place != IndexPlace::Entries {
-            continue;
-        }
-        let Ok(keys) = keys_of(index, row.doc) else {
-            report.add(Some(index), format!("row {row_key:02x?} cannot be indexed"));
+    let mut generator = KeyGenerator::new(row.doc, row_key.len());
+    for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
+        let (keys, wanted) = (generator.keys(index), is_wanted(index, row.doc, member));
+        let is_required = wanted == Some(true) && index.state == IndexState::Ready;
+        let Some(keys) = keys.ok().filter(|_| wanted != Some(false)) else {
+            if is_required {
+                report.add(Some(index), format!("row {} cannot be indexed", abbreviated(row_key)));
+            }
             continue;
         };
-        if keys.multikey() & !index.multikey != 0 {
-            report.add(Some(index), format!("row {row_key:02x?} has an array, the index says no"));
+        if is_required && keys.multikey() & !index.multikey != 0 {
+            report.add(
+                Some(index),
+                format!("row {} has an array, the index says no", abbreviated(row_key)),
+            );
         }
         for fields in keys.iter() {
             if let Some(entry) = key_of(collection, index, fields, row_key, row) {
-                expected.push(index.id, Some(place), &entry, keys.types());
+                expected.push(index.id, &entry, keys.types(), is_required);
             }
         }
     }
-}
-
-fn has_key(index: &Index, doc: RawDoc<'_>, fields: &[u8]) -> bool {
-    keys_of(index, doc).is_ok_and(|keys| keys.contains(fields))
 }
 
 /// Whether the index should hold the document; `None` when that cannot be told without its filter.

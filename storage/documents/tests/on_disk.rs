@@ -120,7 +120,6 @@ fn a_copy_survives_a_power_cut_whole_or_says_that_it_is_not() {
     assert_eq!(cut.completeness(), Completeness::Whole);
     assert_eq!(cut.durable().unwrap(), applied.index);
     apply(&cut, vec![Effect::DropCollection { id: COLLECTION }]);
-    assert_eq!(cut.refused_effects(), 0);
     assert_eq!(cut.state_hash().unwrap(), source.state_hash().unwrap());
     assert_eq!(cut.applied().index, LogIndex(applied.index.0 + 1));
 }

@@ -1,9 +1,8 @@
 //! GeoJSON, as far as MongoDB reads it.
 
 use crate::sphere::{SpherePart, SphereShape};
-use crate::{FlatPoint, GeometryError, Result};
+use crate::{FlatPoint, GeometryBudget, GeometryError, Result};
 use quire_bson::{RawDoc, RawValue};
-use std::cell::Cell;
 
 /// The system in which a polygon is what lies to the left of its border, however large that is.
 const STRICT_WINDING: &str = "urn:x-mongodb:crs:strictwinding:EPSG:4326";
@@ -11,34 +10,10 @@ const STRICT_WINDING: &str = "urn:x-mongodb:crs:strictwinding:EPSG:4326";
 /// The names of the usual system, where a polygon is the smaller side of its border.
 const USUAL: &[&str] = &["urn:ogc:def:crs:OGC:1.3:CRS84", "EPSG:4326"];
 
-/// The holes of a polygon are held against all of its vertices and against each other, in one go that nobody can stop.
-/// So many comparisons take some seconds. A thousand holes have room among a quarter of a million vertices, and seven
-/// thousand squares among themselves.
-const COMPARISONS_MAX: usize = 1 << 28;
-
-/// How many of these are left for a shape, whatever it is made of.
-struct Comparisons(Cell<usize>);
-
-impl Comparisons {
-    fn take(&self, rings: &[Vec<FlatPoint>]) -> Result<()> {
-        let vertices: usize = rings.iter().map(Vec::len).sum();
-        let wanted = rings.len().saturating_sub(1).saturating_mul(vertices);
-        let left = self.0.get().checked_sub(wanted);
-        let left = left.ok_or_else(|| GeometryError::new("the polygon has too many holes"))?;
-        self.0.set(left);
-        Ok(())
-    }
-}
-
-/// What a document with a `type` describes.
-pub(crate) fn shape(doc: RawDoc<'_>) -> Result<SphereShape> {
-    part(doc, &Comparisons(Cell::new(COMPARISONS_MAX)))
-}
-
-/// The same in a question, where each of many points has to be an array. Nobody asked that of documents when the first
+/// The shape in a question, where each of many points has to be an array. Nobody asked that of documents when the first
 /// were stored: other rules for them, and their entries would be left in indexes when they change.
 pub(crate) fn asked_shape(doc: RawDoc<'_>) -> Result<SphereShape> {
-    let shape = shape(doc)?;
+    let shape = shape(doc, &GeometryBudget::default())?;
     check_points(doc)?;
     Ok(shape)
 }
@@ -65,13 +40,14 @@ fn has_document(coordinates: RawValue<'_>) -> bool {
     }
 }
 
-fn part(doc: RawDoc<'_>, comparisons: &Comparisons) -> Result<SphereShape> {
+/// What a document with a `type` describes.
+pub(crate) fn shape(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
     let kind = doc.get("type").and_then(RawValue::as_str);
     let Some(kind) = kind else {
         return Err(GeometryError::new("GeoJSON needs a \"type\" that is a string"));
     };
     if kind == "GeometryCollection" {
-        return collection(doc, comparisons);
+        return collection(doc, budget);
     }
     let is_strict = has_strict_winding(doc)?;
     if is_strict && kind != "Polygon" {
@@ -82,12 +58,16 @@ fn part(doc: RawDoc<'_>, comparisons: &Comparisons) -> Result<SphereShape> {
     let coordinates = doc.get("coordinates").unwrap_or(RawValue::Null);
     let parts = match kind {
         "Point" => vec![SpherePart::point(point(coordinates)?)?],
-        "LineString" => vec![SpherePart::line(&points(coordinates)?)?],
-        "Polygon" if is_strict => return SphereShape::strict_polygon(&rings(coordinates)?),
-        "Polygon" => vec![polygon(coordinates, comparisons)?],
+        "LineString" => vec![line(coordinates, budget)?],
+        "Polygon" if is_strict => {
+            let rings = rings(coordinates)?;
+            budget.charge_polygon(&rings)?;
+            return SphereShape::strict_polygon(&rings);
+        }
+        "Polygon" => vec![polygon(coordinates, budget)?],
         "MultiPoint" => each(coordinates, |item| SpherePart::point(point(item)?))?,
-        "MultiLineString" => each(coordinates, |item| SpherePart::line(&points(item)?))?,
-        "MultiPolygon" => each(coordinates, |item| polygon(item, comparisons))?,
+        "MultiLineString" => each(coordinates, |item| line(item, budget))?,
+        "MultiPolygon" => each(coordinates, |item| polygon(item, budget))?,
         _ => return Err(GeometryError::new(format!("unknown GeoJSON type: {kind}"))),
     };
     Ok(SphereShape::of(parts))
@@ -113,7 +93,7 @@ pub(crate) fn out_of_bounds(point: FlatPoint) -> GeometryError {
     ))
 }
 
-fn collection(doc: RawDoc<'_>, comparisons: &Comparisons) -> Result<SphereShape> {
+fn collection(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
     let Some(RawValue::Array(geometries)) = doc.get("geometries") else {
         return Err(GeometryError::new("GeometryCollection geometries must be an array"));
     };
@@ -125,7 +105,7 @@ fn collection(doc: RawDoc<'_>, comparisons: &Comparisons) -> Result<SphereShape>
         if inner.get("type").and_then(RawValue::as_str) == Some("GeometryCollection") {
             return Err(GeometryError::new("GeometryCollections cannot be nested"));
         }
-        let inner = part(inner, comparisons)?;
+        let inner = shape(inner, budget)?;
         if inner.is_strict() {
             return Err(GeometryError::new("GeometryCollections have no strictly wound polygons"));
         }
@@ -167,9 +147,15 @@ fn point(value: RawValue<'_>) -> Result<FlatPoint> {
     }
 }
 
-fn polygon(value: RawValue<'_>, comparisons: &Comparisons) -> Result<SpherePart> {
+fn line(value: RawValue<'_>, budget: &GeometryBudget) -> Result<SpherePart> {
+    let points = points(value)?;
+    budget.charge_line(&points)?;
+    SpherePart::line(&points)
+}
+
+fn polygon(value: RawValue<'_>, budget: &GeometryBudget) -> Result<SpherePart> {
     let rings = rings(value)?;
-    comparisons.take(&rings)?;
+    budget.charge_polygon(&rings)?;
     SpherePart::polygon(&rings)
 }
 

@@ -10,6 +10,7 @@
 //!
 //! Knows nothing of commands and indexes, and no error code: the words for a client are found above.
 
+mod budget;
 mod cell_check;
 mod cells;
 mod geojson;
@@ -21,6 +22,7 @@ mod sphere;
 #[cfg(test)]
 mod tests;
 
+pub use budget::GeometryBudget;
 pub use cell_check::CellCheck;
 pub use cells::CellRange;
 pub use location::{FlatPoint, Location};

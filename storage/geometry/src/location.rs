@@ -1,6 +1,6 @@
 //! What a document has for a place: a pair of numbers, or GeoJSON.
 
-use crate::{GeometryError, Result, SphereShape, geojson};
+use crate::{GeometryBudget, GeometryError, Result, SphereShape, geojson};
 use quire_bson::{Number, RawDoc, RawValue};
 
 /// A point on the plane; in degrees, with the longitude first, also one on the sphere.
@@ -76,12 +76,23 @@ impl Location {
 
     /// Reads a value of a document.
     pub fn parse(value: RawValue<'_>) -> Result<Location> {
+        Location::parse_within(value, &GeometryBudget::default())
+    }
+
+    /// Returns the cells under which a value is stored in a `2dsphere` index.
+    pub fn index_cells(value: RawValue<'_>, budget: &GeometryBudget) -> Result<Vec<i64>> {
+        let shape = Location::parse_within(value, budget)?.on_sphere()?;
+        budget.charge_coverings(shape.count_lines_and_polygons())?;
+        shape.cells()
+    }
+
+    fn parse_within(value: RawValue<'_>, budget: &GeometryBudget) -> Result<Location> {
         match value {
             RawValue::Array(pair) => FlatPoint::leading(pair).map(Location::Pair),
             RawValue::Document(doc) if doc.nth(0).is_some_and(|it| it.value().is_number()) => {
                 FlatPoint::leading(doc).map(Location::Pair)
             }
-            RawValue::Document(doc) => geojson::shape(doc).map(Location::GeoJson),
+            RawValue::Document(doc) => geojson::shape(doc, budget).map(Location::GeoJson),
             _ => Err(GeometryError::new(format!(
                 "geo element must be an array or object, not {}",
                 value.type_name()

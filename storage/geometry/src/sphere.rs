@@ -6,12 +6,15 @@
 mod covering;
 mod relation;
 
+use crate::budget::FEW_EDGES;
 use crate::geojson::out_of_bounds;
 use crate::{FlatPoint, GeometryError, Result, guarded};
 use s2rst::s1::Angle;
+use s2rst::s2::crossing_edge_query::CrossingType;
 use s2rst::s2::polyline::Polyline;
-use s2rst::s2::shape_util::find_self_intersection;
+use s2rst::s2::shape_util::{find_self_intersection, visit_crossing_edge_pairs};
 use s2rst::s2::{Cap, LatLng, Loop, Point, Polygon};
+use std::ops::ControlFlow;
 
 /// A shape on the sphere: one part, or the several of a GeoJSON multi-geometry or collection.
 #[derive(Debug)]
@@ -80,6 +83,10 @@ impl SphereShape {
     /// Whether something can lie within it.
     pub(crate) fn has_area(&self) -> bool {
         self.parts.iter().any(|part| matches!(part, SpherePart::Polygon(_) | SpherePart::Cap(_)))
+    }
+
+    pub(crate) fn count_lines_and_polygons(&self) -> usize {
+        self.parts.iter().filter(|part| !matches!(part, SpherePart::Point(_))).count()
     }
 
     pub(crate) fn is_circle(&self) -> bool {
@@ -170,11 +177,31 @@ fn check_edges<'v>(mut edges: impl Iterator<Item = (&'v Point, &'v Point)>) -> R
 /// A polygon whose borders neither cross nor touch along an edge.
 fn checked(loops: Vec<Loop>) -> Result<Polygon> {
     let polygon = guarded(|| Polygon::from_loops(loops)).ok_or_else(invalid)?;
+    if guarded(|| has_excessive_crossings(&polygon)) != Some(false) {
+        return Err(GeometryError::new("Polygon isn't valid: its edges cross"));
+    }
     match guarded(|| find_self_intersection(polygon.shape_index())) {
         Some(None) => Ok(polygon),
         Some(Some(error)) => Err(GeometryError::new(format!("Polygon isn't valid: {error}"))),
         None => Err(invalid()),
     }
+}
+
+/// `find_self_intersection` collects all pairs of touching edges before it examines any, which takes
+/// quadratic memory. A valid polygon has only a few such pairs for each edge.
+fn has_excessive_crossings(polygon: &Polygon) -> bool {
+    let index = polygon.shape_index();
+    let edges = index.num_edges();
+    if edges <= FEW_EDGES {
+        return false;
+    }
+    let mut pairs = 0_usize;
+    let flow = visit_crossing_edge_pairs(index, CrossingType::All, &mut |_, _, is_interior| {
+        pairs += 1;
+        let is_excessive = is_interior || pairs > 4 * edges + FEW_EDGES * FEW_EDGES;
+        if is_excessive { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    flow.is_break()
 }
 
 fn invalid() -> GeometryError {

@@ -89,7 +89,7 @@ fn a_shape_has_as_many_holes_as_can_be_compared_in_time() {
     let refusal = |value: &Bson| {
         with(value, |value| Location::parse(value).map(|_| ()).unwrap_err().to_string())
     };
-    let too_many = "the polygon has too many holes";
+    let too_many = "the shape has too many holes";
     assert_eq!(refusal(&geojson("Polygon", with_holes(8000))), too_many);
     // It is no way around that to have them in several polygons.
     let parts = Bson::Array(vec![with_holes(6000); 2]);

@@ -14,14 +14,29 @@ pub struct AppliedPosition {
     pub timestamp: Timestamp,
 }
 
-/// A local failure to apply: the disk, a checksum, an entry this version cannot read. The node stalls
-/// and tries again; it never skips the entry.
+/// A failure to apply the log. The entry is never skipped.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("cannot apply the log: {reason}")]
 pub struct Fatal {
     pub reason: String,
-    /// True when the cause is a full disk, which may pass.
-    pub no_space: bool,
+    pub kind: FatalKind,
+}
+
+/// Whether retrying a failed entry can help.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FatalKind {
+    /// An I/O error, or an entry that only a newer version can read. The member retries.
+    Retryable,
+    /// The disk is full. The member retries.
+    NoSpace,
+    /// The state is damaged or does not match the entry. The member needs another member's state.
+    Corruption,
+}
+
+impl Fatal {
+    pub fn retryable(reason: impl Into<String>) -> Fatal {
+        Fatal { reason: reason.into(), kind: FatalKind::Retryable }
+    }
 }
 
 /// Whether the state can be read and applied to.
@@ -77,7 +92,7 @@ pub trait StateMachine: Send + Sync {
     /// Takes entries as done without carrying out their effects. If there were any, the state is
     /// without data from then on, durably with the position, and nothing is ever applied to it again.
     fn pass(&self, _: &[Entry]) -> Result<(), Fatal> {
-        Err(Fatal { reason: "this state leaves nothing out".to_owned(), no_space: false })
+        Err(Fatal::retryable("this state leaves nothing out"))
     }
 
     /// True when effects were left out: position and configuration hold, and nothing else does. Only
@@ -105,7 +120,7 @@ pub trait StateMachine: Send + Sync {
 
     /// A copy of position and configuration alone, which makes a state without data.
     fn export_position(&self) -> Result<Box<dyn SnapshotExport>, Fatal> {
-        Err(Fatal { reason: "this state leaves nothing out".to_owned(), no_space: false })
+        Err(Fatal::retryable("this state leaves nothing out"))
     }
 
     /// Durably marks the state as partial and drops everything in it; `applied()` is zero from now

@@ -421,7 +421,7 @@ impl LogStore for SegmentLog {
         if kept == log_end.last.0 && !writer.tail_unknown {
             return Ok(());
         }
-        log_end.last = (kept, self.term(kept)?.unwrap_or_default());
+        log_end.last = (kept, self.required_term(kept)?);
         let commit = log_end.mark.hard_state.commit;
         log_end.mark.hard_state.commit = commit.min(kept);
         // What is acknowledged is known; what failed stays behind the end of its segment.

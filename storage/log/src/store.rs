@@ -48,6 +48,11 @@ pub trait LogStore: Send + Sync {
     /// entry.
     fn term(&self, index: LogIndex) -> Result<Option<Term>, LogError>;
 
+    /// [`LogStore::term`] for an index that must be in the log.
+    fn required_term(&self, index: LogIndex) -> Result<Term, LogError> {
+        self.term(index)?.ok_or_else(|| LogError::Corruption(format!("entry {index} has no term")))
+    }
+
     /// Entries of `range` in order, as many as fit into `bytes_max`, at least one when there is one.
     fn read(&self, range: RangeInclusive<u64>, bytes_max: usize) -> Result<Vec<Entry>, LogError>;
 

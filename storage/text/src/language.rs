@@ -30,6 +30,10 @@ const fn known(
     KnownLanguage { name, code, stems, stop_list, stop_words: OnceLock::new() }
 }
 
+/// Longer words are not stemmed. No language has such words, and the stemmers take time that is
+/// quadratic in the length of a word.
+const STEMMED_BYTES_MAX: usize = 512;
+
 const NONE: &str = "none";
 const ENGLISH: &str = "english";
 
@@ -94,7 +98,9 @@ impl TextLanguage {
 
     /// What a word has in common with its other forms.
     pub(crate) fn stem(self, word: &str) -> Cow<'_, str> {
-        let Some(known) = self.0 else { return Cow::Borrowed(word) };
+        let Some(known) = self.0.filter(|_| word.len() <= STEMMED_BYTES_MAX) else {
+            return Cow::Borrowed(word);
+        };
         // Stemmers are generated code that cuts texts to pieces. Should a word ever defeat one, every
         // member makes the same of that word, and none goes down by it again and again.
         let stem = catch_unwind(|| Stemmer::new(known.stems).stem(word));
@@ -168,6 +174,13 @@ mod tests {
         ] {
             assert_eq!(language(name).stem(word), stem, "{name}: {word}");
         }
+    }
+
+    #[test]
+    fn very_long_words_are_not_stemmed() {
+        let word = |length: usize| "a".repeat(length) + "cakes";
+        assert_ne!(language("en").stem(&word(100)), word(100));
+        assert_eq!(language("en").stem(&word(1000)), word(1000));
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(crate) fn apply(times: u32) -> Result<(), String> {
         follower
             .apply((0..EFFECTS).map(|row| row_of(&template, first + i64::from(row))).collect())?;
     }
-    follower.end()
+    Ok(())
 }
 
 /// What a follower does for an update of a long document.
@@ -48,7 +48,7 @@ pub(crate) fn apply_update(times: u32) -> Result<(), String> {
             row: UpdatedRow::Patched { seen: Timestamp(seen), bytes, id: id.clone(), made: None },
         }])?;
     }
-    follower.end()
+    Ok(())
 }
 
 /// A state over an engine in memory with one collection, to which entries are applied.
@@ -84,13 +84,6 @@ impl Follower {
         };
         self.next += 1;
         self.documents.apply(&[entry]).map_err(|fatal| fatal.reason)
-    }
-
-    fn end(self) -> Result<(), String> {
-        match self.documents.refused_effects() {
-            0 => Ok(()),
-            refused => Err(format!("{refused} effects were refused")),
-        }
     }
 }
 

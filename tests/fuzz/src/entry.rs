@@ -4,7 +4,7 @@
 use crate::inputs::{Choices, create_index, effect, layout};
 use crate::state::{create_collection, engine, next_entry, open};
 use quire_documents::{Documents, Effect, Effects};
-use quire_log::{Bytes, Entry, StateMachine};
+use quire_log::{Bytes, Entry, FatalKind, StateMachine};
 
 /// Checks one input.
 pub(crate) fn check(input: &[u8]) {
@@ -58,8 +58,10 @@ fn check_bytes(payload: &[u8]) {
     let payload = Bytes::copy_from_slice(payload);
     let entry = Entry { payload: payload.clone(), ..next_entry(&documents, Vec::new()) };
     let applied = documents.apply(&[entry]);
-    assert_eq!(applied.is_ok(), Effects::decode(&payload).is_ok());
-    if applied.is_ok() {
+    // Effects that can be read but do not match the empty state are corruption.
+    let was_read = applied.err().is_none_or(|error| error.kind == FatalKind::Corruption);
+    assert_eq!(was_read, Effects::decode(&payload).is_ok());
+    if was_read {
         assert_decoded(&payload);
     }
 }

@@ -7,8 +7,8 @@ use crate::checks::Checks;
 use parking_lot::Mutex;
 use quire_documents::Documents;
 use quire_log::{
-    AppliedPosition, Completeness, Entry, Fatal, Gap, HardState, LogError, LogIndex, LogStats,
-    LogStore, SnapshotExport, StateMachine, Term, Timestamp,
+    AppliedPosition, Completeness, Entry, Fatal, FatalKind, Gap, HardState, LogError, LogIndex,
+    LogStats, LogStore, SnapshotExport, StateMachine, Term, Timestamp,
 };
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -153,7 +153,15 @@ impl StateMachine for WatchedState {
                 continue;
             }
             self.checks.lock().applying(self.node, part);
-            self.below.apply(part)?;
+            self.below.apply(part).inspect_err(|error| {
+                // The member would resynchronise and so hide that an effect did not match its state.
+                if error.kind == FatalKind::Corruption {
+                    self.checks.lock().note(Err(format!(
+                        "effects did not fit the state of {}: {error}",
+                        self.node
+                    )));
+                }
+            })?;
             if last.index.0 % COMPARED_EVERY == 0 {
                 self.checks.lock().state(self.node, &self.documents);
             }

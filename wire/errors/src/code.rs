@@ -380,6 +380,7 @@ codes! {
     ServerlessConflict = 366,
     UserWritesBlocked = 371,
     StreamProcessorWorkerOutOfMemory = 383,
+    TransactionTooLargeForCache = 388,
     ReauthenticationRequired = 391,
     QueryRejectedBySettings = 411,
     AdmissionQueueOverflow = 433,

@@ -81,16 +81,20 @@ impl LogView {
         }
     }
 
-    /// The entry's time, of those that are kept and of the one before them.
-    pub(super) fn time_of(&self, index: u64) -> Timestamp {
+    /// The timestamp of an entry that is kept or was applied last; zero if the log no longer has it.
+    pub(super) fn time_of(&self, index: u64) -> Result<Timestamp, LogError> {
         if let Some(entry) = self.recent(index) {
-            return entry.timestamp;
+            return Ok(entry.timestamp);
         }
         if self.applied.index.0 == index {
-            return self.applied.timestamp;
+            return Ok(self.applied.timestamp);
         }
-        let read = self.log.read(index..=index, 1).ok();
-        read.and_then(|entries| entries.first().map(|entry| entry.timestamp)).unwrap_or_default()
+        if index < self.log.first_index().0 {
+            return Ok(Timestamp::ZERO);
+        }
+        let entry = self.log.read(index..=index, 1)?.pop();
+        let missing = || LogError::Corruption(format!("entry {index} is missing"));
+        entry.map(|entry| entry.timestamp).ok_or_else(missing)
     }
 
     fn recent(&self, index: u64) -> Option<&Entry> {

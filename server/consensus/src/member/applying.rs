@@ -1,8 +1,8 @@
 //! Committed entries on their way into the state.
 //!
 //! Owns their order and their bounds: what does not fit into memory is read from the log again. An
-//! entry that cannot be applied is tried again with every tick and never skipped; the member goes on
-//! voting and replicating meanwhile.
+//! entry that cannot be applied is never skipped. It is tried again with every tick, unless the cause is
+//! corruption (`resync`); the member goes on voting and replicating meanwhile.
 
 use super::logging::payload_bytes;
 use super::{Member, SettledWork};
@@ -10,7 +10,7 @@ use crate::message::{Message, Transport};
 use crate::options::Start;
 use crate::proposal::{Lost, LostCause};
 use crate::{Membership, Role};
-use quire_log::{AppliedPosition, Entry, EntryKind, Fatal, LogIndex};
+use quire_log::{AppliedPosition, Entry, EntryKind, Fatal, FatalKind, LogIndex};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -84,7 +84,8 @@ impl Member {
     /// Applies what is committed, as much as one turn should take.
     pub(super) fn apply(&mut self, transport: &dyn Transport, settled: &mut SettledWork) {
         let (mut bytes, mut entries) = (0_usize, 0_usize);
-        while !self.partial && !self.halted && self.has_more_to_apply() {
+        while !self.partial && !self.halted && self.corruption.is_none() && self.has_more_to_apply()
+        {
             if bytes > TURN_BYTES_MAX || entries > TURN_ENTRIES_MAX {
                 settled.more = true;
                 break;
@@ -93,14 +94,16 @@ impl Member {
                 Ok(step) => step,
                 Err(fatal) => return self.apply_failed(&fatal, settled),
             };
-            if step.is_empty() {
-                break;
-            }
+            let Some(last) = step.last().map(|entry| entry.index) else { break };
             let (step_bytes, weight) = (payload_bytes(&step), self.machine.weight(&step));
             bytes = bytes.saturating_add(weight);
             entries = entries.saturating_add(step.len());
             self.meter.begin_step(weight);
             if let Err(fatal) = self.apply_step(&step) {
+                if fatal.kind == FatalKind::Corruption {
+                    self.apply_failures.succeeded();
+                    return self.stop_applying(fatal, last, settled);
+                }
                 self.backlog.failed = step;
                 return self.apply_failed(&fatal, settled);
             }
@@ -160,8 +163,7 @@ impl Member {
                 return Ok(Vec::new());
             }
             let read = self.log.read(next.0..=last.0, STEP_BYTES_MAX);
-            let read =
-                read.map_err(|error| Fatal { reason: error.to_string(), no_space: false })?;
+            let read = read.map_err(|error| Fatal::retryable(error.to_string()))?;
             self.backlog.extend(read);
         }
         Ok(self.backlog.step(next, due))
@@ -170,9 +172,8 @@ impl Member {
     fn apply_step(&mut self, step: &[Entry]) -> Result<(), Fatal> {
         let configuration = match step {
             [Entry { kind: EntryKind::Configuration, payload, .. }] => {
-                Some(Arc::new(Membership::decode(payload).ok_or_else(|| Fatal {
-                    reason: "this version cannot read the configuration in the log".to_owned(),
-                    no_space: false,
+                Some(Arc::new(Membership::decode(payload).ok_or_else(|| {
+                    Fatal::retryable("this version cannot read the configuration in the log")
                 })?))
             }
             _ => None,
@@ -212,7 +213,7 @@ impl Member {
         self.failure = Some(fatal.clone().into());
         let cause = match self.start {
             Start::InSet => LostCause::Stalled,
-            Start::Alone => LostCause::Unapplied { no_space: fatal.no_space },
+            Start::Alone => LostCause::Unapplied { no_space: fatal.kind == FatalKind::NoSpace },
         };
         self.answer_committed(Lost { cause }, settled);
     }

@@ -9,7 +9,7 @@ use crate::Membership;
 use crate::incarnation::{first_term, incarnation_of};
 use crate::message::{Consensus, ConsensusKind};
 use crate::recovery::RecoveryError;
-use quire_log::{Entry, HardState, LogError, LogIndex, Term};
+use quire_log::{Entry, Fatal, FatalKind, HardState, LogError, LogIndex, Term};
 use std::sync::Arc;
 
 /// Bytes of entries handed over for keeping at once.
@@ -27,6 +27,10 @@ impl Member {
     pub fn force(&mut self) -> Result<(), RecoveryError> {
         if self.partial {
             return Err(RecoveryError::Partial);
+        }
+        if let Some(corruption) = &self.corruption {
+            let reason = corruption.reason.to_string();
+            return Err(Fatal { reason, kind: FatalKind::Corruption }.into());
         }
         // What it lacks nobody will send.
         self.log.set_gap(None)?;

@@ -51,6 +51,9 @@ impl Member {
     }
 
     fn write(&mut self, work: &CoreWork) -> Result<(), LogError> {
+        if let Some(error) = &work.unstamped {
+            return Err(error.clone());
+        }
         if work.entries.is_empty() && work.hard_state.is_none() {
             return Ok(());
         }

@@ -32,6 +32,7 @@ impl Member {
     /// True while proposals can be taken.
     pub fn is_writable(&self) -> bool {
         !self.halted
+            && self.corruption.is_none()
             && self.trouble.is_none()
             && self.core.leads_in_full()
             && !self.core.is_handing_over()
@@ -141,6 +142,9 @@ impl Member {
     fn refusal(&self) -> LostCause {
         if self.halted {
             return LostCause::Failed;
+        }
+        if self.corruption.is_some() && self.start == Start::Alone {
+            return LostCause::Corrupt;
         }
         if self.trouble.is_some() && self.start == Start::Alone {
             return LostCause::NoSpace;

@@ -61,6 +61,10 @@ struct SnapshotSend {
 }
 
 impl SnapshotSends {
+    pub(super) fn is_sending(&self) -> bool {
+        !self.by_peer.is_empty()
+    }
+
     /// Sends something with the copies, when the member settles.
     pub(super) fn send(&mut self, to: u64, message: Message) {
         self.outbox.push((to, message));
@@ -122,6 +126,9 @@ impl Member {
         let begun = self.machine.begin_install();
         // One that failed may have dropped the state all the same.
         self.partial |= self.machine.completeness() != Completeness::Whole;
+        if self.partial {
+            self.corruption = None;
+        }
         self.set_candidacy(self.candidacy);
         match begun {
             Ok(()) => self.install = Some(SnapshotInstall::new(from)),
@@ -157,6 +164,8 @@ impl Member {
             | Message::Progress { .. }
             | Message::WhereAreYou { .. }
             | Message::HereIAm { .. }
+            | Message::ResyncRequest { .. }
+            | Message::ResyncGrant { .. }
             | Message::Gossip(_) => {}
         }
     }
@@ -193,7 +202,10 @@ impl Member {
 
     fn begin_send(&mut self, peer: u64) -> Option<()> {
         let full = self.sends.by_peer.len() >= SENDS_MAX;
-        if self.partial || (full && !self.sends.by_peer.contains_key(&peer)) {
+        if self.partial
+            || self.corruption.is_some()
+            || (full && !self.sends.by_peer.contains_key(&peer))
+        {
             return None;
         }
         let to_witness = self.witnesses.contains(&peer);

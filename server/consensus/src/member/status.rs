@@ -30,6 +30,8 @@ pub struct MemberView {
     pub contradicted: bool,
     /// Committed entries cannot be applied at the moment.
     pub stalled: bool,
+    /// Why a committed entry can never be applied to this state, which must be replaced.
+    pub corruption: Option<Arc<str>>,
     /// The log failed for good.
     pub halted: bool,
     /// The other members, as the leader sees them.
@@ -95,6 +97,7 @@ impl Member {
         let stalled = self.stalled_ticks > STALLED_AFTER;
         let arriving = self.arriving();
         let (missing, contradicted) = (self.missing(), self.contradiction.is_some());
+        let corruption = self.corruption.as_ref().map(|corruption| corruption.reason.clone());
         let now = &mut self.view;
         let membership_changed = !Arc::ptr_eq(&now.membership, self.core.membership());
         let same = now.role == role
@@ -105,6 +108,7 @@ impl Member {
             && now.arriving == arriving
             && (now.missing, now.contradicted) == (missing, contradicted)
             && now.stalled == stalled
+            && now.corruption == corruption
             && now.halted == self.halted
             && now.node == self.node
             && !membership_changed;
@@ -114,7 +118,7 @@ impl Member {
         now.node = self.node;
         (now.role, now.term, now.leader, now.writable) = (role, term, leader, writable);
         (now.partial, now.arriving, now.stalled) = (self.partial, arriving, stalled);
-        now.halted = self.halted;
+        (now.halted, now.corruption) = (self.halted, corruption);
         (now.missing, now.contradicted) = (missing, contradicted);
         if membership_changed {
             now.membership = self.core.membership().clone();

@@ -21,6 +21,8 @@ const COPY_DONE: u8 = 6;
 const GOSSIP: u8 = 7;
 const WHERE_ARE_YOU: u8 = 8;
 const HERE_I_AM: u8 = 9;
+const RESYNC_REQUEST: u8 = 10;
+const RESYNC_GRANT: u8 = 11;
 
 const KINDS: [(ConsensusKind, u8); 10] = [
     (ConsensusKind::Append, 1),
@@ -78,6 +80,14 @@ impl Message {
                 out.push(COPY_DONE);
                 put(&mut out, *token);
             }
+            Message::ResyncRequest { through } => {
+                out.push(RESYNC_REQUEST);
+                put(&mut out, through.0);
+            }
+            Message::ResyncGrant { through } => {
+                out.push(RESYNC_GRANT);
+                put(&mut out, through.0);
+            }
             Message::WhereAreYou { token } => {
                 out.push(WHERE_ARE_YOU);
                 put(&mut out, *token);
@@ -113,6 +123,8 @@ impl Message {
             }
             COPY_REFUSED => Message::CopyRefused { token: input.number()? },
             COPY_DONE => Message::CopyDone { token: input.number()? },
+            RESYNC_REQUEST => Message::ResyncRequest { through: LogIndex(input.number()?) },
+            RESYNC_GRANT => Message::ResyncGrant { through: LogIndex(input.number()?) },
             WHERE_ARE_YOU => Message::WhereAreYou { token: input.number()? },
             HERE_I_AM => {
                 let (token, term) = (input.number()?, Term(input.number()?));
@@ -277,6 +289,8 @@ mod tests {
                 Message::CopyChunk { token: 1, sequence: 2, last: true, chunk: vec![1, 2] },
                 Message::CopyRefused { token: 3 },
                 Message::CopyDone { token: 4 },
+                Message::ResyncRequest { through: LogIndex(7) },
+                Message::ResyncGrant { through: LogIndex(8) },
                 Message::WhereAreYou { token: 5 },
                 Message::HereIAm {
                     token: 6,

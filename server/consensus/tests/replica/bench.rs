@@ -83,7 +83,7 @@ impl StateMachine for EntryLedger {
         self.attempts.fetch_add(1, Ordering::SeqCst);
         let fails = |left: u32| left.checked_sub(1);
         if self.failures.fetch_update(Ordering::SeqCst, Ordering::SeqCst, fails).is_ok() {
-            return Err(Fatal { reason: "planned".to_owned(), no_space: false });
+            return Err(Fatal::retryable("planned"));
         }
         assert_eq!(entries.first().map(|entry| entry.index), Some(self.applied().index.next()));
         let name = std::thread::current().name().unwrap_or_default().to_owned();
@@ -140,7 +140,7 @@ impl StateMachine for EntryLedger {
 
 /// The only voter has nobody to copy from or to.
 fn uncopied() -> Fatal {
-    Fatal { reason: "the ledger is not copied".to_owned(), no_space: false }
+    Fatal::retryable("the ledger is not copied")
 }
 
 /// No test here fills a segment.

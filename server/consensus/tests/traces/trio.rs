@@ -34,7 +34,7 @@ impl StateMachine for Counter {
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
         let commands = entries.iter().filter(|entry| entry.kind == EntryKind::Effects).count();
         if commands > 0 && self.explodes.load(Ordering::SeqCst) {
-            return Err(Fatal { reason: "rigged".to_owned(), no_space: false });
+            return Err(Fatal::retryable("rigged"));
         }
         let mut applied = self.applied.lock();
         for Entry { index, term, timestamp, .. } in entries {
@@ -81,7 +81,7 @@ impl StateMachine for Counter {
 
 /// The log is never shortened here, so nobody needs a copy.
 fn uncopied() -> Fatal {
-    Fatal { reason: "the counter is not copied".to_owned(), no_space: false }
+    Fatal::retryable("the counter is not copied")
 }
 
 /// What was sent and not delivered yet, oldest first.

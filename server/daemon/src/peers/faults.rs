@@ -75,6 +75,8 @@ fn kind_of(message: &Message) -> PeerMessage {
         Message::CopyFetch { .. }
         | Message::CopyChunk { .. }
         | Message::CopyRefused { .. }
+        | Message::ResyncRequest { .. }
+        | Message::ResyncGrant { .. }
         | Message::CopyDone { .. } => return PeerMessage::Copy,
         Message::WhereAreYou { .. } | Message::HereIAm { .. } => return PeerMessage::Vote,
         Message::Gossip(_) => return PeerMessage::Gossip,

@@ -61,6 +61,8 @@ pub enum BatchMode {
 pub struct PreparedWrites<'a> {
     pub(super) collection: &'a Collection,
     pub(super) changes: Vec<PreparedChange>,
+    /// How many changes follow that do not fit into the same entry.
+    pub(super) deferred: usize,
 }
 
 /// What goes into the log together.
@@ -96,6 +98,9 @@ pub enum ChangeVerdict {
     Unindexable(CommandError),
     /// Another change of the batch failed.
     Skipped,
+    /// The entry was full, so this change and all later ones were not examined. The caller must submit
+    /// them again. The first change of a batch is never deferred.
+    Deferred,
 }
 
 /// Why a batch could not be looked at.
@@ -138,6 +143,8 @@ pub struct PlannedEntry {
     /// Keys up to which capped collections have no rows once this has its place.
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
     pub(super) changes_catalog: bool,
+    /// The cost of the index entries that it adds and removes.
+    pub(crate) key_cost: usize,
 }
 
 /// A batch that is being looked at.
@@ -147,6 +154,7 @@ pub(super) struct Draft {
     pub(super) effects: Vec<Effect>,
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
     pub(super) leaves_surplus: bool,
+    pub(super) key_cost: usize,
 }
 
 impl<'a> PreparedWrites<'a> {
@@ -159,9 +167,10 @@ impl<'a> PreparedWrites<'a> {
         left_out_from: LeftOutFrom,
     ) -> Result<PreparedWrites<'a>> {
         let rules = rules_of(collection)?;
+        let count = changes.len();
         let mut changes = unique::prepare(collection, &rules, changes, left_out_from)?;
         unique::look_for_rows(read, read_at, collection, &mut changes)?;
-        Ok(PreparedWrites { collection, changes })
+        Ok(PreparedWrites { collection, deferred: count - changes.len(), changes })
     }
 
     pub fn collection(&self) -> &'a Collection {
@@ -209,7 +218,14 @@ impl Draft {
         // Behind them comes what is recorded of a numbered command.
         let effects = Vec::with_capacity(changes.saturating_add(1));
         let verdicts = Vec::with_capacity(changes);
-        Draft { now_millis, verdicts, effects, evicted: Vec::new(), leaves_surplus: false }
+        Draft {
+            now_millis,
+            verdicts,
+            effects,
+            evicted: Vec::new(),
+            leaves_surplus: false,
+            key_cost: 0,
+        }
     }
 
     /// The last verdict is why none of so many changes is carried out.

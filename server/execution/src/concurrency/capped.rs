@@ -14,6 +14,7 @@ use quire_documents::{
     Range, ReadView, Row, UpdatedRow,
 };
 use quire_errors::Result;
+use quire_query::interruption::supervised;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -92,13 +93,6 @@ struct Oldest {
     is_part: bool,
 }
 
-impl Oldest {
-    /// The key of the last one, if nothing is left up to it.
-    fn through(&self) -> Option<Vec<u8>> {
-        self.rows.last().filter(|_| !self.leaves_one).map(|(row_key, _)| row_key.clone())
-    }
-}
-
 /// What is too much in a capped collection, to be read by whoever brings it back within its bounds.
 pub struct Surplus {
     excess: Excess,
@@ -151,18 +145,28 @@ impl ConcurrencyControl {
         first: usize,
         draft: &mut Draft,
     ) -> Result<(), BatchRefusal> {
-        let own = draft.effects.get(first..).unwrap_or_default();
+        let own = &draft.effects[first..];
         if !own.iter().any(|effect| matches!(effect, Effect::InsertRow { .. })) {
             return Ok(());
         }
         let Some(excess) = self.excess(view, collection)? else { return Ok(()) };
-        let oldest = self.oldest(view, collection, excess.after(own, collection.keeps_images()))?;
-        draft.leaves_surplus |= oldest.is_part;
-        draft.evicted.extend(oldest.through().map(|through| (collection.id, through)));
-        let delete = |(row_key, seen)| RowChange::Delete { row_key, seen };
-        let changes = oldest.rows.into_iter().map(delete).collect();
+        let mut oldest =
+            self.oldest(view, collection, excess.after(own, collection.keeps_images()))?;
+        let rows = std::mem::take(&mut oldest.rows);
+        let count = rows.len();
+        let changes =
+            rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
         let rules = rules_of(collection)?;
-        for change in unique::prepare(collection, &rules, changes, LeftOutFrom::WITH_OTHERS)? {
+        // Other writers wait for the sequencer's lock, so this thread must not be suspended.
+        let prepare = || unique::prepare(collection, &rules, changes, LeftOutFrom::WITH_OTHERS);
+        let changes = supervised(&mut None, prepare)?;
+        draft.leaves_surplus |= oldest.is_part || changes.len() < count;
+        if !oldest.leaves_one {
+            let through = changes.last().and_then(|last| last.row_key.clone());
+            draft.evicted.extend(through.map(|through| (collection.id, through)));
+        }
+        for change in changes {
+            draft.key_cost += change.key_cost;
             draft.effects.extend(change.image(collection));
             let revision = self.next_timestamp(draft.now_millis);
             let (accepted, effect) = change.into_effect(collection, revision);

@@ -81,7 +81,6 @@ impl Primary {
             entry.parts.iter().for_each(|(time, part)| self.apply_one(*time, part));
             self.apply_one(entry.timestamp, &entry.effects);
         }
-        assert_eq!(self.documents.refused_effects(), 0);
     }
 
     fn apply_one(&self, timestamp: Timestamp, effects: &Effects) {
@@ -156,6 +155,7 @@ fn names(verdicts: &[ChangeVerdict]) -> Vec<&'static str> {
         ChangeVerdict::Duplicate(_) => "duplicate",
         ChangeVerdict::Unindexable(_) => "unindexable",
         ChangeVerdict::Skipped => "skipped",
+        ChangeVerdict::Deferred => "deferred",
     };
     verdicts.iter().map(name).collect()
 }

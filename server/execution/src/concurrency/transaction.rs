@@ -19,10 +19,10 @@ use super::{ChangeVerdict, ConcurrencyControl, Lookup, RowChange, arrivals};
 use crate::known::rules_of;
 use crate::local_failure;
 use quire_documents::{
-    Catalog, Collection, CollectionId, Effect, Layout, LeftOutFrom, Namespace, ReadView,
-    SessionKey, UncommittedState,
+    Catalog, Collection, CollectionId, Effect, KEY_COST_MAX, Layout, LeftOutFrom, Namespace,
+    ReadView, SessionKey, UncommittedState,
 };
-use quire_errors::Result;
+use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,6 +35,10 @@ const CHANGE_BYTES: usize = 512;
 
 /// So many changes are left for whoever looks: each lookup of a row goes through them.
 const UNREAD_MAX: usize = 64;
+
+/// The most that the index entries of a transaction may cost, because all of them are applied in one
+/// batch. It equals the cost of the most expensive update of a single document.
+const TRANSACTION_KEY_COST_MAX: usize = 2 * KEY_COST_MAX;
 
 /// See the module.
 pub struct Transaction {
@@ -63,6 +67,8 @@ pub struct Transaction {
     log_bytes: usize,
     /// What its commit keeps beside these until it is applied.
     left_out_bytes: usize,
+    /// The cost of the index entries that its changes add and remove.
+    key_cost: usize,
     left_out_from: LeftOutFrom,
 }
 
@@ -144,6 +150,18 @@ impl Transaction {
         self.log_bytes.saturating_add(self.left_out_bytes)
     }
 
+    /// Fails if its index entries cost more than `room`, or more than any transaction's may.
+    pub fn check_key_cost(&self, room: usize) -> Result<()> {
+        let limit = room.min(TRANSACTION_KEY_COST_MAX);
+        if self.key_cost <= limit {
+            return Ok(());
+        }
+        let message = format!(
+            "the transaction changes more than {limit} bytes of index entries; split it into smaller transactions"
+        );
+        Err(CommandError::new(Code::TransactionTooLargeForCache, message))
+    }
+
     /// About how many bytes it keeps.
     pub fn bytes(&self) -> usize {
         let changes = self.changes.len().saturating_mul(CHANGE_BYTES);
@@ -194,7 +212,27 @@ impl Transaction {
             // What comes in from now on has to keep to its new indexes.
             self.written.remove(&collection);
         }
+        let last = effects.last().and_then(Effect::collection);
         self.made.extend(effects);
+        last.map_or(Ok(()), |collection| self.recheck_changes(collection))
+    }
+
+    /// The commit creates indexes before it writes rows. So documents that the transaction inserted and
+    /// deleted before it created an index must fit into that index too.
+    fn recheck_changes(&mut self, id: CollectionId) -> Result<()> {
+        let Some(collection) = self.catalog().collection(id).cloned() else { return Ok(()) };
+        for n in 0..self.changes.len() {
+            if self.changes[n].collection.id != id {
+                continue;
+            }
+            let mut change = self.changes[n].change.clone();
+            change.key_cost = 0;
+            change.note_new_keys(&collection)?;
+            change.unindexable.map_or(Ok(()), Err)?;
+            // Once for adding its entries, and once for removing them.
+            self.key_cost += 2 * change.key_cost;
+            self.check_key_cost(usize::MAX)?;
+        }
         Ok(())
     }
 
@@ -215,10 +253,11 @@ impl Transaction {
             let holds = matches!(verdict, ChangeVerdict::Accepted);
             verdicts.push(verdict);
             if !holds {
+                verdicts.resize(count, ChangeVerdict::Skipped);
                 break;
             }
         }
-        verdicts.resize(count, ChangeVerdict::Skipped);
+        verdicts.resize(count, ChangeVerdict::Deferred);
         Ok(verdicts)
     }
 
@@ -230,6 +269,8 @@ impl Transaction {
         if let Some(error) = change.unindexable.take() {
             return Ok(ChangeVerdict::Unindexable(error));
         }
+        self.key_cost += change.key_cost;
+        self.check_key_cost(usize::MAX)?;
         if change.takes_keys()
             && let Some(error) = unique::taken_in(&self.view()?, collection, &change)?
         {
@@ -316,6 +357,7 @@ impl ConcurrencyControl {
             last: MADE_UP,
             log_bytes: 0,
             left_out_bytes: 0,
+            key_cost: 0,
             left_out_from,
         }
     }

@@ -1,16 +1,17 @@
 //! Unique values, and what has to be known of a change before the lock is taken.
 
 use super::pending::AcceptedChange;
-use super::{ConcurrencyControl, CurrentRow, RowChange};
+use super::{ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_AIM, RowChange};
 use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{
     Collection, CollectionId, Direction, Effect, Index, IndexId, IndexKeys, IndexPlace, KeyError,
-    Layout, LeftOutFrom, PriorRow, Range, ReadView, RowDifference, TextError, UpdatedRow, id_alone,
-    keys_of, values_of,
+    KeyGenerator, Layout, LeftOutFrom, PriorRow, Range, ReadView, RowDifference, TextError,
+    UpdatedRow, id_alone, values_of,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
+use quire_query::interruption::checkpoint;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -27,16 +28,18 @@ pub(super) struct PreparedChange {
     pub(super) marks_index: bool,
     /// Up to then no row had the key of one that is to be inserted; `None` where that is not known.
     pub(super) absent_at: Option<Timestamp>,
+    /// The cost of the index entries of the old and the new document.
+    pub(super) key_cost: usize,
     doc: Option<Arc<DocBuf>>,
     /// What an update changes of the row that was seen.
     difference: Option<RowDifference>,
     partial: Vec<IndexId>,
-    /// Unique values before and after, the row's own key not among them.
+    /// Unique values before and after, the row's own key not among them. `released` is sorted.
     released: Vec<(IndexId, Vec<u8>)>,
     pub(super) held: Vec<(IndexId, Vec<u8>)>,
 }
 
-/// Computes what has to be known of each change.
+/// Computes what has to be known of the first changes: as many as one log entry may take, and at least one.
 pub(super) fn prepare(
     collection: &Collection,
     rules: &DocumentRules,
@@ -44,8 +47,14 @@ pub(super) fn prepare(
     left_out_from: LeftOutFrom,
 ) -> Result<Vec<PreparedChange>> {
     let mut prepared = Vec::with_capacity(changes.len());
+    let mut key_cost = 0;
     for change in changes {
-        prepared.push(prepare_one(collection, rules, change, left_out_from)?);
+        let change = prepare_one(collection, rules, change, left_out_from)?;
+        key_cost += change.key_cost;
+        prepared.push(change);
+        if key_cost >= ENTRY_KEY_COST_AIM {
+            break;
+        }
     }
     Ok(prepared)
 }
@@ -87,6 +96,7 @@ fn prepare_one(
         absent_at: None,
         unindexable: None,
         marks_index: false,
+        key_cost: 0,
         doc,
         difference,
         partial,
@@ -97,9 +107,8 @@ fn prepare_one(
         Some(seen) => rules.partial_of(seen.doc.as_raw())?,
         None => Vec::new(),
     };
-    for index in collection.indexes.iter().filter(|index| index.place == IndexPlace::Entries) {
-        prepared.note_keys(index, &partial_before);
-    }
+    prepared.note_old_keys(collection, &partial_before)?;
+    prepared.note_new_keys(collection)?;
     Ok(prepared)
 }
 
@@ -116,33 +125,56 @@ impl PreparedChange {
 
     /// The unique values that its row gets and did not have.
     pub(super) fn new_values(&self) -> impl Iterator<Item = &(IndexId, Vec<u8>)> {
-        self.held.iter().filter(|value| !self.released.contains(value))
+        self.held.iter().filter(|value| self.released.binary_search(value).is_err())
     }
 
+    fn key_generator<'d>(&self, doc: &'d DocBuf) -> KeyGenerator<'d> {
+        let row_key_bytes = self.row_key.as_ref().map_or(size_of::<Timestamp>(), Vec::len);
+        KeyGenerator::new(doc.as_raw(), row_key_bytes).interruptible(|| checkpoint().is_ok())
+    }
+
+    /// Notes what removing the old document's entries costs, and the unique values that it releases.
     /// `partial_before` are the partial indexes that the row is in so far.
-    fn note_keys(&mut self, index: &Index, partial_before: &[IndexId]) {
-        let unique = index.spec.unique || index.spec.prepare_unique;
-        let partial = index.spec.partial_filter.is_some();
-        if unique
-            && (!partial || partial_before.contains(&index.id))
-            && let Some(seen) = &self.seen
-            && let Ok(keys) = keys_of(index, seen.doc.as_raw())
-        {
-            self.released.extend(named(index, &keys));
-        }
-        let Some(doc) = &self.doc else { return };
-        if partial && !self.partial.contains(&index.id) {
-            return;
-        }
-        match keys_of(index, doc.as_raw()) {
-            Ok(keys) => {
-                self.marks_index |= keys.multikey() & !index.multikey != 0;
-                if unique {
-                    self.held.extend(named(index, &keys));
+    fn note_old_keys(&mut self, collection: &Collection, partial_before: &[IndexId]) -> Result<()> {
+        let Some(seen) = &self.seen else { return Ok(()) };
+        let mut generator = self.key_generator(&seen.doc);
+        for index in indexes_with_entries(collection) {
+            match generator.keys(index) {
+                Ok(keys) if is_unique(index) && is_member(index, partial_before) => {
+                    self.released.extend(named(index, &keys));
                 }
+                Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
+                // An index that cannot hold the document has no entries for it.
+                Ok(_) | Err(_) => {}
             }
-            Err(error) => self.unindexable = Some(key_error(&error)),
         }
+        self.released.sort_unstable();
+        self.key_cost += generator.cost();
+        Ok(())
+    }
+
+    /// Checks that the new document can be indexed, and notes its cost and its unique values.
+    pub(super) fn note_new_keys(&mut self, collection: &Collection) -> Result<()> {
+        let Some(doc) = &self.doc else { return Ok(()) };
+        let mut generator = self.key_generator(doc);
+        self.held.clear();
+        for index in indexes_with_entries(collection) {
+            // A partial index is charged even if it excludes the document: deleting the document will
+            // generate its keys, because filters are not evaluated when an entry is applied.
+            match generator.keys(index) {
+                Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
+                _ if !is_member(index, &self.partial) => {}
+                Ok(keys) => {
+                    self.marks_index |= keys.multikey() & !index.multikey != 0;
+                    if is_unique(index) {
+                        self.held.extend(named(index, &keys));
+                    }
+                }
+                Err(error) => self.unindexable = Some(key_error(&error)),
+            }
+        }
+        self.key_cost += generator.cost();
+        Ok(())
     }
 
     /// The document that is there, for a collection that keeps it with each change.
@@ -236,6 +268,19 @@ impl PreparedChange {
     }
 }
 
+fn indexes_with_entries(collection: &Collection) -> impl Iterator<Item = &Arc<Index>> {
+    collection.indexes.iter().filter(|index| index.place == IndexPlace::Entries)
+}
+
+fn is_unique(index: &Index) -> bool {
+    index.spec.unique || index.spec.prepare_unique
+}
+
+/// Whether a document that matches the filters of the `partial` indexes belongs in `index`.
+fn is_member(index: &Index, partial: &[IndexId]) -> bool {
+    index.spec.partial_filter.is_none() || partial.contains(&index.id)
+}
+
 fn named<'a>(
     index: &'a Index,
     keys: &'a IndexKeys,
@@ -258,7 +303,12 @@ pub fn key_error(error: &KeyError) -> CommandError {
         KeyError::NoPair(_) => Code::Location(13026),
         KeyError::NoPairs => Code::Location(16804),
         KeyError::PlaceBeyond { .. } => Code::Location(13027),
-        KeyError::TooLarge => Code::Location(17280),
+        KeyError::TooLarge => Code::TransactionTooLargeForCache,
+        // The checkpoint repeats the reason for the interruption.
+        KeyError::Interrupted => match checkpoint() {
+            Err(reason) => return reason,
+            Ok(()) => Code::Interrupted,
+        },
     };
     CommandError::new(code, error.to_string())
 }

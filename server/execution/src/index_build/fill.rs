@@ -1,14 +1,16 @@
 //! Walking the rows of a collection for its new indexes.
 
 use super::building;
-use crate::concurrency::ENTRY_BYTES_AIM;
+use crate::concurrency::ENTRY_KEY_COST_AIM;
 use crate::wait::yield_now;
 use crate::{Sequencer, TimeSlice, Watch, key_error, local_failure, rules_of};
 use quire_documents::{
-    Collection, CollectionId, Direction, Effect, Index, IndexId, Range, ReadView, Row, keys_of,
+    Collection, CollectionId, Direction, Effect, Index, IndexId, IndexPlace, KeyGenerator, Range,
+    ReadView, Row,
 };
 use quire_errors::{CommandError, Result};
 use quire_log::Timestamp;
+use quire_query::interruption::checkpoint;
 use std::ops::{Bound, ControlFlow};
 
 /// Rows of one turn, unless their keys are long.
@@ -32,8 +34,8 @@ struct Chunk {
     unindexable: Option<(Vec<u8>, Timestamp, CommandError)>,
     last: Option<Vec<u8>>,
     rows: usize,
-    /// Of the keys, as often as they stand in the log.
-    bytes: usize,
+    /// The cost of the new entries. It includes the row keys, as often as they stand in the log.
+    key_cost: usize,
     ended: bool,
 }
 
@@ -76,7 +78,7 @@ impl<'a> Filling<'a> {
             unindexable: None,
             last: None,
             rows: 0,
-            bytes: 0,
+            key_cost: 0,
             ended: true,
         };
         let failure = self.read_rows(&view, &collection, &indexes, &mut chunk)?;
@@ -96,13 +98,13 @@ impl<'a> Filling<'a> {
         let mut failure = None;
         view.scan_rows(self.collection, &self.rest, Direction::Forward, &mut |row_key, row| {
             match rules.partial_of(row.doc) {
-                Ok(partial) => chunk.add(indexes, &partial, row_key, row),
+                Ok(partial) => chunk.add(collection, indexes, &partial, row_key, row),
                 Err(error) => failure = Some(error),
             }
             let stop = failure.is_some()
                 || chunk.unindexable.is_some()
                 || chunk.rows >= CHUNK_ROWS
-                || chunk.bytes >= ENTRY_BYTES_AIM
+                || chunk.key_cost >= ENTRY_KEY_COST_AIM
                 || slice.is_over();
             if !stop {
                 return ControlFlow::Continue(());
@@ -121,14 +123,18 @@ impl<'a> Filling<'a> {
         let effects = members.filter(|(_, rows)| !rows.is_empty()).map(|(index, rows)| {
             Effect::IndexRows { collection: self.collection, index: *index, rows }
         });
-        if chunk.bytes >= ENTRY_BYTES_AIM {
+        if chunk.key_cost >= ENTRY_KEY_COST_AIM {
             for effect in effects {
-                self.sequencer.append(vec![effect]).await?;
+                self.sequencer.append_with_cost(vec![effect], chunk.key_cost).await?;
             }
             return Ok(());
         }
         let effects: Vec<Effect> = effects.collect();
-        if effects.is_empty() { Ok(()) } else { self.sequencer.append(effects).await }
+        if effects.is_empty() {
+            Ok(())
+        } else {
+            self.sequencer.append_with_cost(effects, chunk.key_cost).await
+        }
     }
 
     /// Fails the build unless the document was written again since it was read: then its writer
@@ -155,23 +161,37 @@ impl<'a> Filling<'a> {
 }
 
 impl Chunk {
+    /// Adds a row to the new `indexes` that want it. The indexes before them in the catalogue are charged
+    /// too, because the cost limit is for all entries of a document together.
     fn add(
         &mut self,
+        collection: &Collection,
         indexes: &[std::sync::Arc<Index>],
         partial: &[IndexId],
         row_key: &[u8],
         row: Row<'_>,
     ) {
         self.rows += 1;
-        for (index, members) in indexes.iter().zip(&mut self.members) {
+        let mut generator =
+            KeyGenerator::new(row.doc, row_key.len()).interruptible(|| checkpoint().is_ok());
+        let mut remaining = indexes.len();
+        for index in &collection.indexes {
+            let new = indexes.iter().position(|new| new.id == index.id);
+            if remaining == 0 || index.place != IndexPlace::Entries {
+                continue;
+            }
+            let cost_before = generator.cost();
+            let keys = generator.keys(index);
+            let Some(new) = new else { continue };
+            remaining -= 1;
             if index.spec.partial_filter.is_some() && !partial.contains(&index.id) {
                 continue;
             }
-            match keys_of(index, row.doc) {
+            match keys {
                 Ok(keys) if keys.is_empty() => {}
                 Ok(_) => {
-                    self.bytes = self.bytes.saturating_add(row_key.len());
-                    members.push((row_key.to_vec(), row.revision));
+                    self.key_cost += generator.cost() - cost_before;
+                    self.members[new].push((row_key.to_vec(), row.revision));
                 }
                 Err(error) => {
                     let error = key_error(&error);

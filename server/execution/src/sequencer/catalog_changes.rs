@@ -9,7 +9,7 @@ use crate::commit_deadline::CommitDeadline;
 use crate::concurrency::BatchRefusal;
 use quire_consensus::{Membership, Submitted, Ticket};
 use quire_documents::{Catalog, CollectionId, Effect, IndexId};
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
 use quire_log::Timestamp;
 use quire_query::interruption::supervised;
 
@@ -82,6 +82,10 @@ impl Sequencer {
         if effects.is_empty() {
             return Ok((None, value));
         }
+        // A committed effect that does not fit would stop every member.
+        catalog.check(&effects).map_err(|error| {
+            CommandError::internal(format!("the planned catalogue change is invalid: {error}"))
+        })?;
         state.control.check_unclaimed_by_rows(&effects)?;
         let mut entry = state.control.plan(&catalog, effects, self.clock.now_millis());
         let submitted = self.propose(&mut state.control, &mut entry, None, ProposalPace::AtOnce)?;
@@ -109,10 +113,19 @@ impl Sequencer {
         Ok(ticket)
     }
 
-    /// Proposes effects that need no check, such as a chunk of an index build.
+    /// Proposes effects that need no check.
     pub async fn append(&self, effects: Vec<Effect>) -> Result<()> {
+        self.append_with_cost(effects, 0).await
+    }
+
+    /// [`Sequencer::append`] for effects whose index entries cost `key_cost`.
+    pub(crate) async fn append_with_cost(
+        &self,
+        effects: Vec<Effect>,
+        key_cost: usize,
+    ) -> Result<()> {
         let submitted = loop {
-            match self.propose_unchecked(&effects) {
+            match self.propose_unchecked(&effects, key_cost) {
                 Ok(submitted) => break submitted,
                 Err(BatchRefusal::CatalogBusy { generation }) => {
                     self.applied.changed_since(generation).await;
@@ -124,10 +137,15 @@ impl Sequencer {
         Ok(())
     }
 
-    fn propose_unchecked(&self, effects: &[Effect]) -> Result<Submitted, BatchRefusal> {
+    fn propose_unchecked(
+        &self,
+        effects: &[Effect],
+        key_cost: usize,
+    ) -> Result<Submitted, BatchRefusal> {
         let mut state = self.lock_for_writes()?;
         let (catalog, now) = (self.documents.catalog(), self.clock.now_millis());
         let mut entry = state.control.plan(&catalog, effects.to_vec(), now);
+        entry.key_cost = key_cost;
         self.propose(&mut state.control, &mut entry, None, ProposalPace::AtOnce)
     }
 }

@@ -15,6 +15,8 @@ pub struct Sequenced {
     pub(super) place: BatchPlace,
     /// The pending writes that the verdicts rest on.
     pub(super) rests_on: ProposedPosition,
+    /// Applying its entry takes long.
+    pub(crate) is_expensive: bool,
 }
 
 /// Where a batch is on its way.

@@ -40,6 +40,11 @@ pub fn lost(lost: Lost) -> CommandError {
             "the disk failed: the write is in the log and takes effect when it can be applied; see \
              the server's log",
         ),
+        LostCause::Corrupt => CommandError::new(
+            Code::InterruptedDueToReplStateChange,
+            "this server stopped applying writes because its data is corrupt; the outcome of the write \
+             is unknown, see the server's log",
+        ),
         LostCause::Failed => CommandError::new(
             Code::InternalError,
             "the log failed, the outcome of the write is unknown; see the server's log",

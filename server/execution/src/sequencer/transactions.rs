@@ -98,7 +98,7 @@ impl Sequencer {
                 let submitted = self.propose(&mut state.control, &mut entry, None, pace)?;
                 let place = BatchPlace::Submitted(submitted);
                 let rests_on = state.control.horizon();
-                Ok(Sequenced { verdicts: Vec::new(), place, rests_on })
+                Ok(Sequenced { verdicts: Vec::new(), place, rests_on, is_expensive: false })
             });
             (proposed, state.awaited_no_more(transaction.id()))
         };

@@ -32,11 +32,13 @@ impl CommitBacklog {
         deadline: &CommitDeadline,
         sequenced: Sequenced,
     ) -> Result<Vec<ChangeVerdict>> {
+        // Other clients' writes queue behind these entries, so only one expensive entry may wait.
+        let entries_max = if sequenced.is_expensive { 1 } else { ENTRIES_MAX };
         let verdicts = self.keep(sequenced);
         // Whose deadline has passed leaves it to the log to take no more.
-        if self.waiting.lock().len() > ENTRIES_MAX {
-            self.settle_oldest(sequencer, deadline).await?;
-        }
+        while self.waiting.lock().len() > entries_max
+            && self.settle_oldest(sequencer, deadline).await?
+        {}
         Ok(verdicts)
     }
 

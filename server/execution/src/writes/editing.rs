@@ -229,7 +229,8 @@ async fn attempt(
             Some(ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error)) => {
                 return Err(error);
             }
-            Some(ChangeVerdict::Stale | ChangeVerdict::Skipped) | None => {}
+            Some(ChangeVerdict::Stale | ChangeVerdict::Skipped | ChangeVerdict::Deferred)
+            | None => {}
         }
         writer.watch.check()?;
         (found, matched) = (writer.look_up(collection, &row_key)?, false);
@@ -400,7 +401,7 @@ impl EditAll<'_, '_> {
                 ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
                     return Err(error);
                 }
-                ChangeVerdict::Skipped => again.push_back(candidate),
+                ChangeVerdict::Skipped | ChangeVerdict::Deferred => again.push_back(candidate),
                 ChangeVerdict::Stale => {
                     let found = self.writer.look_up(&self.collection, &candidate.row_key)?;
                     if let Some(backlog) = self.writer.backlog {

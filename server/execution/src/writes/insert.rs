@@ -151,21 +151,25 @@ impl Inserting<'_, '_> {
         if documents.is_empty() || self.is_over() {
             return Ok(());
         }
-        match self.put(&documents).await {
+        let mut rest = documents.as_slice();
+        match self.put(&mut rest).await {
             Ok(()) => Ok(()),
             Err(error) if ends_command(&error) => Err(error),
             Err(error) => {
                 // It would be the same for each of them.
-                let failed = if self.options.ordered { 1 } else { documents.len() };
-                let errors = documents.iter().take(failed);
+                let failed = if self.options.ordered { 1 } else { rest.len() };
+                let errors = rest.iter().take(failed);
                 self.done.errors.extend(errors.map(|(position, _)| (*position, error.clone())));
                 Ok(())
             }
         }
     }
 
-    async fn put(&mut self, documents: &[(usize, Arc<DocBuf>)]) -> Result<()> {
+    /// Inserts documents, in several entries if they are expensive to index. After an error, `rest` holds
+    /// those that were not inserted.
+    async fn put(&mut self, rest: &mut &[(usize, Arc<DocBuf>)]) -> Result<()> {
         loop {
+            let documents = *rest;
             let collection = self.writer.ensured_collection().await?;
             let rules = rules_of(&collection)?;
             let mut positions = Vec::with_capacity(documents.len());
@@ -192,11 +196,19 @@ impl Inserting<'_, '_> {
             match put(self.writer, &collection, changes, ordered, recording).await? {
                 Put::Replan => self.writer.watch.check()?,
                 Put::Done(verdicts) => {
-                    self.note(positions, verdicts);
-                    if !self.is_over() {
-                        self.done.errors.extend(errors);
+                    let deferred = self.note(positions, verdicts);
+                    if self.is_over() {
+                        return Ok(());
                     }
-                    return Ok(());
+                    // Documents from the first deferred one on are checked again in the next round.
+                    errors.retain(|(position, _)| deferred.is_none_or(|first| *position < first));
+                    self.done.errors.extend(errors);
+                    let Some(first) = deferred else { return Ok(()) };
+                    *rest =
+                        &documents[documents.partition_point(|(position, _)| *position < first)..];
+                    self.goes_on = true;
+                    self.writer.watch.check()?;
+                    checkpoint()?;
                 }
             }
         }
@@ -218,7 +230,8 @@ impl Inserting<'_, '_> {
         Ok(RowChange::Insert { doc, partial })
     }
 
-    fn note(&mut self, positions: Vec<usize>, verdicts: Vec<ChangeVerdict>) {
+    /// Returns the position of the first document that was deferred.
+    fn note(&mut self, positions: Vec<usize>, verdicts: Vec<ChangeVerdict>) -> Option<usize> {
         for (position, verdict) in positions.into_iter().zip(verdicts) {
             match verdict {
                 ChangeVerdict::Accepted => self.done.count += 1,
@@ -227,8 +240,10 @@ impl Inserting<'_, '_> {
                 }
                 // An insert saw no row that could be stale; what is skipped follows an error.
                 ChangeVerdict::Stale | ChangeVerdict::Skipped => {}
+                ChangeVerdict::Deferred => return Some(position),
             }
         }
+        None
     }
 }
 

@@ -73,7 +73,8 @@ pub(super) async fn upsert(
             Some(ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error)) => {
                 return Err(error);
             }
-            Some(ChangeVerdict::Stale | ChangeVerdict::Skipped) | None => {}
+            Some(ChangeVerdict::Stale | ChangeVerdict::Skipped | ChangeVerdict::Deferred)
+            | None => {}
         }
     }
 }

@@ -68,7 +68,6 @@ fn what_is_far_too_much_goes_in_steps_and_the_newest_stays() {
     }
     let report = node.documents.view().validate(&node.collection("capped"), None).unwrap();
     assert!(report.is_valid(), "{report:?}");
-    assert_eq!(node.documents.refused_effects(), 0);
 }
 
 #[test]
@@ -106,5 +105,4 @@ fn documents_expire_though_another_collection_takes_no_writes() {
     assert_eq!(left("capped"), [1, 3, 4]);
     node.write("capped", vec![insert(&doc! {"_id": 5})]);
     assert_eq!(left("capped"), [3, 4, 5]);
-    assert_eq!(node.documents.refused_effects(), 0);
 }

@@ -145,7 +145,6 @@ fn check(node: &SequencingNode, possible: &[DocumentsModel]) -> DocumentsModel {
     let entries = node.log.read(first.0..=last.0, usize::MAX).unwrap();
     assert!(entries.windows(2).all(|pair| pair[0].timestamp < pair[1].timestamp));
     assert_eq!(node.documents.applied().index, last);
-    assert_eq!(node.documents.refused_effects(), 0);
     found
 }
 

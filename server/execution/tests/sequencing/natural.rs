@@ -102,7 +102,6 @@ fn check(node: &SequencingNode, expected: &[i32]) {
     let report = view.validate(collection, None).unwrap();
     assert!(report.is_valid(), "{report:?}");
     equal_keys_come_in_natural_order(&view, collection);
-    assert_eq!(node.documents.refused_effects(), 0);
 }
 
 #[test]

@@ -178,5 +178,4 @@ fn every_statement_of_a_hot_row_is_a_part_of_the_record() {
     }
     waiting.into_iter().for_each(|future| drop(block_on(future).unwrap().unwrap()));
     assert_eq!(known(&node), (0..10).collect::<Vec<_>>());
-    assert_eq!(node.documents.refused_effects(), 0);
 }

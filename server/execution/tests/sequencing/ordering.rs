@@ -42,7 +42,6 @@ fn pending_versions_of_a_hot_row_build_on_each_other() {
     }
     waiting.into_iter().for_each(|future| drop(block_on(future).unwrap().unwrap()));
     assert_eq!(node.rows("c"), [doc! {"_id": 1, "n": 5}]);
-    assert_eq!(node.documents.refused_effects(), 0);
 }
 
 #[test]
@@ -226,7 +225,6 @@ fn pending_rows_of_a_capped_collection_go_when_it_is_their_turn() {
     }
     waiting.into_iter().for_each(|future| drop(block_on(future).unwrap().unwrap()));
     assert_eq!(node.rows("capped"), (5..8).map(|n| doc! {"_id": n}).collect::<Vec<_>>());
-    assert_eq!(node.documents.refused_effects(), 0);
 }
 
 #[test]

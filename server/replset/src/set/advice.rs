@@ -7,6 +7,12 @@ use quire_log::Gap;
 
 /// Nothing for a member that needs none.
 pub(super) fn advice(view: &MemberView) -> String {
+    if let Some(reason) = &view.corruption {
+        return format!(
+            "This member cannot apply the log ({reason}). It copies the data from a primary that has \
+             applied the entry. If no member can, see 'A log entry cannot be applied' in the runbook"
+        );
+    }
     if view.contradicted {
         return "The primary has committed another history than this member. It gets a copy of the \
                 primary's data; what its log holds of its own is kept in the directory 'discarded'"

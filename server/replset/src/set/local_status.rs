@@ -84,7 +84,7 @@ impl Inner {
             return MemberState::Startup2;
         }
         let lacks_entries = view.missing.is_some() || view.contradicted;
-        if lacks_entries || view.stalled || self.maintenance > 0 {
+        if lacks_entries || view.stalled || view.corruption.is_some() || self.maintenance > 0 {
             return MemberState::Recovering;
         }
         if view.role == Role::Leader && view.writable && self.may_lead(own) {

@@ -109,11 +109,8 @@ async fn write_batch(
         if changes.is_empty() {
             return Ok(());
         }
-        match sequencer.sequence(&collection, changes, false) {
-            Ok(sequenced) => {
-                sequenced.committed(sequencer).await?;
-                return Ok(());
-            }
+        match sequencer.sequence_all(&collection, changes).await {
+            Ok(_) => return Ok(()),
             Err(BatchRefusal::CatalogChanged) => {}
             Err(BatchRefusal::CatalogBusy { generation }) => {
                 sequencer.applied_signal().changed_since(generation).await;

@@ -10,13 +10,14 @@ use super::{
 };
 use crate::effect::Effect;
 use crate::layers::{KeyLayer, Layers};
-use crate::{CollectionId, IndexId};
+use crate::{CollectionCounts, CollectionId, IndexId};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::{IndexKind, IndexSpec};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Why an effect does not fit the catalogue. A leader that checks before it proposes never causes
-/// one; applying counts them.
+/// one; applying reports it as corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogError {
     #[error("there is no such collection")]
@@ -34,6 +35,22 @@ pub enum CatalogError {
 }
 
 impl Catalog {
+    /// Checks that `effects` can be applied to this catalogue, without changing it.
+    pub fn check(&self, effects: &[Effect]) -> Result<(), CatalogError> {
+        let mut copy = self.clone();
+        effects.iter().try_for_each(|effect| match effect {
+            // Which layers are written, and the counts, do not decide whether saving succeeds.
+            Effect::SaveState { name, collections, free } => {
+                copy.save(name, (collections, *free), &BTreeSet::new(), |_| {
+                    CollectionCounts::default()
+                })
+            }
+            Effect::ForkCollection(forked) => copy.fork(forked).map(drop),
+            Effect::ForgetState { name } => copy.forget_state(name),
+            effect => copy.change(effect),
+        })
+    }
+
     /// Makes the change of an effect; effects on rows and sessions change nothing.
     pub fn change(&mut self, effect: &Effect) -> Result<(), CatalogError> {
         match effect {

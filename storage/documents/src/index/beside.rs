@@ -1,7 +1,7 @@
 //! The values of a document that stand in an index beside what is made of it.
 
 use super::expand::expand_fields;
-use super::{IndexKeys, KeyError};
+use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::RawDoc;
 use quire_keys::{IndexField, IndexSpec, skip_value};
 
@@ -12,11 +12,12 @@ pub(super) fn keys_beside(
     made: impl Fn(usize) -> bool,
     doc: RawDoc<'_>,
     multikey: &mut u32,
+    budget: &mut KeyBudget,
 ) -> Result<IndexKeys, KeyError> {
     let places = || (0..spec.fields.len()).filter(|n| !made(*n));
     let beside: Vec<IndexField> = places().filter_map(|n| spec.fields.get(n)).cloned().collect();
     let mut keys = IndexKeys::default();
-    expand_fields(&beside, &spec.order, doc, &mut keys)?;
+    expand_fields(&beside, &spec.order, doc, &mut keys, budget)?;
     for (_, place) in places().enumerate().filter(|(n, _)| keys.multikey & bit(*n) != 0) {
         *multikey |= bit(place);
     }

@@ -9,8 +9,8 @@
 //! undefined, an array inside an array is a value of its own, and a number in a path names a
 //! position of an array or a field of its elements but never both.
 
-use super::path::{PathEnd, follow, follow_position, split};
-use super::{IndexKeys, KeyError};
+use super::path::{PathEnd, Positional, follow, follow_position, split};
+use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_collation::ValueOrder;
 use quire_keys::{FieldOrder, IndexField, IndexSpec, MISSING_TYPE, encode_field, value_type};
@@ -24,13 +24,6 @@ enum Slot<'d, 'p> {
     Value(RawValue<'d>),
     /// There is none, which has the key of null.
     Missing,
-}
-
-/// What a path finds by naming a position of the array that is being expanded.
-#[derive(Clone, Copy)]
-struct Positional<'d, 'p> {
-    found: Option<PathEnd<'d, 'p>>,
-    nested: bool,
 }
 
 /// The array that the fields have met at one level.
@@ -55,6 +48,7 @@ struct Expansion<'s, 'k> {
     /// A document without any of the fields has no key.
     sparse: bool,
     keys: &'k mut IndexKeys,
+    budget: &'k mut KeyBudget,
     /// The type of the document's `_id`, where types are noted.
     id_type: Option<u8>,
     sought: Option<Sought<'k>>,
@@ -65,9 +59,10 @@ pub(super) fn expand(
     spec: &IndexSpec,
     doc: RawDoc<'_>,
     keys: &mut IndexKeys,
+    budget: &mut KeyBudget,
 ) -> Result<(), KeyError> {
     let id_type = doc.get("_id").map_or(MISSING_TYPE, value_type);
-    Expansion { id_type: Some(id_type), ..Expansion::of(spec, keys) }.run(doc)
+    Expansion { id_type: Some(id_type), ..Expansion::of(spec, keys, budget) }.run(doc)
 }
 
 /// The same for some fields of an index, of which each document has a key.
@@ -76,22 +71,29 @@ pub(super) fn expand_fields(
     order: &ValueOrder,
     doc: RawDoc<'_>,
     keys: &mut IndexKeys,
+    budget: &mut KeyBudget,
 ) -> Result<(), KeyError> {
-    Expansion { fields, order, sparse: false, keys, id_type: None, sought: None }.run(doc)
+    Expansion { fields, order, sparse: false, keys, budget, id_type: None, sought: None }.run(doc)
 }
 
 /// The values from which `doc` has this key, each under its field's path.
 pub(super) fn values(spec: &IndexSpec, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
     let (mut keys, mut values) = (IndexKeys::default(), None);
     let sought = Some(Sought { key, values: &mut values });
-    Expansion { sought, ..Expansion::of(spec, &mut keys) }.run(doc).ok()?;
+    Expansion { sought, ..Expansion::of(spec, &mut keys, &mut KeyBudget::default()) }
+        .run(doc)
+        .ok()?;
     values
 }
 
 impl<'s, 'k> Expansion<'s, 'k> {
-    fn of(spec: &'s IndexSpec, keys: &'k mut IndexKeys) -> Expansion<'s, 'k> {
+    fn of(
+        spec: &'s IndexSpec,
+        keys: &'k mut IndexKeys,
+        budget: &'k mut KeyBudget,
+    ) -> Expansion<'s, 'k> {
         let IndexSpec { fields, order, sparse, .. } = spec;
-        Expansion { fields, order, sparse: *sparse, keys, id_type: None, sought: None }
+        Expansion { fields, order, sparse: *sparse, keys, budget, id_type: None, sought: None }
     }
 }
 
@@ -109,12 +111,13 @@ impl<'d, 's> Expansion<'s, '_> {
         positions: &[Option<Positional<'d, 's>>],
         mut missing: usize,
     ) -> Result<(), KeyError> {
+        self.budget.charge(slots.len())?;
         let mut met: Option<Met<'d, 's>> = None;
         let mut bit = 1_u32;
         for (n, slot) in slots.iter_mut().enumerate() {
             if let Slot::Path(path) = *slot {
                 let position = positions.get(n).copied().flatten();
-                let (found, nested) = next(object, path, position)?;
+                let (found, nested) = next(object, path, position, self.budget)?;
                 match found {
                     None => {
                         *slot = Slot::Missing;
@@ -160,8 +163,7 @@ impl<'d, 's> Expansion<'s, '_> {
         for slot in slots {
             let through = met.fields & bit != 0;
             let position = match slot {
-                Slot::Path(path) if through => follow_position(met.array, path)
-                    .map(|(found, nested)| Positional { found, nested }),
+                Slot::Path(path) if through => follow_position(met.array, path, self.budget)?,
                 _ => None,
             };
             if through && position.is_none() {
@@ -220,6 +222,7 @@ impl<'d, 's> Expansion<'s, '_> {
             Slot::Value(value) => (field, *value),
             Slot::Path(_) | Slot::Elements | Slot::Missing => (field, RawValue::Null),
         });
+        self.budget.before_encoding(order, values.clone().map(|(_, value)| value))?;
         let write = |out: &mut Vec<u8>| {
             for (field, value) in values.clone() {
                 encode_field(out, field.order, order.key(value).value());
@@ -238,7 +241,7 @@ impl<'d, 's> Expansion<'s, '_> {
                 *sought.values = Some(found.finish());
             }
         }
-        self.keys.push(write)?;
+        self.keys.push(self.budget, write)?;
         // Without arrays there is one key. Of several none tells what the document has.
         if let Some(id_type) = self.id_type.filter(|_| self.keys.multikey == 0) {
             let types = slots.iter().map(|slot| match slot {
@@ -256,7 +259,7 @@ impl<'d, 's> Expansion<'s, '_> {
         if self.fields.iter().all(|field| field.order != FieldOrder::Hashed) {
             return Ok(());
         }
-        let first = usize::try_from(fields.trailing_zeros()).unwrap_or(0);
+        let first = fields.trailing_zeros() as usize;
         let path = self.fields.get(first).map_or("", |field| field.path.as_ref());
         let beyond = match slots.get(first) {
             Some(Slot::Path(rest)) => rest.len().saturating_add(1),
@@ -272,12 +275,13 @@ fn next<'d, 'p>(
     object: RawDoc<'d>,
     path: &'p str,
     position: Option<Positional<'d, 'p>>,
+    budget: &mut KeyBudget,
 ) -> Result<(Option<PathEnd<'d, 'p>>, bool), KeyError> {
     let Some(Positional { found, nested }) = position else {
-        return Ok((follow(object, path), false));
+        return Ok((follow(object, path, budget)?, false));
     };
     let (name, _) = split(path);
-    if object.get(name).is_some() {
+    if budget.field(object, name)?.is_some() {
         return Err(KeyError::AmbiguousField { field: name.to_owned() });
     }
     Ok((found, nested))

@@ -1,7 +1,7 @@
 //! Walking a dotted path through documents, up to the first array.
 
+use super::{KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
-use quire_keys::array_position;
 
 /// What stands at the end of a path, or the array that is in its way.
 #[derive(Clone, Copy, Debug)]
@@ -14,38 +14,50 @@ pub(super) struct PathEnd<'d, 'p> {
 }
 
 /// Follows `path` from `doc` on. Stops at an array, which has to be expanded first.
-pub(super) fn follow<'d, 'p>(doc: RawDoc<'d>, path: &'p str) -> Option<PathEnd<'d, 'p>> {
+pub(super) fn follow<'d, 'p>(
+    doc: RawDoc<'d>,
+    path: &'p str,
+    budget: &mut KeyBudget,
+) -> Result<Option<PathEnd<'d, 'p>>, KeyError> {
     let mut doc = doc;
     let mut path = path;
     loop {
         let (name, rest) = split(path);
-        let value = doc.get(name)?;
+        let Some(value) = budget.field(doc, name)? else { return Ok(None) };
         match (value, rest) {
-            (RawValue::Array(_), _) | (_, None) => return Some(PathEnd { name, value, rest }),
+            (RawValue::Array(_), _) | (_, None) => return Ok(Some(PathEnd { name, value, rest })),
             (RawValue::Document(inner), Some(rest)) => {
                 doc = inner;
                 path = rest;
             }
-            _ => return None,
+            _ => return Ok(None),
         }
     }
 }
 
-/// [`follow`] for a path whose first component is a position in `array`. The second result tells
-/// that the element at the position is itself an array.
+/// What a path finds by naming a position of an array.
+#[derive(Clone, Copy)]
+pub(super) struct Positional<'d, 'p> {
+    pub(super) found: Option<PathEnd<'d, 'p>>,
+    /// The element at the position is itself an array.
+    pub(super) nested: bool,
+}
+
+/// [`follow`] for a path whose first component is a position in `array`.
 pub(super) fn follow_position<'d, 'p>(
     array: RawDoc<'d>,
     path: &'p str,
-) -> Option<(Option<PathEnd<'d, 'p>>, bool)> {
+    budget: &mut KeyBudget,
+) -> Result<Option<Positional<'d, 'p>>, KeyError> {
     let (name, rest) = split(path);
-    let value = array.nth(array_position(name)?)?.value();
+    let Some(value) = budget.element(array, name)? else { return Ok(None) };
     let nested = matches!(value, RawValue::Array(_));
     let found = match (value, rest) {
         (RawValue::Array(_), _) | (_, None) => Some(PathEnd { name, value, rest }),
-        (RawValue::Document(inner), Some(rest)) => follow(inner, rest),
+        (RawValue::Document(inner), Some(rest)) => follow(inner, rest, budget)?,
         _ => None,
     };
-    Some((found, nested))
+    Ok(Some(Positional { found, nested }))
 }
 
 /// The first component of a path and what follows it.

@@ -7,14 +7,21 @@
 use super::beside::bit;
 use super::expand::expand_fields;
 use super::path::split;
-use super::{IndexKeys, KEYS_BYTES_MAX, KEYS_MAX, KeyError};
+use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
-use quire_geometry::{FlatPoint, Location, PlaneGrid};
-use quire_keys::{IndexField, IndexSpec, array_position, encode_field};
+use quire_geometry::{FlatPoint, GeometryBudget, Location, PlaneGrid};
+use quire_keys::{IndexField, IndexSpec, encode_field};
 use std::collections::BTreeSet;
 
+/// This many comparisons of a [`GeometryBudget`] cost one unit of a [`KeyBudget`].
+const COMPARISONS_PER_UNIT: usize = 4;
+
+/// Reading this many bytes of coordinates costs one unit.
+const COORDINATE_BYTES_PER_UNIT: usize = 4;
+
 /// Adds the cells of the place that a value is.
-type AddCells<'c> = dyn Fn(RawValue<'_>, &mut BTreeSet<i64>) -> Result<(), KeyError> + 'c;
+pub(super) type AddCells<'c> =
+    dyn Fn(RawValue<'_>, &mut BTreeSet<i64>, &mut KeyBudget) -> Result<(), KeyError> + 'c;
 
 /// Adds the keys of `doc`.
 pub(super) fn add(
@@ -22,14 +29,15 @@ pub(super) fn add(
     cells_of: &AddCells<'_>,
     doc: RawDoc<'_>,
     keys: &mut IndexKeys,
+    budget: &mut KeyBudget,
 ) -> Result<(), KeyError> {
     let (mut parts, mut has_place) = (Vec::with_capacity(spec.fields.len()), false);
     for (n, field) in spec.fields.iter().enumerate() {
         let part = match field.is_place() {
-            true => cells_in(field, cells_of, doc)?,
+            true => cells_in(field, cells_of, doc, budget)?,
             false => {
                 let mut values = IndexKeys::default();
-                expand_fields(std::slice::from_ref(field), &spec.order, doc, &mut values)?;
+                expand_fields(std::slice::from_ref(field), &spec.order, doc, &mut values, budget)?;
                 values.sort();
                 values
             }
@@ -44,20 +52,21 @@ pub(super) fn add(
     if !has_place {
         return Ok(());
     }
-    check_size(&parts)?;
-    let mut begun = vec![Vec::new()];
-    for (part, field) in parts.iter().zip(&spec.fields) {
-        begun = match part.is_empty() {
-            true => begun.into_iter().map(|key| with_null(key, field)).collect(),
-            false => {
-                let extended = |key: &Vec<u8>| -> Vec<Vec<u8>> {
-                    part.iter().map(|end| [key.as_slice(), end].concat()).collect()
-                };
-                begun.iter().flat_map(extended).collect()
-            }
-        };
+    // The Cartesian product of the fields, counted like an odometer so that only one key is held.
+    let mut choices: Vec<Vec<&[u8]>> = parts.iter().map(|part| part.iter().collect()).collect();
+    let nulls: Vec<Vec<u8>> = spec.fields.iter().map(null_key).collect();
+    for (values, null) in choices.iter_mut().zip(&nulls).filter(|(values, _)| values.is_empty()) {
+        values.push(null);
     }
-    begun.iter().try_for_each(|key| keys.push(|out| out.extend_from_slice(key)))
+    let mut chosen = vec![0; choices.len()];
+    loop {
+        let values = choices.iter().zip(&chosen).map(|(values, n)| values[*n]);
+        keys.push(budget, |out| values.for_each(|value| out.extend_from_slice(value)))?;
+        let has_next = |field: &usize| chosen[*field] + 1 < choices[*field].len();
+        let Some(field) = (0..chosen.len()).rev().find(has_next) else { return Ok(()) };
+        chosen[field] += 1;
+        chosen[field + 1..].fill(0);
+    }
 }
 
 /// The cells that a document has in one field.
@@ -65,42 +74,43 @@ fn cells_in(
     field: &IndexField,
     cells_of: &AddCells<'_>,
     doc: RawDoc<'_>,
+    budget: &mut KeyBudget,
 ) -> Result<IndexKeys, KeyError> {
     let (mut cells, mut keys) = (BTreeSet::new(), IndexKeys::default());
-    each_value(doc, &field.path, &mut |value| cells_of(value, &mut cells))?;
+    each_value(doc, &field.path, budget, &mut |value, budget| {
+        if let RawValue::Array(inner) | RawValue::Document(inner) = value {
+            budget.charge(inner.as_bytes().len() / COORDINATE_BYTES_PER_UNIT)?;
+        }
+        cells_of(value, &mut cells, budget)
+    })?;
     for cell in &cells {
-        keys.push(|out| encode_field(out, field.order, RawValue::Int64(*cell)))?;
+        keys.push(budget, |out| encode_field(out, field.order, RawValue::Int64(*cell)))?;
     }
     keys.multikey = u32::from(cells.len() > 1);
     Ok(keys)
 }
 
-/// Refuses the product of long lists before it is made.
-fn check_size(parts: &[IndexKeys]) -> Result<(), KeyError> {
-    let longest = |part: &IndexKeys| part.iter().map(<[u8]>::len).max().unwrap_or(1);
-    let (mut count, mut length) = (1_usize, 0_usize);
-    for part in parts {
-        count = count.saturating_mul(part.len().max(1));
-        length = length.saturating_add(longest(part));
-    }
-    match count > KEYS_MAX || count.saturating_mul(length) > KEYS_BYTES_MAX {
-        true => Err(KeyError::TooLarge),
-        false => Ok(()),
-    }
-}
-
-fn with_null(mut key: Vec<u8>, field: &IndexField) -> Vec<u8> {
+fn null_key(field: &IndexField) -> Vec<u8> {
+    let mut key = Vec::new();
     encode_field(&mut key, field.order, RawValue::Null);
     key
 }
 
 /// The cells of the sphere.
-pub(super) fn on_sphere(value: RawValue<'_>, cells: &mut BTreeSet<i64>) -> Result<(), KeyError> {
+pub(super) fn on_sphere(
+    value: RawValue<'_>,
+    cells: &mut BTreeSet<i64>,
+    budget: &mut KeyBudget,
+) -> Result<(), KeyError> {
     if is_nowhere(value) {
         return Ok(());
     }
-    let shape = Location::parse(value).and_then(Location::on_sphere);
-    cells.extend(shape.and_then(|shape| shape.cells()).map_err(KeyError::NoPlace)?);
+    // One unit more than remains, so that exhausting it also exhausts `budget`.
+    let comparisons = (budget.remaining() + 1) * COMPARISONS_PER_UNIT;
+    let geometry = GeometryBudget::new(comparisons);
+    let found = Location::index_cells(value, &geometry);
+    budget.charge((comparisons - geometry.remaining()) / COMPARISONS_PER_UNIT)?;
+    cells.extend(found.map_err(KeyError::NoPlace)?);
     Ok(())
 }
 
@@ -109,8 +119,10 @@ pub(super) fn on_plane(
     grid: &PlaneGrid,
     value: RawValue<'_>,
     cells: &mut BTreeSet<i64>,
+    budget: &mut KeyBudget,
 ) -> Result<(), KeyError> {
     for pair in pairs(value)? {
+        budget.charge(super::KEY_COST)?;
         let point = FlatPoint::leading(pair).map_err(KeyError::NoPair)?;
         let cell = grid.cell(point).ok_or_else(|| {
             let (low, high) = grid.ends();
@@ -147,32 +159,36 @@ fn is_nowhere(value: RawValue<'_>) -> bool {
     }
 }
 
+type VisitValue<'v, 'd> = dyn FnMut(RawValue<'d>, &mut KeyBudget) -> Result<(), KeyError> + 'v;
+
 /// Shows what a path leads to.
 fn each_value<'d>(
     doc: RawDoc<'d>,
     path: &str,
-    visit: &mut dyn FnMut(RawValue<'d>) -> Result<(), KeyError>,
+    budget: &mut KeyBudget,
+    visit: &mut VisitValue<'_, 'd>,
 ) -> Result<(), KeyError> {
     let (name, rest) = split(path);
-    doc.get(name).map_or(Ok(()), |value| each_behind(value, rest, visit))
+    budget.field(doc, name)?.map_or(Ok(()), |value| each_behind(value, rest, budget, visit))
 }
 
 fn each_behind<'d>(
     value: RawValue<'d>,
     rest: Option<&str>,
-    visit: &mut dyn FnMut(RawValue<'d>) -> Result<(), KeyError>,
+    budget: &mut KeyBudget,
+    visit: &mut VisitValue<'_, 'd>,
 ) -> Result<(), KeyError> {
-    let Some(path) = rest else { return visit(value) };
+    let Some(path) = rest else { return visit(value, budget) };
     match value {
-        RawValue::Document(inner) => each_value(inner, path, visit),
+        RawValue::Document(inner) => each_value(inner, path, budget, visit),
         RawValue::Array(items) => {
             let (name, rest) = split(path);
-            let named = array_position(name).and_then(|position| items.nth(position));
-            if let Some(element) = named {
-                return each_behind(element.value(), rest, visit);
+            if let Some(element) = budget.element(items, name)? {
+                return each_behind(element, rest, budget, visit);
             }
+            budget.charge(items.count())?;
             let mut inner = items.iter().filter_map(|item| item.value().as_document());
-            inner.try_for_each(|inner| each_value(inner, path, visit))
+            inner.try_for_each(|inner| each_value(inner, path, budget, visit))
         }
         _ => Ok(()),
     }
@@ -182,21 +198,13 @@ fn each_behind<'d>(
 mod tests {
     use super::*;
     use quire_bson::{DocBuf, Document, bson, doc};
-    use quire_keys::IndexKind;
 
     /// How many keys a document has, and which fields have several values; or why it has none.
     fn keys(pattern: Document, doc: &Document) -> Result<(usize, u32), KeyError> {
         let spec = doc! { "v": 2, "key": pattern, "name": "test" };
         let spec = IndexSpec::parse(DocBuf::from(&spec)).unwrap();
         let (doc, mut keys) = (DocBuf::from(doc), IndexKeys::default());
-        match &spec.kind {
-            IndexKind::Plane(grid) => {
-                let cells =
-                    |value: RawValue<'_>, cells: &mut BTreeSet<i64>| on_plane(grid, value, cells);
-                add(&spec, &cells, doc.as_raw(), &mut keys)?;
-            }
-            _ => add(&spec, &on_sphere, doc.as_raw(), &mut keys)?,
-        }
+        crate::index::add_keys(&spec, doc.as_raw(), &mut keys, &mut KeyBudget::default())?;
         keys.sort();
         Ok((keys.len(), keys.multikey()))
     }

@@ -3,7 +3,7 @@
 //! The fields beside the words have one value for all of them, so that a search can ask for it too.
 
 use super::path::{PathEnd, follow};
-use super::{IndexKeys, KeyError};
+use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::{FieldOrder, IndexField, IndexSpec, encode_field};
 use quire_text::TextRules;
@@ -14,15 +14,17 @@ pub(super) fn add(
     rules: &TextRules,
     doc: RawDoc<'_>,
     keys: &mut IndexKeys,
+    budget: &mut KeyBudget,
 ) -> Result<(), KeyError> {
-    let words = spec.fields.iter().position(|field| field.order == FieldOrder::Words);
-    let words = words.unwrap_or_default();
-    let (before, rest) = spec.fields.split_at(words);
+    let words = spec.fields.iter().take_while(|field| field.order != FieldOrder::Words).count();
+    let before = encoded(spec.fields.iter().take(words), doc, budget)?;
     // Behind the words stands the field of what they count.
-    let after = rest.get(2..).unwrap_or_default();
-    let (before, after) = (encoded(before, doc)?, encoded(after, doc)?);
+    let after = encoded(spec.fields.iter().skip(words + 2), doc, budget)?;
+    // Tokenising is linear in the document, but each field is also compared with the weighted paths.
+    let passes = 1 + spec.document.as_bytes().len() / 4096;
+    budget.charge(doc.as_bytes().len().saturating_mul(passes))?;
     for (word, score) in rules.scores(doc)? {
-        keys.push(|out| {
+        keys.push(budget, |out| {
             out.extend_from_slice(&before);
             encode_field(out, FieldOrder::Words, RawValue::String(&word));
             encode_field(out, FieldOrder::Ascending, RawValue::Double(score));
@@ -32,16 +34,22 @@ pub(super) fn add(
     Ok(())
 }
 
-fn encoded(fields: &[IndexField], doc: RawDoc<'_>) -> Result<Vec<u8>, KeyError> {
+fn encoded<'f>(
+    fields: impl Iterator<Item = &'f IndexField>,
+    doc: RawDoc<'_>,
+    budget: &mut KeyBudget,
+) -> Result<Vec<u8>, KeyError> {
     let mut bytes = Vec::new();
     for field in fields {
-        let value = match follow(doc, &field.path) {
+        let value = match follow(doc, &field.path, budget)? {
             Some(PathEnd { value: RawValue::Array(_), .. }) => {
                 return Err(KeyError::ArrayBesideText { path: field.path.to_string() });
             }
             found => found.map_or(RawValue::Null, |found| found.value),
         };
+        let start = bytes.len();
         encode_field(&mut bytes, field.order, value);
+        budget.charge(bytes.len() - start)?;
     }
     Ok(bytes)
 }

@@ -4,7 +4,7 @@
 //! an array that is an element itself are values as they are. Positions are no part of a path.
 
 use super::beside::{bit, keys_beside, split_values};
-use super::{IndexKeys, KEYS_BYTES_MAX, KEYS_MAX, KeyError};
+use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::{FieldOrder, IndexSpec, WildcardScope, encode_field};
 
@@ -14,39 +14,38 @@ pub(super) fn add(
     scope: &WildcardScope,
     doc: RawDoc<'_>,
     keys: &mut IndexKeys,
+    budget: &mut KeyBudget,
 ) -> Result<(), KeyError> {
-    let at = spec.fields.iter().position(|field| field.order == FieldOrder::Paths);
-    let at = at.unwrap_or_default();
-    let mut walk = FieldWalk::new(spec, scope, at + 1);
+    let at = spec.fields.iter().take_while(|field| field.order != FieldOrder::Paths).count();
+    let mut walk = FieldWalk::new(spec, scope, at + 1, budget);
     walk.document(doc)?;
     let FieldWalk { mut entries, has_array, .. } = walk;
     if has_array {
         keys.multikey |= bit(at + 1);
     }
     if spec.fields.len() == 2 {
-        return entries.iter().try_for_each(|entry| keys.push(|out| out.extend_from_slice(entry)));
+        (keys.bytes, keys.spans) = (entries.bytes, entries.spans);
+        return Ok(());
     }
     if entries.is_empty() {
         // A document without any such field is found by the fields beside the wildcard.
-        entries.push(entry("", RawValue::Null, FieldOrder::Ascending));
+        entries.push(budget, |out| encode_entry(out, "", RawValue::Null, FieldOrder::Ascending))?;
     }
-    let others = keys_beside(spec, |n| n == at || n == at + 1, doc, &mut keys.multikey)?;
+    let others = keys_beside(spec, |n| n == at || n == at + 1, doc, &mut keys.multikey, budget)?;
     for other in others.iter() {
         let (before, after) = split_values(other, at);
-        for entry in &entries {
+        for entry in entries.iter() {
             let parts = [before, entry, after];
-            keys.push(|out| parts.iter().for_each(|part| out.extend_from_slice(part)))?;
+            keys.push(budget, |out| parts.iter().for_each(|part| out.extend_from_slice(part)))?;
         }
     }
     Ok(())
 }
 
 /// A path and a value as they stand in an entry.
-fn entry(path: &str, value: RawValue<'_>, order: FieldOrder) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    encode_field(&mut bytes, FieldOrder::Paths, RawValue::String(path));
-    encode_field(&mut bytes, order, value);
-    bytes
+fn encode_entry(out: &mut Vec<u8>, path: &str, value: RawValue<'_>, order: FieldOrder) {
+    encode_field(out, FieldOrder::Paths, RawValue::String(path));
+    encode_field(out, order, value);
 }
 
 struct FieldWalk<'s> {
@@ -55,17 +54,22 @@ struct FieldWalk<'s> {
     /// That of the values.
     order: FieldOrder,
     path: String,
-    entries: Vec<Vec<u8>>,
-    bytes: usize,
+    entries: IndexKeys,
+    budget: &'s mut KeyBudget,
     has_array: bool,
 }
 
 impl<'s> FieldWalk<'s> {
     /// `values` is the place of the values among the fields of the index.
-    fn new(spec: &'s IndexSpec, scope: &'s WildcardScope, values: usize) -> FieldWalk<'s> {
+    fn new(
+        spec: &'s IndexSpec,
+        scope: &'s WildcardScope,
+        values: usize,
+        budget: &'s mut KeyBudget,
+    ) -> FieldWalk<'s> {
         let order = spec.fields.get(values).map_or(FieldOrder::Ascending, |field| field.order);
-        let (path, entries) = (String::new(), Vec::new());
-        FieldWalk { spec, scope, order, path, entries, bytes: 0, has_array: false }
+        let (path, entries) = (String::new(), IndexKeys::default());
+        FieldWalk { spec, scope, order, path, entries, budget, has_array: false }
     }
 
     fn document(&mut self, doc: RawDoc<'_>) -> Result<(), KeyError> {
@@ -75,6 +79,7 @@ impl<'s> FieldWalk<'s> {
                 self.path.push('.');
             }
             self.path.push_str(element.key());
+            self.charge_scope_lookup()?;
             if self.scope.leads_through(&self.path) {
                 self.field(element.value())?;
             }
@@ -100,14 +105,17 @@ impl<'s> FieldWalk<'s> {
     }
 
     fn add(&mut self, value: RawValue<'_>) -> Result<(), KeyError> {
+        self.charge_scope_lookup()?;
         if !self.scope.has(&self.path) {
             return Ok(());
         }
-        let entry = entry(&self.path, self.spec.order.key(value).value(), self.order);
-        self.bytes = self.bytes.saturating_add(entry.len());
-        self.entries.push(entry);
-        // Each element of a long array takes the whole path of its field.
-        let fits = self.bytes <= KEYS_BYTES_MAX && self.entries.len() <= KEYS_MAX;
-        if fits { Ok(()) } else { Err(KeyError::TooLarge) }
+        self.budget.before_encoding(&self.spec.order, [value])?;
+        let (path, value, order) = (&self.path, self.spec.order.key(value), self.order);
+        self.entries.push(self.budget, |out| encode_entry(out, path, value.value(), order))
+    }
+
+    /// A lookup compares the path with every path of the projection.
+    fn charge_scope_lookup(&mut self) -> Result<(), KeyError> {
+        self.budget.charge(1 + self.spec.document.as_bytes().len() / 64)
     }
 }

@@ -99,11 +99,10 @@ pub(super) fn merge(
         full.clear();
         full.extend_from_slice(&own);
         full.extend_from_slice(next);
-        let key = full.get(4..).unwrap_or_default();
+        let key = &full[own.len()..];
         let mut newest = None;
         for walk in &mut walks {
-            if walk.next_key() == Some(key) {
-                let (_, value) = walk.ahead.pop_front().unwrap_or_default();
+            if let Some((_, value)) = walk.ahead.pop_front_if(|(next, _)| next == key) {
                 newest.get_or_insert(value);
             }
         }

@@ -1,8 +1,8 @@
 //! One step of the state machine: effects in, one batch out.
 //!
 //! Owns the changes between what the engine holds and what it will hold, or what a transaction alone shall
-//! see. A later effect of a step sees the rows, counts and catalogue that an earlier one made. Total: an
-//! effect on something that is not there changes nothing and is counted; only the engine can fail.
+//! see. A later effect of a step sees the rows, counts and catalogue that an earlier one made. An
+//! effect that does not match the state is a corruption error, and nothing of the step is written.
 
 mod entries;
 mod recording;
@@ -56,7 +56,6 @@ pub(super) struct Step<'a> {
     configuration: Option<Arc<[u8]>>,
     /// Effects of this step are left out, as none were before.
     left_out: bool,
-    refused: u64,
     /// For a key, kept over the effects of a step.
     key: Vec<u8>,
 }
@@ -69,7 +68,6 @@ pub(super) struct StepOutcome {
     /// What changed; `None` for a collection that is gone.
     pub(super) counts: BTreeMap<CollectionId, Option<CollectionCounts>>,
     pub(super) sessions: WrittenSessions,
-    pub(super) refused: u64,
     /// Users, their roles or the catalogue are others than before.
     pub(super) changes_server_data: bool,
 }
@@ -100,7 +98,6 @@ impl<'a> Step<'a> {
             origin: EntryOrigin::default(),
             configuration: None,
             left_out: false,
-            refused: 0,
             key: Vec::new(),
         }
     }
@@ -115,16 +112,16 @@ impl<'a> Step<'a> {
         self.configuration = payload;
     }
 
-    /// The bytes that it will write so far.
+    /// The approximate memory that its batch takes so far.
     pub(super) fn bytes(&self) -> usize {
-        self.batch.bytes()
+        const RECORD_BYTES: usize = 24;
+        self.batch.bytes() + self.batch.len() * RECORD_BYTES
     }
 
     pub(super) fn apply(&mut self, effect: &Effect) -> Result<(), EngineError> {
         match effect {
             Effect::InsertRow { collection, revision, doc, partial } => {
-                self.insert(*collection, new_row(*revision, doc), partial);
-                Ok(())
+                self.insert(*collection, new_row(*revision, doc), partial)
             }
             Effect::ReplaceRow { collection, row_key, revision, doc, partial, before } => {
                 self.replace(*collection, row_key, new_row(*revision, doc), partial, *before)
@@ -169,10 +166,7 @@ impl<'a> Step<'a> {
             | Effect::CreateIndex { .. }
             | Effect::IndexReady { .. }
             | Effect::DropIndex { .. }
-            | Effect::ModifyIndex { .. } => {
-                self.change_catalog(effect);
-                Ok(())
-            }
+            | Effect::ModifyIndex { .. } => self.change_catalog(effect),
         }
     }
 
@@ -229,9 +223,9 @@ impl<'a> Step<'a> {
         put_applied(&mut self.batch, position);
         let changed = !Arc::ptr_eq(&self.catalog, &self.before);
         let changes_server_data = changed || self.counts.keys().any(|id| self.is_server_data(*id));
-        let Step { batch, catalog, counts, sessions, refused, .. } = self;
+        let Step { batch, catalog, counts, sessions, .. } = self;
         let catalog = changed.then_some(catalog);
-        StepOutcome { batch, catalog, counts, sessions, refused, changes_server_data }
+        StepOutcome { batch, catalog, counts, sessions, changes_server_data }
     }
 
     /// Whether a collection is one in which `admin` keeps what the server goes by.
@@ -240,7 +234,7 @@ impl<'a> Step<'a> {
         found.is_some_and(|namespace| namespace.is_system() && namespace.database() == "admin")
     }
 
-    fn change_catalog(&mut self, effect: &Effect) {
+    fn change_catalog(&mut self, effect: &Effect) -> Result<(), EngineError> {
         let dropped = match effect {
             Effect::DropCollection { id } => Some(*id),
             Effect::RenameCollection { drop_target, .. } => *drop_target,
@@ -249,10 +243,7 @@ impl<'a> Step<'a> {
         let dropped = dropped.and_then(|id| self.catalog.collection(id)).cloned();
         let known = effect.collection().and_then(|id| self.catalog.collection(id));
         let was_noted = known.is_some_and(|collection| collection.arrivals.is_some());
-        if Arc::make_mut(&mut self.catalog).change(effect).is_err() {
-            self.refused = self.refused.saturating_add(1);
-            return;
-        }
+        Arc::make_mut(&mut self.catalog).change(effect).map_err(catalog_mismatch)?;
         self.edited.extend(effect.collection());
         if let Some(dropped) = dropped {
             self.edited.insert(dropped.id);
@@ -269,6 +260,7 @@ impl<'a> Step<'a> {
         if let Effect::DropIndex { index, .. } = effect {
             self.delete_range(KeySpace::Index, &Key::entries_of(index.0));
         }
+        Ok(())
     }
 
     /// Deletes the rows and index entries of a collection that is gone.
@@ -294,20 +286,34 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn count(&mut self, id: CollectionId, change: impl FnOnce(&mut CollectionCounts)) {
+    fn count<T>(&mut self, id: CollectionId, change: impl FnOnce(&mut CollectionCounts) -> T) -> T {
         let before = self.counts_before.get(&id).copied();
         let counts = self.counts.entry(id).or_insert(before);
-        change(counts.get_or_insert_default());
+        change(counts.get_or_insert_default())
     }
 
-    /// The collection of an effect on rows; counts the effect as refused when there is none.
-    fn collection_with_rows(&mut self, id: CollectionId) -> Option<Arc<Collection>> {
-        let found = self.catalog.collection(id).filter(|c| !c.is_view()).cloned();
-        if found.is_none() {
-            self.refused = self.refused.saturating_add(1);
-        }
-        found
+    /// Removes a document of `bytes` bytes from the counts of its collection.
+    fn uncount(&mut self, id: CollectionId, bytes: usize) -> Result<(), EngineError> {
+        let subtracted = self.count(id, |counts| counts.subtract(bytes));
+        subtracted
+            .ok_or_else(|| mismatch(format!("the counts of collection {id} would be negative")))
     }
+
+    /// The collection that an effect on rows refers to.
+    fn collection_with_rows(&self, id: CollectionId) -> Result<Arc<Collection>, EngineError> {
+        let found = self.catalog.collection(id).filter(|c| !c.is_view()).cloned();
+        found.ok_or_else(|| mismatch(format!("collection {id} does not exist")))
+    }
+}
+
+/// The error for an effect that was planned for a different state: either this member has diverged, or
+/// the leader has a bug.
+fn mismatch(why: impl std::fmt::Display) -> EngineError {
+    EngineError::Corruption(format!("an effect does not match the stored data: {why}"))
+}
+
+fn catalog_mismatch(error: crate::CatalogError) -> EngineError {
+    mismatch(format!("a catalogue change failed: {error}"))
 }
 
 /// Whether nothing has to be deleted with a collection. Tests drop thousands of empty ones, and each deleted range is

@@ -13,7 +13,7 @@ use quire_engine::{
     FailedCallEffect as Done, FaultyEngine, KeyRange, MemoryEngine, Read, Space,
 };
 use quire_keys::KeySpace;
-use quire_log::{Entry, EntryKind, LogIndex, StateMachine, Term, Timestamp};
+use quire_log::{Entry, EntryKind, FatalKind, LogIndex, StateMachine, Term, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -150,6 +150,15 @@ fn ids(view: &ReadView) -> Vec<i32> {
     ids
 }
 
+/// Asserts that applying `entry` reports corruption and changes nothing.
+fn assert_corrupt(documents: &Documents, entry: Entry) {
+    let before = (documents.applied(), documents.state_hash().unwrap());
+    let error = documents.apply(std::slice::from_ref(&entry)).unwrap_err();
+    assert_eq!(error.kind, FatalKind::Corruption, "{error}");
+    assert!(error.reason.starts_with(&format!("entry {}: ", entry.index)), "{error}");
+    assert_eq!((documents.applied(), documents.state_hash().unwrap()), before);
+}
+
 fn is_sound(documents: &Documents) {
     let view = documents.view();
     for collection in view.catalog().collections() {
@@ -178,7 +187,6 @@ fn rows_are_inserted_replaced_and_deleted() {
     let key = id_key(&buf(doc! { "_id": 2 }));
     view.get_row(COLLECTION, &key, &mut |row| revision = Some(row.revision)).unwrap();
     assert_eq!(revision, Some(Timestamp(4)));
-    assert_eq!(documents.refused_effects(), 0);
     is_sound(&documents);
 }
 
@@ -196,15 +204,15 @@ fn a_difference_changes_the_row_that_it_was_made_for_and_no_other() {
     // Once more, as if the position had not been written with it; and where there is no row.
     let elsewhere = doc! { "_id": 2 };
     let misplaced =
-        vec![patch((1, first), 2, second.clone()), patch((1, elsewhere.clone()), 3, elsewhere)];
-    documents.apply(&[entry(6, misplaced)]).unwrap();
-    assert_eq!(documents.refused_effects(), 2);
+        [patch((1, first), 2, second.clone()), patch((1, elsewhere.clone()), 3, elsewhere)];
+    for effect in misplaced {
+        assert_corrupt(&documents, entry(6, vec![effect]));
+    }
     assert_eq!(rows(&documents.view()), std::slice::from_ref(&second));
     // The second effect of an entry changes what the first has made.
     let fourth = doc! { "_id": 1, "a": 30 };
     let both = vec![patch((2, second), 4, third.clone()), patch((4, third), 5, fourth.clone())];
-    documents.apply(&[entry(7, both)]).unwrap();
-    assert_eq!(documents.refused_effects(), 2);
+    documents.apply(&[entry(6, both)]).unwrap();
     assert_eq!((rows(&documents.view()), ids(&documents.view())), (vec![fourth], vec![1]));
     is_sound(&documents);
 }
@@ -269,7 +277,7 @@ fn short_entries_that_write_much_take_effect_once() {
         documents.apply(&entries).unwrap_err();
         assert!(documents.applied().index < LogIndex(8));
         documents.apply(&entries).unwrap();
-        assert_eq!((documents.applied().index, documents.refused_effects()), (LogIndex(8), 0));
+        assert_eq!(documents.applied().index, LogIndex(8));
         assert_eq!(rows(&documents.view()), [large(8)]);
         is_sound(&documents);
     }
@@ -361,7 +369,6 @@ fn nothing_is_left_of_a_dropped_collection() {
         assert!(documents.catalog().collection(COLLECTION).is_none());
         let meta = dump(engine.as_ref(), KeySpace::Meta);
         assert!(meta.iter().all(|(key, _)| !key.ends_with(&[0, 0, 0, 1])), "{meta:?}");
-        assert_eq!(documents.refused_effects(), 0);
     }
 }
 
@@ -550,17 +557,48 @@ fn many_rows_are_looked_up_in_the_order_asked_for() {
 }
 
 #[test]
-fn effects_on_what_is_not_there_are_counted_and_change_nothing_else() {
+fn effects_that_do_not_match_the_state_are_corruption() {
     let (_, documents) = applied(vec![
-        insert(1, doc! { "_id": 1 }),
         create(COLLECTION, "c", Layout::ById),
-        delete(1),
-        Effect::IndexRows { collection: COLLECTION, index: INDEX, rows: vec![] },
-        Effect::DropCollection { id: CollectionId(9) },
+        create_index(doc! { "key": { "a": 1, "b": 1 }, "name": "a" }),
     ]);
-    assert_eq!(documents.refused_effects(), 4);
-    assert_eq!(documents.applied().index, LogIndex(5));
+    let (other, partial) = (CollectionId(9), vec![]);
+    let doc = buf(doc! { "_id": 1 }).into();
+    for effect in [
+        Effect::InsertRow { collection: other, revision: Timestamp(1), doc, partial },
+        insert(1, doc! { "_id": 1, "a": [1], "b": [2] }),
+        insert(1, doc! { "_id": "x".repeat(200_000), "a": (0..90_000).collect::<Vec<i32>>() }),
+        replace(1, doc! { "_id": 1 }),
+        delete(1),
+        create(COLLECTION, "c", Layout::ById),
+        Effect::DropCollection { id: other },
+    ] {
+        assert_corrupt(&documents, entry(3, vec![insert(1, doc! { "_id": 7 }), effect]));
+    }
     is_sound(&documents);
+}
+
+#[test]
+fn a_build_chunk_may_follow_the_drop_of_its_index_or_collection() {
+    let chunk = || Effect::IndexRows { collection: COLLECTION, index: INDEX, rows: vec![] };
+    let dropped = Effect::DropCollection { id: COLLECTION };
+    applied(vec![create(COLLECTION, "c", Layout::ById), chunk(), dropped, chunk()]);
+}
+
+#[test]
+fn a_document_that_is_too_expensive_for_unfinished_indexes_is_deleted_at_a_bounded_cost() {
+    let doc = doc! { "_id": 1, "a": "x".repeat(20_000), "b": (0..1_000).collect::<Vec<i32>>() };
+    let building = (0..10).map(|n| Effect::CreateIndex {
+        collection: COLLECTION,
+        id: IndexId(20 + n),
+        spec: buf(doc! { "key": { "a": 1, "b": 1, format!("c{n}"): 1 }, "name": n.to_string() }),
+    });
+    let stored = [create(COLLECTION, "c", Layout::ById), insert(1, doc)];
+    let (engine, documents) = applied(stored.into_iter().chain(building).collect());
+    let counts = documents.counts.lock().clone();
+    let mut step = Step::new(&*engine, documents.catalog(), &counts, 0);
+    step.apply(&delete(1)).unwrap();
+    assert!(step.bytes() <= crate::KEY_COST_MAX, "{}", step.bytes());
 }
 
 #[test]
@@ -611,7 +649,7 @@ fn a_repeated_entry_counts_once_whatever_the_failed_write_has_done() {
             error: EngineError::NoSpace("full".to_owned()),
             effect: done,
         });
-        assert!(documents.apply(&entries[1..2]).unwrap_err().no_space);
+        assert_eq!(documents.apply(&entries[1..2]).unwrap_err().kind, FatalKind::NoSpace);
         assert_eq!(documents.applied().index, LogIndex(1));
         documents.apply(&entries[1..]).unwrap();
         assert_eq!(documents.applied().index, LogIndex(3));

@@ -74,11 +74,7 @@ impl UncommittedState {
         for effect in effects {
             step.apply(effect)?;
         }
-        let StepOutcome { batch, catalog, counts, refused, .. } = step.finish(self.position);
-        if refused > 0 {
-            let what = format!("{refused} effects do not fit the state they were planned for");
-            return Err(EngineError::Corruption(what));
-        }
+        let StepOutcome { batch, catalog, counts, .. } = step.finish(self.position);
         self.rows.write(&batch)?;
         if let Some(changed) = catalog {
             self.catalog = changed;

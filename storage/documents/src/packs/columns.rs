@@ -31,7 +31,7 @@ pub(super) fn write(key_bytes: usize, mut entries: Vec<Vec<u8>>, out: &mut Shape
 }
 
 fn write_column(entries: &[Vec<u8>], place: usize, out: &mut ShapeWriter) {
-    let byte = |entry: &Vec<u8>| entry.get(place).copied().unwrap_or(0);
+    let byte = |entry: &Vec<u8>| entry[place];
     let pairs = entries.iter().zip(entries.iter().skip(1));
     let step = |(before, entry)| byte(entry).wrapping_sub(byte(before)) as i8;
     let steps: Vec<i8> = pairs.map(step).collect();
@@ -108,7 +108,7 @@ pub(super) fn read(
             }
         }
     }
-    for entry in out.get_mut(begin..).unwrap_or_default().chunks_exact_mut(length) {
+    for entry in out[begin..].chunks_exact_mut(length) {
         for (begin, digits) in &whole {
             decimals::restore(entry, *begin, *digits)?;
         }

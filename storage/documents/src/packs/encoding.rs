@@ -50,7 +50,7 @@ impl Pack {
         out.len(shapes.len());
         if shapes.len() > 1 {
             for (key, value) in entries {
-                out.len(numbers.get(&(key.len(), value.len())).copied().unwrap_or(0));
+                out.len(numbers[&(key.len(), value.len())]);
             }
         }
         for ((key_bytes, value_bytes), alike) in shapes {
@@ -115,8 +115,8 @@ impl Pack {
 
     fn at(&self, &(begin, key_bytes, value_bytes): &(usize, usize, usize)) -> KeyValue<'_> {
         let behind = begin + key_bytes + value_bytes;
-        let entry = self.bytes.get(begin..behind).unwrap_or_default();
-        entry.split_at_checked(key_bytes).unwrap_or_default()
+        // `decode` has checked every place against the length of `bytes`.
+        self.bytes[begin..behind].split_at(key_bytes)
     }
 }
 

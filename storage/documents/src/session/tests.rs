@@ -55,7 +55,6 @@ fn applied(effects: Vec<Vec<Effect>>) -> Documents {
     let documents = open(&Arc::new(MemoryEngine::new(KeySpace::ALL.len())));
     documents.apply(&entries).unwrap();
     assert_eq!(documents.state_hash().unwrap(), one_by_one.state_hash().unwrap());
-    assert_eq!(documents.refused_effects(), one_by_one.refused_effects());
     documents
 }
 
@@ -131,12 +130,11 @@ fn a_higher_number_ends_the_record_of_the_one_before_and_leaves_nothing_of_it() 
 }
 
 #[test]
-fn a_lower_number_is_a_leader_s_defect_and_changes_nothing() {
+fn a_session_keeps_the_record_of_its_highest_number() {
     let documents = applied(vec![
         vec![recorded(5, 10, 0, 1, StatementResult::Inserted)],
         vec![recorded(4, 11, 1, 1, StatementResult::Inserted)],
     ]);
-    assert_eq!(documents.refused_effects(), 1);
     assert_eq!(record(&documents.view()).unwrap().number, 5);
 }
 
@@ -156,7 +154,6 @@ fn a_record_is_forgotten_unless_it_was_written_again() {
     let documents = applied(effects);
     assert_eq!(record(&documents.view()), None);
     assert_eq!(keys(&documents), 0, "parts and all");
-    assert_eq!(documents.refused_effects(), 0);
 }
 
 #[test]
@@ -187,7 +184,6 @@ fn what_is_known_of_a_session_is_what_the_store_has() {
     check(Some(7));
     documents.apply(&entries[3..]).unwrap();
     check(None);
-    assert_eq!(documents.refused_effects(), 0);
 }
 
 /// How many keys the sessions take.

@@ -153,7 +153,6 @@ fn a_copy_takes_the_place_of_what_was_there() {
     let next = effects(applied.index.0 + 1, vec![insert(9_000, &doc! { "_id": "next", "a": 1 })]);
     for documents in [&source, &target] {
         documents.apply(std::slice::from_ref(&next)).unwrap();
-        assert_eq!(documents.refused_effects(), 0);
     }
     assert_eq!(hash(&target), hash(&source));
 }

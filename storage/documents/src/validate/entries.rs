@@ -5,33 +5,37 @@ use crate::row::Row;
 use crate::{IndexEntry, IndexId};
 use quire_keys::Key;
 
+/// An entry that a row should have.
+pub(super) struct ExpectedEntry {
+    pub(super) index: IndexId,
+    pub(super) key: Vec<u8>,
+    pub(super) types: Box<[u8]>,
+    /// False while the index is being built, and if its partial filter cannot be evaluated.
+    pub(super) is_required: bool,
+}
+
 /// The entries that a chunk of rows should have.
 pub(super) struct ExpectedEntries {
-    pub(super) keys: Vec<Vec<u8>>,
-    /// The place of the index that each is of; `None` of one in the order of arrival.
-    pub(super) indexes: Vec<Option<usize>>,
-    /// What each of them has to note besides.
-    pub(super) types: Vec<Box<[u8]>>,
+    pub(super) entries: Vec<ExpectedEntry>,
+    /// The approximate memory that they take.
+    pub(super) bytes: usize,
     /// The order of arrival, where that is noted.
     order: Option<Index>,
 }
 
 impl ExpectedEntries {
     pub(super) fn of(collection: &Collection) -> ExpectedEntries {
-        let order = collection.arrival_index();
-        ExpectedEntries { keys: Vec::new(), indexes: Vec::new(), types: Vec::new(), order }
+        ExpectedEntries { entries: Vec::new(), bytes: 0, order: collection.arrival_index() }
     }
 
-    pub(super) fn push(
-        &mut self,
-        index: IndexId,
-        place: Option<usize>,
-        entry: &[u8],
-        types: &[u8],
-    ) {
-        self.keys.push(Key::Index { index: index.0, entry }.encode());
-        self.indexes.push(place);
-        self.types.push(types.into());
+    pub(super) fn push(&mut self, index: IndexId, entry: &[u8], types: &[u8], is_required: bool) {
+        let key = Key::Index { index: index.0, entry }.encode();
+        self.bytes += size_of::<ExpectedEntry>() + key.len();
+        self.entries.push(ExpectedEntry { index, key, types: types.into(), is_required });
+    }
+
+    pub(super) fn is_arrival(&self, entry: &ExpectedEntry) -> bool {
+        self.order.as_ref().is_some_and(|order| order.id == entry.index)
     }
 
     /// Adds the entry in the order of arrival; false for a row that is not noted there.
@@ -44,7 +48,7 @@ impl ExpectedEntries {
         let Some(order) = &self.order else { return true };
         let (id, entry) = (order.id, key_of(collection, order, &[], row_key, row));
         if let Some(entry) = &entry {
-            self.push(id, None, entry, &[]);
+            self.push(id, entry, &[], true);
         }
         entry.is_some()
     }

@@ -14,6 +14,9 @@ const BLOCK_BYTES: usize = 16 << 10;
 /// A lookup walks from the nearest key that is written in full; with values of a kilobyte each step is
 /// a miss of the processor's cache.
 const RESTART_INTERVAL: i32 = 4;
+/// Prefix compression of a file's block index. A key that fills a block is repeated there in full otherwise,
+/// so entries with a long common prefix would need as much memory as they have bytes before compression.
+const INDEX_RESTART_INTERVAL: i32 = 32;
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
 /// Of a memory table's bytes: over ten bits a row from 70 bytes a row on.
 const MEMTABLE_FILTER_PART: f64 = 0.02;
@@ -122,6 +125,9 @@ pub(super) fn space(
     blocks.set_block_cache(cache);
     blocks.set_block_size(BLOCK_BYTES);
     blocks.set_block_restart_interval(RESTART_INTERVAL);
+    if !options.looked_up.contains(&name) {
+        blocks.set_index_block_restart_interval(INDEX_RESTART_INTERVAL);
+    }
     blocks.set_format_version(TABLE_FORMAT);
     blocks.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
     blocks.set_whole_key_filtering(true);

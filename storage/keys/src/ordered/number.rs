@@ -102,7 +102,7 @@ fn write_groups(out: &mut Vec<u8>, double: f64, rest_follows: bool) {
             break;
         }
     }
-    out.extend_from_slice(groups.get(..count).unwrap_or_default());
+    out.extend_from_slice(&groups[..count]);
 }
 
 /// The number that a key begins with, ascending or descending, cut toward zero to a double. `None` where it

@@ -79,7 +79,7 @@ impl Contents {
         let mut is_followed = false;
         while low < high {
             let middle = low + (high - low) / 2;
-            let behind = entries.get(middle..high).unwrap_or_default();
+            let behind = &entries[middle..high];
             match behind.iter().position(FrameLocation::is_dated) {
                 Some(dated) if behind.get(dated).is_some_and(|at| at.time < time) => {
                     low = middle + dated + 1;

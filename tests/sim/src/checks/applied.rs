@@ -41,10 +41,6 @@ impl AppliedAlike {
 
     pub fn state(&mut self, node: u64, documents: &Documents) -> RuleVerdict {
         let AppliedPosition { index, term, .. } = documents.applied();
-        let refused = documents.refused_effects();
-        if refused > 0 {
-            return Err(format!("{refused} effects did not fit the state of {node} at {index}"));
-        }
         // A disk that fails to read says nothing about the state.
         let Ok(hash) = documents.state_hash() else { return Ok(()) };
         let known = *self.states.entry((index, term)).or_insert(hash);

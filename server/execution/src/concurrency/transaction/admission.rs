@@ -204,7 +204,7 @@ impl ConcurrencyControl {
             effects.push(Effect::RecordStatements { session, number, revision, statements });
             self.entry(read.catalog(), effects, now_millis)
         };
-        Ok(PlannedEntry { changes_catalog, ..entry })
+        Ok(PlannedEntry { changes_catalog, key_cost: transaction.key_cost, ..entry })
     }
 
     fn draft_changes(

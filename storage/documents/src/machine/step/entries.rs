@@ -1,36 +1,36 @@
 //! Entries of indexes, and of the order of arrival, which is one without fields.
 
-use super::Step;
+use super::{Step, mismatch};
 use crate::catalog::{Collection, Index};
 use crate::engine_keys::space;
-use crate::index::{IndexKeys, RowReference, keys_of};
+use crate::index::{IndexKeys, KeyGenerator, RowReference};
 use crate::row::Row;
 use crate::{CollectionId, IndexId};
-use quire_bson::RawDoc;
 use quire_engine::EngineError;
 use quire_keys::{Key, KeySpace};
 use quire_log::Timestamp;
 use std::sync::Arc;
 
 impl Step<'_> {
-    /// A chunk of a background build.
+    /// A chunk of a background build. It is conditional by design: the build is not ordered against
+    /// writers or against a drop of the index, so rows and indexes that are gone by now are left out.
     pub(super) fn index_rows(
         &mut self,
         id: CollectionId,
         index: IndexId,
         rows: &[(Vec<u8>, Timestamp)],
     ) -> Result<(), EngineError> {
-        let Some(collection) = self.collection_with_rows(id) else { return Ok(()) };
-        let Some(index) = collection.index(index).filter(|index| index.is_maintained()) else {
-            self.refused = self.refused.saturating_add(1);
-            return Ok(());
-        };
+        let Some(collection) = self.catalog.collection(id).cloned() else { return Ok(()) };
+        let Some(index) = collection.index(index) else { return Ok(()) };
+        if !index.is_maintained() {
+            return Err(mismatch(format!("index {} has no entries", index.spec.name)));
+        }
         for (row_key, expected) in rows {
             let present = self.present(id, row_key)?;
             let row = present.as_deref().and_then(Row::decode);
             if let Some(row) = row.filter(|row| row.revision == *expected) {
-                let keys = usable_keys(index, row.doc);
-                self.note_multikey(index, &keys);
+                let mut generator = KeyGenerator::new(row.doc, row_key.len());
+                let keys = self.new_keys(index, &mut generator, &[index.id])?;
                 let reference = collection.reference(row.arrival, row_key);
                 self.put_entries(index.id, &keys, reference, |_| true);
             }
@@ -39,18 +39,20 @@ impl Step<'_> {
     }
 
     /// The keys to be written for a new document: none when the index's filter does not want it.
-    pub(super) fn wanted_keys(
+    pub(super) fn new_keys(
         &mut self,
         index: &Index,
-        doc: RawDoc<'_>,
+        generator: &mut KeyGenerator<'_>,
         partial: &[IndexId],
-    ) -> IndexKeys {
+    ) -> Result<IndexKeys, EngineError> {
         if index.spec.partial_filter.is_some() && !partial.contains(&index.id) {
-            return IndexKeys::default();
+            return Ok(IndexKeys::default());
         }
-        let keys = usable_keys(index, doc);
+        let keys = generator.keys(index).map_err(|error| {
+            mismatch(format!("index {} cannot hold a document: {error}", index.spec.name))
+        })?;
         self.note_multikey(index, &keys);
-        keys
+        Ok(keys)
     }
 
     fn note_multikey(&mut self, index: &Index, keys: &IndexKeys) {
@@ -136,9 +138,10 @@ impl Step<'_> {
     }
 }
 
-/// The keys of a document that the leader has found fit to be indexed; none if it was not.
-pub(super) fn usable_keys(index: &Index, doc: RawDoc<'_>) -> IndexKeys {
-    keys_of(index, doc).unwrap_or_default()
+/// The keys under which a stored document may have entries. An index that cannot hold the document has
+/// none: its filter excludes the document, or its build has not reached it yet.
+pub(super) fn stored_keys(index: &Index, generator: &mut KeyGenerator<'_>) -> IndexKeys {
+    generator.keys(index).unwrap_or_default()
 }
 
 fn encode_entry(index: IndexId, key: &[u8], reference: RowReference<'_>, out: &mut Vec<u8>) {

@@ -42,8 +42,9 @@ impl<'a> Step<'a> {
         statements: &[Statements],
     ) -> Result<(), EngineError> {
         let before = self.header(session)?;
+        // A session keeps only its highest number, and retries of lower numbers are rejected, so this
+        // record could never be read.
         if before.as_ref().is_some_and(|header| header.number > number) {
-            self.refused = self.refused.saturating_add(1);
             return Ok(());
         }
         let EntryOrigin { term, wall_millis } = self.origin;

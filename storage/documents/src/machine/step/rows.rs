@@ -1,11 +1,11 @@
 //! Rows that come, change and go, with their entries in the indexes.
 
-use super::Step;
-use super::entries::usable_keys;
+use super::entries::stored_keys;
+use super::{Step, mismatch};
 use crate::catalog::{Collection, IndexState};
 use crate::effect::PriorRow;
 use crate::engine_keys::space;
-use crate::index::IndexKeys;
+use crate::index::KeyGenerator;
 use crate::row::Row;
 use crate::{CollectionId, IndexId};
 use quire_bson::{DocBuf, difference};
@@ -51,17 +51,24 @@ impl WrittenRows {
 }
 
 impl Step<'_> {
-    pub(super) fn insert(&mut self, id: CollectionId, row: Row<'_>, partial: &[IndexId]) {
-        let Some(collection) = self.collection_with_rows(id) else { return };
+    pub(super) fn insert(
+        &mut self,
+        id: CollectionId,
+        row: Row<'_>,
+        partial: &[IndexId],
+    ) -> Result<(), EngineError> {
+        let collection = self.collection_with_rows(id)?;
         let row_key = collection.row_key(row.doc, row.revision);
         self.count(id, |counts| counts.add(row.doc.as_bytes().len()));
+        let mut generator = KeyGenerator::new(row.doc, row_key.len());
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
-            let keys = self.wanted_keys(index, row.doc, partial);
+            let keys = self.new_keys(index, &mut generator, partial)?;
             let reference = collection.reference(row.arrival, &row_key);
             self.put_entries(index.id, &keys, reference, |_| true);
         }
         self.note_arrival(&collection, row.arrival, &row_key);
         self.put_row(id, &row_key, row);
+        Ok(())
     }
 
     /// `new` is the row as if it had arrived now.
@@ -73,29 +80,22 @@ impl Step<'_> {
         partial: &[IndexId],
         before: Option<PriorRow>,
     ) -> Result<(), EngineError> {
-        let Some(collection) = self.collection_with_rows(id) else { return Ok(()) };
+        let collection = self.collection_with_rows(id)?;
         if let Some(PriorRow { bytes, arrival }) = before.filter(|_| !has_entries(&collection)) {
-            self.count(id, |counts| {
-                counts.subtract(bytes);
-                counts.add(new.doc.as_bytes().len());
-            });
+            self.uncount(id, bytes)?;
+            self.count(id, |counts| counts.add(new.doc.as_bytes().len()));
             self.put_row(id, row_key, Row { arrival, ..new });
             return Ok(());
         }
         let present = self.present(id, row_key)?;
-        let old = present.as_deref().and_then(Row::decode);
-        let row = Row { arrival: old.map_or(new.arrival, |old| old.arrival), ..new };
-        if old.is_none() {
-            self.refused = self.refused.saturating_add(1);
-            self.note_arrival(&collection, row.arrival, row_key);
-        }
-        self.exchange(&collection, row_key, (old, row), partial);
+        let old = required_row(&collection, row_key, present.as_deref())?;
+        let row = Row { arrival: old.arrival, ..new };
+        self.exchange(&collection, row_key, (old, row), partial)?;
         self.put_row(id, row_key, row);
         Ok(())
     }
 
-    /// Makes the new document of the one that is there. A row of any other revision is not the one that
-    /// the leader saw, and stays.
+    /// Applies a difference to the stored row, which must have the revision that the leader read.
     pub(super) fn patch(
         &mut self,
         id: CollectionId,
@@ -103,19 +103,19 @@ impl Step<'_> {
         patch: &Patch<'_>,
         partial: &[IndexId],
     ) -> Result<(), EngineError> {
-        let Some(collection) = self.collection_with_rows(id) else { return Ok(()) };
+        let collection = self.collection_with_rows(id)?;
         let present = self.present(id, row_key)?;
-        let old = present.as_deref().and_then(Row::decode).filter(|old| old.revision == patch.seen);
-        let made = old.and_then(|old| {
-            let doc = difference::apply(old.doc, patch.difference.as_raw()).ok()?;
-            (doc.as_bytes().len() == patch.bytes).then_some((old, doc))
-        });
-        let Some((old, doc)) = made else {
-            self.refused = self.refused.saturating_add(1);
-            return Ok(());
-        };
+        let old = required_row(&collection, row_key, present.as_deref())?;
+        if old.revision != patch.seen {
+            let why = format!("has revision {:?}, expected {:?}", old.revision, patch.seen);
+            return Err(row_mismatch(&collection, row_key, &why));
+        }
+        let doc = difference::apply(old.doc, patch.difference.as_raw()).ok();
+        let doc = doc.filter(|doc| doc.as_bytes().len() == patch.bytes).ok_or_else(|| {
+            row_mismatch(&collection, row_key, "differs from the one that the leader updated")
+        })?;
         let row = Row { revision: patch.revision, arrival: old.arrival, doc: doc.as_raw() };
-        self.exchange(&collection, row_key, (Some(old), row), partial);
+        self.exchange(&collection, row_key, (old, row), partial)?;
         self.put_row(id, row_key, row);
         Ok(())
     }
@@ -125,19 +125,17 @@ impl Step<'_> {
         &mut self,
         collection: &Collection,
         row_key: &[u8],
-        (old, row): (Option<Row<'_>>, Row<'_>),
+        (old, row): (Row<'_>, Row<'_>),
         partial: &[IndexId],
-    ) {
-        self.count(collection.id, |counts| {
-            if let Some(old) = old {
-                counts.subtract(old.doc.as_bytes().len());
-            }
-            counts.add(row.doc.as_bytes().len());
-        });
+    ) -> Result<(), EngineError> {
+        self.uncount(collection.id, old.doc.as_bytes().len())?;
+        self.count(collection.id, |counts| counts.add(row.doc.as_bytes().len()));
+        let mut before = KeyGenerator::new(old.doc, row_key.len());
+        let mut after = KeyGenerator::new(row.doc, row_key.len());
         let reference = collection.reference(row.arrival, row_key);
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
-            let old_keys = old.map_or_else(IndexKeys::default, |old| usable_keys(index, old.doc));
-            let new_keys = self.wanted_keys(index, row.doc, partial);
+            let old_keys = stored_keys(index, &mut before);
+            let new_keys = self.new_keys(index, &mut after, partial)?;
             for key in old_keys.iter().filter(|key| !new_keys.contains(key)) {
                 self.delete_entry(index.id, key, reference);
             }
@@ -149,6 +147,7 @@ impl Step<'_> {
             let is_changed = |key: &[u8]| !(holds && old_keys.contains(key));
             self.put_entries(index.id, &new_keys, reference, is_changed);
         }
+        Ok(())
     }
 
     pub(super) fn delete(
@@ -157,27 +156,24 @@ impl Step<'_> {
         row_key: &[u8],
         before: Option<PriorRow>,
     ) -> Result<(), EngineError> {
-        let Some(collection) = self.collection_with_rows(id) else { return Ok(()) };
+        let collection = self.collection_with_rows(id)?;
         if let Some(PriorRow { bytes, arrival }) = before.filter(|_| !has_entries(&collection)) {
-            self.count(id, |counts| counts.subtract(bytes));
+            self.uncount(id, bytes)?;
             self.forget_arrival(&collection, arrival, row_key);
             self.delete_row(id, row_key);
             return Ok(());
         }
-        let Some(present) = self.present(id, row_key)? else {
-            self.refused = self.refused.saturating_add(1);
-            return Ok(());
-        };
-        if let Some(old) = Row::decode(&present) {
-            self.count(id, |counts| counts.subtract(old.doc.as_bytes().len()));
-            let reference = collection.reference(old.arrival, row_key);
-            for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
-                for key in usable_keys(index, old.doc).iter() {
-                    self.delete_entry(index.id, key, reference);
-                }
+        let present = self.present(id, row_key)?;
+        let old = required_row(&collection, row_key, present.as_deref())?;
+        self.uncount(id, old.doc.as_bytes().len())?;
+        let reference = collection.reference(old.arrival, row_key);
+        let mut generator = KeyGenerator::new(old.doc, row_key.len());
+        for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
+            for key in stored_keys(index, &mut generator).iter() {
+                self.delete_entry(index.id, key, reference);
             }
-            self.forget_arrival(&collection, old.arrival, row_key);
         }
+        self.forget_arrival(&collection, old.arrival, row_key);
         self.delete_row(id, row_key);
         Ok(())
     }
@@ -217,6 +213,19 @@ impl Step<'_> {
             present => Ok(present),
         }
     }
+}
+
+/// The stored row that an effect changes or deletes.
+fn required_row<'b>(
+    collection: &Collection,
+    row_key: &[u8],
+    stored: Option<&'b [u8]>,
+) -> Result<Row<'b>, EngineError> {
+    stored.and_then(Row::decode).ok_or_else(|| row_mismatch(collection, row_key, "is missing"))
+}
+
+fn row_mismatch(collection: &Collection, row_key: &[u8], why: &str) -> EngineError {
+    mismatch(format!("row {} of {} {why}", crate::row::abbreviated(row_key), collection.namespace))
 }
 
 /// Whether what a row held decides over entries of indexes.

@@ -1,6 +1,6 @@
 //! Entries as a whole: carried out at once, or kept until their transaction is.
 
-use super::Step;
+use super::{Step, mismatch};
 use crate::effect::Effects;
 use crate::engine_keys::space;
 use crate::staged::StagedEntries;
@@ -18,7 +18,7 @@ impl Step<'_> {
     ) -> Result<(), EngineError> {
         let waiting = staged.take();
         if let Some(part) = content.part() {
-            *staged = self.stage(entry, part.effects_before == 0, waiting);
+            *staged = self.stage(entry, part.effects_before == 0, waiting)?;
             return Ok(());
         }
         let parts = content.published_parts();
@@ -30,8 +30,7 @@ impl Step<'_> {
         // The transaction is over, by its commit or by anything else.
         self.drop_staged(waiting);
         if parts.is_some() && whole.is_none() {
-            self.refused = self.refused.saturating_add(1);
-            return Ok(());
+            return Err(mismatch("a transaction commits, but its parts are missing"));
         }
         content.effects.iter().try_for_each(|effect| self.apply(effect))
     }
@@ -42,16 +41,15 @@ impl Step<'_> {
         entry: &Entry,
         is_first: bool,
         waiting: Option<StagedEntries>,
-    ) -> Option<StagedEntries> {
+    ) -> Result<Option<StagedEntries>, EngineError> {
         if is_first {
             self.drop_staged(waiting);
         } else if waiting.is_none() {
-            self.refused = self.refused.saturating_add(1);
-            return None;
+            return Err(mismatch("a transaction continues, but its first part is missing"));
         }
         let key = Key::StagedEntry { index: entry.index.0 }.encode();
         self.batch.put(space(KeySpace::Meta), &key, &entry.payload);
-        Some(StagedEntries::followed_by(waiting.filter(|_| !is_first), entry))
+        Ok(Some(StagedEntries::followed_by(waiting.filter(|_| !is_first), entry)))
     }
 
     /// Carries out what waits. It has to be in the store, from where one entry is read after the other.

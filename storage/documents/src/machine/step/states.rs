@@ -1,13 +1,13 @@
 //! States that are saved or forgotten, and collections that begin as one was.
 
-use super::Step;
+use super::{Step, catalog_mismatch, mismatch};
 use crate::catalog::LayerMerge;
 use crate::effect::{Effect, ForkedCollection};
 use crate::engine_keys::key_range;
 use crate::layers::{DELETED, KeyLayer};
 use crate::{CatalogError, CollectionId, NextIds};
 use quire_engine::{Batch, Direction, EngineError, Read};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -92,10 +92,7 @@ impl<'a> Step<'a> {
             }
             _ => Ok(()),
         };
-        if outcome.is_err() {
-            self.refused = self.refused.saturating_add(1);
-        }
-        Ok(())
+        outcome.map_err(catalog_mismatch)
     }
 
     fn save(
@@ -104,11 +101,15 @@ impl<'a> Step<'a> {
         (collections, free): (&[CollectionId], NextIds),
     ) -> Result<Result<(), CatalogError>, EngineError> {
         let unwritten = self.unwritten(collections)?;
-        let (changed, before) = (&self.counts, self.counts_before);
-        let counts = |id: CollectionId| {
-            let changed = changed.get(&id).copied();
-            changed.unwrap_or_else(|| before.get(&id).copied()).unwrap_or_default()
-        };
+        let mut saved_counts = BTreeMap::new();
+        for id in collections {
+            let counts =
+                self.counts.get(id).copied().unwrap_or_else(|| self.counts_before.get(id).copied());
+            let counts =
+                counts.ok_or_else(|| mismatch(format!("collection {id} has no counts")))?;
+            saved_counts.insert(*id, counts);
+        }
+        let counts = |id: CollectionId| saved_counts[&id];
         let catalog = Arc::make_mut(&mut self.catalog);
         let saved = catalog.save(name, (collections, free), &unwritten, counts);
         self.states.insert(Arc::clone(name));

@@ -125,7 +125,6 @@ fn parts_take_effect_with_the_commit_over_restarts_and_copies() {
         let (_, documents) = store;
         assert_eq!(rows(&documents.view()), after_it());
         assert!(is_recorded(&documents));
-        assert_eq!(documents.refused_effects(), 0);
         is_sound(&documents);
         hashes.push(documents.state_hash().unwrap());
     }
@@ -145,10 +144,9 @@ fn whatever_comes_in_the_place_of_the_rest_ends_the_transaction() {
         documents.apply(&[first, next]).unwrap();
         assert_eq!(waiting(&engine), 0);
         // No leader commits it now; if one did, half of it would not be there.
-        documents.apply(&[commit(8, 2)]).unwrap();
+        super::assert_corrupt(&documents, commit(8, 2));
         assert_eq!(rows(&documents.view()).len(), 2 + more);
         assert!(!is_recorded(&documents));
-        assert_eq!(documents.refused_effects(), 1);
         is_sound(&documents);
     }
 }
@@ -162,7 +160,6 @@ fn another_transaction_takes_the_place_of_one_that_was_lost() {
     assert_eq!(waiting(&engine), 1);
     documents.apply(&[commit(8, 1)]).unwrap();
     assert_eq!(rows(&documents.view()).len(), 3);
-    assert_eq!(documents.refused_effects(), 0);
 }
 
 #[test]
@@ -176,10 +173,12 @@ fn a_commit_that_fails_takes_effect_once_when_it_comes_again() {
         documents.apply(&[created, first, second]).unwrap();
         let fault = EngineFault::once(EngineCall::Write, 1, EngineError::NoSpace("full".into()));
         engine.fail(EngineFault { effect, ..fault });
-        assert!(documents.apply(&[commit(4, 2)]).unwrap_err().no_space);
+        assert_eq!(
+            documents.apply(&[commit(4, 2)]).unwrap_err().kind,
+            quire_log::FatalKind::NoSpace
+        );
         documents.apply(&[commit(4, 2)]).unwrap();
         assert_eq!(documents.view().counts(COLLECTION).unwrap().documents, 2);
-        assert_eq!(documents.refused_effects(), 0);
         is_sound(&documents);
     }
 }

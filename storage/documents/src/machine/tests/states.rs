@@ -32,7 +32,6 @@ fn fork(documents: &Documents, name: &str) -> Effect {
 /// Applies an entry behind those that there are.
 fn then(documents: &Documents, effects: Vec<Effect>) {
     documents.apply(&[entry(documents.applied().index.0 + 1, effects)]).unwrap();
-    assert_eq!(documents.refused_effects(), 0);
 }
 
 /// Three documents and an index over them.
@@ -198,10 +197,9 @@ fn what_does_not_fit_changes_nothing() {
     let among_others = vec![save(&documents), Effect::Noop { note: DocBuf::new() }];
     let behind_rows = vec![insert(700, doc! { "_id": 4, "a": 5 }), delete(4), save(&documents)];
     let alone = [used, unknown, fork(&documents, "f"), forget()].map(|effect| vec![effect]);
-    for (n, effects) in (next..).zip(alone.into_iter().chain([among_others, behind_rows])) {
-        documents.apply(&[entry(n, effects)]).unwrap();
+    for effects in alone.into_iter().chain([among_others, behind_rows]) {
+        super::assert_corrupt(&documents, entry(next, effects));
     }
-    assert_eq!(documents.refused_effects(), 6);
     assert_eq!(documents.catalog().saved_states().count(), 0);
     assert_eq!(seen(&documents, "c"), (vec![1, 2, 3], vec![3, 2, 1]));
 }

@@ -130,7 +130,7 @@ fn a_receiver_that_could_not_begin_goes_on_with_what_it_had() {
     let before = hash(&documents);
     faults.fail(EngineFault::once(EngineCall::Write, 1, EngineError::NoSpace("planned".into())));
     let error = documents.begin_install().unwrap_err();
-    assert!(error.no_space);
+    assert_eq!(error.kind, quire_log::FatalKind::NoSpace);
     assert_eq!((documents.completeness(), hash(&documents)), (Completeness::Whole, before));
     let next = effects(documents.applied().index.0 + 1, vec![]);
     documents.apply(&[next]).unwrap();

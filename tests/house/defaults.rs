@@ -1,0 +1,93 @@
+//! In storage, consensus and the write path, a broken invariant must be an error.
+//!
+//! A default value or an ignored result can hide one. Each remaining use is listed here with the reason
+//! why it cannot, so that a new one needs a decision.
+
+use crate::sources::files;
+use std::collections::BTreeMap;
+
+const GUARDED: &[&str] = &[
+    "storage/",
+    "server/consensus/src/",
+    "server/execution/src/concurrency",
+    "server/execution/src/index_build",
+    "server/execution/src/open_transaction",
+    "server/execution/src/sequencer",
+    "server/execution/src/trimming",
+    "server/execution/src/ttl",
+    "server/execution/src/writes",
+];
+
+/// Test support that is not under a `tests` path.
+const EXEMPT: &[&str] = &["tests", "conformance", "storage/log/src/segments/memory"];
+
+const PATTERNS: &[&str] = &["unwrap_or_default()", "unwrap_or(0", "let _ ="];
+
+/// The file, how many lines of it match a pattern, and why they hide nothing.
+#[rustfmt::skip]
+const REVIEWED: &[(&str, usize, &str)] = &[
+    ("server/consensus/src/core.rs", 2, "Raft ignores messages that it rejects"),
+    ("server/consensus/src/member/forcing.rs", 1, "an unknown term keeps more of the log, not less"),
+    ("server/consensus/src/member/snapshots.rs", 2, "the last chunk is empty; a synthetic heartbeat"),
+    ("server/consensus/src/member/status.rs", 1, "a peer has not reported yet"),
+    ("server/consensus/src/proposal.rs", 1, "the client has gone"),
+    ("server/consensus/src/replica.rs", 1, "joins threads in Drop"),
+    ("server/execution/src/concurrency/arrivals.rs", 2, "the empty key is below all keys"),
+    ("server/execution/src/concurrency/capped.rs", 2, "clamps a negative limit; a ControlFlow"),
+    ("server/execution/src/concurrency/unique.rs", 2, "a document without _id; an error's text"),
+    ("server/execution/src/trimming.rs", 1, "a lost batch deleted nothing and is planned again"),
+    ("server/execution/src/writes/insert.rs", 1, "clamps a negative limit"),
+    ("storage/documents/src/catalog/change.rs", 1, "the caller has just found the index"),
+    ("storage/documents/src/catalog/collection.rs", 1, "a view has no indexes"),
+    ("storage/documents/src/catalog/derived.rs", 1, "a cache miss"),
+    ("storage/documents/src/catalog/index_uses.rs", 1, "the first value of a statistic stays"),
+    ("storage/documents/src/index/beside.rs", 1, "an index has at most 32 fields"),
+    ("storage/documents/src/layers/walk.rs", 1, "strips the id that the scan selected by"),
+    ("storage/documents/src/machine/sizes.rs", 4, "size estimates"),
+    ("storage/documents/src/machine/step/entries.rs", 1, "see stored_keys"),
+    ("storage/documents/src/packs/columns.rs", 3, "a column without steps; bit padding"),
+    ("storage/documents/src/packs/encoding.rs", 1, "an empty pack is rejected when it is decoded"),
+    ("storage/documents/src/packs/placing.rs", 1, "nothing follows the last pack"),
+    ("storage/documents/src/read.rs", 1, "strips the id that the scan selected by"),
+    ("storage/engine/src/rocks/maintenance.rs", 3, "statistics; cleanup in Drop"),
+    ("storage/engine/src/rocks/pages/area.rs", 1, "the maximum of nothing"),
+    ("storage/engine/src/rocks/pages/area_set.rs", 1, "pads a short key"),
+    ("storage/engine/src/rocks/pages/changes.rs", 1, "the maximum of nothing"),
+    ("storage/engine/src/rocks/pages/lookup.rs", 1, "filling the cache is optional"),
+    ("storage/engine/src/rocks/pages/page.rs", 3, "pads a short key; a prefetch; an empty tail"),
+    ("storage/engine/src/rocks/value_cache.rs", 1, "the constructor sets the offset"),
+    ("storage/geometry/src/plane/grid.rs", 2, "a shift by 64 bits gives zero"),
+    ("storage/keys/src/ordered/number.rs", 1, "the range is checked just before"),
+    ("storage/log/src/segments/acknowledged.rs", 1, "a stale note errs towards reporting a gap"),
+    ("storage/log/src/segments/contents.rs", 1, "an empty range"),
+    ("storage/log/src/segments/files.rs", 3, "cleanup; file systems without creation times"),
+    ("storage/log/src/segments/format.rs", 1, "a frame within one sector"),
+    ("storage/log/src/segments/preparing.rs", 3, "cleanup of spare files"),
+    ("storage/log/src/segments/recovery.rs", 1, "a new log has no segment"),
+    ("storage/log/src/segments/state.rs", 1, "position zero compacts nothing"),
+    ("storage/text/src/language.rs", 1, "a test checks that every language has stop words"),
+    ("storage/text/src/question.rs", 2, "an empty phrase; a ControlFlow"),
+    ("storage/text/src/rules.rs", 2, "English is the default language; a ControlFlow"),
+];
+
+#[test]
+fn defaults_and_ignored_results_are_reviewed() {
+    let is_guarded = |path: &str| {
+        GUARDED.iter().any(|prefix| path.starts_with(prefix))
+            && !EXEMPT.iter().any(|part| path.contains(part))
+    };
+    let mut counts = BTreeMap::new();
+    for (path, text) in files("rs").into_iter().filter(|(path, _)| is_guarded(path)) {
+        let code = text.lines().take_while(|line| *line != "mod tests {");
+        let found = code.filter(|line| PATTERNS.iter().any(|pattern| line.contains(pattern)));
+        counts.insert(path, (found.count(), 0));
+    }
+    for (path, reviewed, _) in REVIEWED {
+        counts.entry((*path).to_owned()).or_insert((0, 0)).1 = *reviewed;
+    }
+    counts.retain(|_, (found, reviewed)| found != reviewed);
+    assert!(
+        counts.is_empty(),
+        "return a corruption error, or update REVIEWED with a reason. (found, reviewed): {counts:#?}"
+    );
+}
