@@ -265,6 +265,10 @@ impl LocalMember for Local {
         self.set.peer_is_dead(node);
     }
 
+    fn is_in_configuration(&self) -> bool {
+        self.set.local_status().own_member().is_some()
+    }
+
     fn status(&self) -> PeerStatus {
         let detail = self.set.detail();
         let configuration = detail.map(|detail| ConfigurationAge {

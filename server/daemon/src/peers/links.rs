@@ -44,6 +44,11 @@ pub(crate) trait LocalMember: Send + Sync {
 
     /// What others may be told when they ask.
     fn status(&self) -> PeerStatus;
+
+    /// Whether this process has a configuration that includes it.
+    fn is_in_configuration(&self) -> bool {
+        self.status().configuration.is_some()
+    }
 }
 
 /// Every link from and to this process.

@@ -42,7 +42,7 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     let mut name = Name::of(&peer.host);
     let _beside = shared.heartbeat_thread.spawn(heartbeats::run(shared.clone(), peer.clone()));
     while peer.is_needed(timing.unneeded_max) {
-        match open(&shared, &peer, (&mut name, doubts > 0)).await {
+        match open_anywhere(&shared, &peer, (&mut name, doubts > 0)).await {
             Ok((stream, opened)) => {
                 let since = Instant::now();
                 let ended = carry(&shared, &peer, stream).await;
@@ -79,17 +79,33 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     shared.registry.forget(&peer);
 }
 
+/// Opens a link at the configured address, or else at the one that the member announced: it may have moved in a
+/// configuration that we can only receive by answering it.
+async fn open_anywhere(
+    shared: &LinksShared,
+    peer: &Peer,
+    configured: (&mut Name, bool),
+) -> Result<(MemberStream, Opened), DialError> {
+    if shared.faults.cut(TrafficDirection::Out, &peer.host) {
+        return Err(DialError::cut());
+    }
+    let failure = match open(shared, peer, &peer.host, configured).await {
+        Ok(link) => return Ok(link),
+        Err(failure) => failure,
+    };
+    let Some(host) = shared.registry.other_address(peer) else { return Err(failure) };
+    open(shared, peer, &host, (&mut Name::of(&host), false)).await.map_err(|_| failure)
+}
+
 /// Connects and makes ourselves known. A suspect is looked for where it was: a process that died
 /// with its container may have taken its name along.
 async fn open(
     shared: &LinksShared,
     peer: &Peer,
+    host: &str,
     (name, suspect): (&mut Name, bool),
 ) -> Result<(MemberStream, Opened), DialError> {
     let timing = &shared.timing;
-    if shared.faults.cut(TrafficDirection::Out, &peer.host) {
-        return Err(DialError::cut());
-    }
     let last = if suspect { *peer.last_address.lock() } else { None };
     let stream = match last {
         Some(address) => dial::reach_address(address, timing.connect_max, timing).await?,
@@ -97,7 +113,7 @@ async fn open(
     };
     let address = stream.peer_addr().ok();
     let tls = shared.identity.tls.as_deref();
-    let mut stream = dial::encrypt(tls, &peer.host, stream, timing).await?;
+    let mut stream = dial::encrypt(tls, host, stream, timing).await?;
     let us = (&shared.identity, shared.host());
     let call = HandshakeCall::new(Purpose::Link, Some(peer.node))?;
     let opened = shared.openings.begin(call.nonce);

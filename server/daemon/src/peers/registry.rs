@@ -173,6 +173,16 @@ impl Registry {
         Some(entries.entry(node).or_insert_with(begin).peer.clone())
     }
 
+    /// The address that a connected member announced, if it differs from the one we have.
+    pub(super) fn other_address(&self, peer: &Peer) -> Option<String> {
+        let arrivals = self.arrivals.lock();
+        arrivals
+            .get(&peer.node)
+            .map(|arrival| &arrival.host)
+            .filter(|host| **host != peer.host)
+            .cloned()
+    }
+
     /// Ends what is kept for a guest that nobody has answered for long.
     pub(super) fn forget(&self, guest: &Arc<Peer>) {
         let mut entries = self.entries.write();

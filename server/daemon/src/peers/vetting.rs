@@ -76,7 +76,7 @@ impl LinksShared {
     /// came with a certificate where all have one; who belongs to no set yet listens to anybody. `caller` is
     /// where the link came from.
     pub(super) async fn vet(&self, opening: &Opening, caller: Option<IpAddr>) -> Option<Trust> {
-        let is_set_up = self.status().is_ok_and(|own| own.configuration.is_some());
+        let is_set_up = self.member().is_some_and(|member| member.is_in_configuration());
         let has_proven =
             self.identity.keys.are_asked_for() || self.identity.asks_for_certificates();
         if has_proven || !is_set_up {

@@ -236,7 +236,10 @@ impl ReplicaSet {
         let others = others.filter_map(|(member, node)| {
             Some((*node, detail.config.member(*member)?.host.clone()))
         });
-        self.outside.set_members(own.as_ref(), others.collect());
+        // A new member replays configurations from before it was added. Their addresses may be dead, or
+        // belong to the set that a backup was taken from, so it only answers the members that contact it.
+        let others = if own.is_some() { others.collect() } else { Vec::new() };
+        self.outside.set_members(own.as_ref(), others);
         if let Some(parts) = self.parts.get() {
             parts.replica.set_tick(tick(detail.config.settings.election_timeout_millis));
             let delay = now.own_member().map_or(0, |member| member.delay_secs);
