@@ -10,6 +10,10 @@ use std::path::{Path, PathBuf};
 /// tools and packages know it by this name.
 pub(crate) const LOCK_FILE: &str = "mongod.lock";
 
+/// Files that only mongod creates: WiredTiger's, and the name of the storage engine.
+const MONGOD_FILES: [&str; 5] =
+    ["WiredTiger", "WiredTiger.turtle", "WiredTiger.wt", "_mdb_catalog.wt", "storage.bson"];
+
 /// The data directory, locked for as long as this lives.
 pub(crate) struct DataDirectory {
     path: PathBuf,
@@ -17,8 +21,8 @@ pub(crate) struct DataDirectory {
 }
 
 impl DataDirectory {
-    /// Takes the directory. Fails without touching anything when it is missing, not writable, or in
-    /// use.
+    /// Takes the directory. Fails without touching anything when it is missing, not writable, in
+    /// use, or mongod's.
     pub(crate) fn take(path: &Path) -> Result<DataDirectory, FatalError> {
         let shown = path.display();
         if !path.is_dir() {
@@ -26,6 +30,14 @@ impl DataDirectory {
                 "NonExistentPath: Data directory {shown} not found. Create the missing directory \
                  or specify another path using (1) the --dbpath command line option, or (2) by \
                  adding the 'storage.dbPath' option in the configuration file."
+            )));
+        }
+        if let Some(file) = MONGOD_FILES.iter().find(|file| path.join(file).exists()) {
+            return Err(refused(format!(
+                "UnsupportedFormat: {shown} is a data directory of mongod (it contains '{file}'), \
+                 which Quire cannot read. Nothing was changed. To migrate, start mongod on it and \
+                 run mongodump, then start quired with an empty --dbpath and run mongorestore; see \
+                 'Migrate from MongoDB' in RUNBOOK.md"
             )));
         }
         let lock = OpenOptions::new()
