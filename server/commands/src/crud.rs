@@ -20,6 +20,7 @@ mod parking;
 mod plan_cache;
 mod query_settings;
 mod reading;
+pub(crate) mod restored_buckets;
 mod statements;
 #[cfg(test)]
 mod tests;

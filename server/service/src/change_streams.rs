@@ -12,11 +12,11 @@
 mod call_round;
 mod catch_up;
 mod change;
+mod ddl;
 mod feed;
 mod images;
 mod key_string;
 mod large_events;
-mod modification;
 mod options;
 mod resume_token;
 mod resumption;

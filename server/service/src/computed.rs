@@ -26,7 +26,11 @@ struct Entry {
 }
 
 const ALL: &[Entry] = &[
-    Entry { database: Some("admin"), collection: "system.version", open: data_version::open },
+    Entry {
+        database: Some(data_version::DATABASE),
+        collection: data_version::NAME,
+        open: data_version::open,
+    },
     Entry { database: Some(oplog::DATABASE), collection: oplog::NAME, open: oplog::open },
     Entry { database: Some("local"), collection: "system.replset", open: set_configuration::open },
     Entry { database: Some("config"), collection: "transactions", open: transactions::open },
@@ -107,5 +111,11 @@ pub fn exists(context: &Context<'_>, asked: &Namespace) -> bool {
 
 /// The elements of `listCollections` for what a client expects to find there though it is stored nowhere.
 pub fn listed(context: &Context<'_>, name_only: bool) -> impl Iterator<Item = DocBuf> {
-    [oplog::listed(context, name_only), views::listed(context, name_only)].into_iter().flatten()
+    [
+        data_version::listed(context, name_only),
+        oplog::listed(context, name_only),
+        views::listed(context, name_only),
+    ]
+    .into_iter()
+    .flatten()
 }

@@ -34,7 +34,7 @@ mod updating;
 
 use crate::session::{SessionKey, Statements, is_commit};
 use crate::{CollectionId, IndexId, Layout, Namespace, NextIds};
-use quire_bson::DocBuf;
+use quire_bson::{DocBuf, RawDoc};
 use quire_log::Timestamp;
 use std::sync::Arc;
 
@@ -70,6 +70,14 @@ impl Effects {
     pub fn part(&self) -> Option<&TransactionPart> {
         match self.effects.last()? {
             Effect::StagePart(part) => Some(part),
+            _ => None,
+        }
+    }
+
+    /// The document of the [`Effect::KeepImage`] that precedes the effect at `position`.
+    pub fn image_before(&self, position: usize) -> Option<RawDoc<'_>> {
+        match self.effects.get(position.checked_sub(1)?)? {
+            Effect::KeepImage { doc, .. } => Some(doc.as_raw()),
             _ => None,
         }
     }
@@ -145,7 +153,7 @@ pub enum Effect {
         before: Option<PriorRow>,
     },
     /// The document that the effect behind this one changes or takes away, as it was; before a change of
-    /// options, what these were. It changes nothing and stays in the log alone, for change streams that want to
+    /// options, the `collMod` request and the previous options. It changes nothing and stays in the log alone, for change streams that want to
     /// tell of it.
     KeepImage {
         collection: CollectionId,

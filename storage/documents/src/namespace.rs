@@ -87,7 +87,9 @@ impl Namespace {
         let name = self.collection.as_ref();
         let in_database = match self.database.as_ref() {
             "admin" => IN_ADMIN.contains(&name),
-            "config" => ["system.sessions", "system.indexBuilds"].contains(&name),
+            "config" => {
+                ["system.sessions", "system.indexBuilds", "system.restoredBuckets"].contains(&name)
+            }
             "local" => ["system.replset", "system.healthlog"].contains(&name),
             _ => false,
         };

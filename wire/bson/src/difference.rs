@@ -8,6 +8,7 @@
 //! | `u` | fields with another value | `u3`: the item in that place |
 //! | `i` | fields that come behind the others | |
 //! | `s` | `sname`: what differs within a field | `s3`: what differs within an item |
+//! | `b` | binary fields with new bytes from an offset on; only applied, as mongod writes it for time series | |
 //! | `l` | | the length |
 //!
 //! A value that operators put into the place of another is told as a whole ([`WholeValues`]).

@@ -9,6 +9,7 @@ mod operation;
 mod rows;
 #[cfg(test)]
 mod tests;
+mod views;
 
 use operation::AppliedOperation;
 use quire_bson::{DocBuilder, RawDoc, RawValue};
@@ -66,6 +67,7 @@ async fn carry_out(
     let database = match operation {
         AppliedOperation::Row(row) => row.namespace.database(),
         AppliedOperation::Command(command) => command.database,
+        AppliedOperation::View(view) => view.namespace.database(),
     };
     if context.server.keeps_for_itself(database) {
         // Were it made for all members here, none would find its own any more.
@@ -76,6 +78,7 @@ async fn carry_out(
     match operation {
         AppliedOperation::Row(row) => rows::carry_out(context, row, manner).await,
         AppliedOperation::Command(command) => commands::carry_out(context, command).await,
+        AppliedOperation::View(view) => view.carry_out(context).await,
     }
 }
 

@@ -6,13 +6,14 @@ mod index;
 use super::view_definition;
 use collection::CollectionChange;
 use index::IndexChange;
-use quire_bson::{DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::{Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::Vocabulary;
 use quire_service::command::{
     AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
 };
+use quire_service::computed::oplog::Modification;
 use quire_service::generic::is_absent;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
@@ -76,45 +77,46 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             let there = catalog.find(&namespace).ok_or_else(|| missing(&namespace))?;
             let mut reply = Reply::ok();
             let mut effects: Vec<Effect> = Vec::new();
-            effects.extend(change.plan(catalog, there, constants.now_millis)?);
             if let Some(index) = &index {
                 effects.extend(index.plan(there, reply.builder())?);
             }
-            if effects.is_empty() {
-                // Watchers are told of the command, whatever it changes.
-                let (id, options) = (there.id, there.options.clone());
-                effects.push(match &index {
-                    Some(index) => index.unchanged(there)?,
-                    None => Effect::ModifyCollection { id, options },
-                });
-            }
-            Ok((with_state_before(effects, there, index.as_ref())?, reply))
+            effects.extend(change.plan(catalog, there, constants.now_millis)?);
+            // The command is logged even if it changes nothing.
+            let unchanged =
+                || Effect::ModifyCollection { id: there.id, options: there.options.clone() };
+            let last = effects.pop().unwrap_or_else(unchanged);
+            let doc = modification(context.body(), there, index.as_ref())?.into();
+            effects.extend([Effect::KeepImage { collection: there.id, doc }, last]);
+            Ok((effects, reply))
         })
         .await
 }
 
-/// Tells watchers with each effect what the options were before the command. Of views they are not told that.
-fn with_state_before(
-    effects: Vec<Effect>,
+/// Records the command for the oplog and for change streams.
+fn modification(
+    body: RawDoc<'_>,
     there: &Collection,
     index: Option<&IndexChange>,
-) -> Result<Vec<Effect>> {
-    if there.is_view() {
-        return Ok(effects);
-    }
-    let index = index.map(|index| index.options_before(there)).transpose()?;
-    let mut state = DocBuilder::new();
+) -> Result<DocBuf> {
+    let (mut request, mut state) = (DocBuilder::new(), DocBuilder::new());
     state.append_with("collectionOptions", |options| {
         options.append("uuid", RawValue::Binary { subtype: 4, bytes: &there.uuid });
         for option in there.options.as_raw() {
             options.append_element(option);
         }
     });
-    if let Some(options) = &index {
-        state.append_doc("indexOptions", options.as_raw());
+    if let Some((changed, before)) = index.map(|index| index.describe(there)).transpose()?.flatten()
+    {
+        request.append_doc("index", changed.as_raw());
+        state.append_doc("indexOptions", before.as_raw());
     }
-    let state = Effect::KeepImage { collection: there.id, doc: state.finish().into() };
-    Ok(effects.into_iter().flat_map(|effect| [state.clone(), effect]).collect())
+    for option in CollectionChange::OPTIONS.iter().filter_map(|name| body.find(name)) {
+        if !is_absent(option.value()) {
+            request.append_element(option);
+        }
+    }
+    let (request, state) = (request.finish(), state.finish());
+    Ok(Modification { request: request.as_raw(), state_before: state.as_raw() }.document())
 }
 
 fn find(context: &Context<'_>, namespace: &Namespace) -> Result<Arc<Collection>> {

@@ -2,6 +2,7 @@
 //! with one entry of the log, and so does a collection that is missing.
 
 mod in_transaction;
+mod on_buckets;
 
 use super::{index_spec, listed, target};
 use index_spec::Conflict;
@@ -15,6 +16,7 @@ use quire_execution::{CommitDeadline, plan_collection};
 use quire_query::Vocabulary;
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::commit_quorums::CommitQuorum;
+use quire_service::computed::buckets;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
 use quire_service::stable_api::{Api, not_stable};
@@ -85,7 +87,9 @@ enum Plan<'a> {
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
-    let (specs, quorum) = read(context, &namespace)?;
+    let series = buckets::series_of(context, &namespace)?;
+    let namespace = series.as_ref().map_or(namespace, |series| series.namespace.clone());
+    let (specs, quorum) = read(context, &namespace, series.as_deref())?;
     quire_execution::check_writable(&namespace)?;
     let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::CreateIndex])?;
     let redacted = |error| context.redact_error(&namespace, error);
@@ -124,9 +128,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
 }
 
+/// `series` is given if the request names the buckets of a time series.
 fn read(
     context: &Context<'_>,
     namespace: &Namespace,
+    series: Option<&Collection>,
 ) -> Result<(Vec<IndexSpec>, Option<CommitQuorum>)> {
     let mut arguments = context.arguments()?;
     let given = arguments.array("indexes")?;
@@ -144,7 +150,10 @@ fn read(
     let mut specs: Vec<IndexSpec> = Vec::new();
     for (n, element) in given.iter().enumerate() {
         let given = document(n, element.value())?;
-        let own = of_clustered(context, namespace, given)?;
+        let own = match series.and_then(Collection::time_series) {
+            Some(series) => Some(on_buckets::on_measurements(series, given)?),
+            None => of_clustered(context, namespace, given)?,
+        };
         let given = own.as_ref().map_or(given, DocBuf::as_raw);
         let known = drop_unknown.then(|| index_spec::known_only(given));
         let given = known.as_ref().map_or(given, DocBuf::as_raw);

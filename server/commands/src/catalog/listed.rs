@@ -111,7 +111,7 @@ pub fn options_with_uuid(collection: &Collection) -> DocBuf {
 pub fn index(persona: Persona, collection: &Collection, index: &Index) -> DocBuf {
     let clustered = collection.option("clusteredIndex").and_then(RawValue::as_document);
     match clustered.filter(|_| index.is_on_id()) {
-        Some(clustered) => clustered_index(clustered),
+        Some(clustered) => clustered_index(collection, clustered),
         None => specification(persona, collection, index),
     }
 }
@@ -137,10 +137,13 @@ fn specification(persona: Persona, collection: &Collection, index: &Index) -> Do
     b.finish()
 }
 
-fn clustered_index(option: RawDoc<'_>) -> DocBuf {
+fn clustered_index(collection: &Collection, option: RawDoc<'_>) -> DocBuf {
     let mut b = DocBuilder::new();
     for element in option {
         b.append_element(element);
+    }
+    if let Some(seconds) = collection.option("expireAfterSeconds") {
+        b.append("expireAfterSeconds", seconds);
     }
     b.append_bool("clustered", true);
     b.finish()

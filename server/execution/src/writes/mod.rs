@@ -38,6 +38,7 @@ pub use insert::{InsertOptions, InsertOutcome, insert};
 pub use numbering::{Numbered, Show, StatementIds, StatementNumbering};
 pub use selection::Selection;
 pub use submit::ends_command;
+pub use time_series::with_sorted_meta;
 pub use update::{UpdateStatement, Updated, update};
 
 use crate::concurrency::Lookup;

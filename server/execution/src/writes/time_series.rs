@@ -22,7 +22,7 @@ pub(super) fn check_measurement(collection: &Collection, doc: RawDoc<'_>) -> Res
 
 /// A measurement whose description has its fields in the order of their names, if it has them in another. As in
 /// MongoDB, measurements are of the same in whatever order a client names what of.
-pub(super) fn with_sorted_meta(collection: &Collection, doc: RawDoc<'_>) -> Option<DocBuf> {
+pub fn with_sorted_meta(collection: &Collection, doc: RawDoc<'_>) -> Option<DocBuf> {
     let meta_field = collection.time_series()?.meta_field?;
     if is_sorted(doc.get(meta_field)?) {
         return None;

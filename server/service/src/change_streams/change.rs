@@ -5,14 +5,14 @@
 #[cfg(test)]
 mod tests;
 
+use super::ddl::{self, DdlEvent};
 use super::images::EventImages;
-use super::modification;
 use super::options::StreamOptions;
 use super::resume_token::{EventPlace, ResumeToken};
 use super::update_description;
-use crate::computed::oplog::{command_of, identity_of, time_of};
+use crate::computed::oplog::{identity_of, time_of};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, difference};
-use quire_documents::{CollectionId, Effect, Effects, IndexId, Namespace, SessionKey, UpdatedRow};
+use quire_documents::{CollectionId, Effect, Effects, Namespace, SessionKey, UpdatedRow};
 use quire_log::Timestamp;
 
 /// What an event takes beside the document that it tells of.
@@ -24,7 +24,7 @@ pub(super) struct LoggedChange<'a> {
     pub(super) kind: ChangeKind<'a>,
     /// The collection, with its UUID and the name that it had. A view has no UUID.
     collection: Option<(Option<&'a [u8; 16]>, &'a Namespace)>,
-    /// The document that was there before, where the collection keeps such; of changed options what they were.
+    /// The document that was there before, where the collection keeps such.
     image: Option<RawDoc<'a>>,
     wall_millis: i64,
     /// The session and number of the transaction that it belongs to.
@@ -49,10 +49,7 @@ pub(super) enum ChangeKind<'a> {
         dropped: Option<&'a [u8; 16]>,
     },
     /// What is told only to those who ask for such changes.
-    Expanded {
-        name: &'static str,
-        description: DocBuf,
-    },
+    Expanded(DdlEvent<'a>),
 }
 
 impl<'a> LoggedChange<'a> {
@@ -63,7 +60,8 @@ impl<'a> LoggedChange<'a> {
         entry_time: Timestamp,
     ) -> Option<LoggedChange<'a>> {
         let effect = content.effects.get(position)?;
-        let kind = ChangeKind::of(content, effect)?;
+        let image = content.image_before(position);
+        let kind = ChangeKind::of(content, effect, image)?;
         let collection = match effect.collection() {
             Some(id) => Some(identity_of(content, id)?),
             None => None,
@@ -77,10 +75,6 @@ impl<'a> LoggedChange<'a> {
             (None, None) => (time_of(effect, behind, entry_time), 0),
         };
         let place = EventPlace { time, is_event: true, number, is_invalidation: false };
-        let image = match position.checked_sub(1).and_then(|before| content.effects.get(before)) {
-            Some(Effect::KeepImage { doc, .. }) => Some(doc.as_raw()),
-            _ => None,
-        };
         let wall_millis = content.wall_millis;
         Some(LoggedChange { place, kind, collection, image, wall_millis, transaction })
     }
@@ -152,7 +146,7 @@ impl<'a> LoggedChange<'a> {
         if let Some(namespace) = self.namespace() {
             append_namespace(&mut b, "ns", namespace);
         }
-        if let Some(created) = self.kind.created().filter(|_| options.names_kinds) {
+        if let ChangeKind::Expanded(DdlEvent { namespace_type: Some(created), .. }) = self.kind {
             b.append_str("nsType", created);
         }
         if let ChangeKind::Rename { to, .. } = self.kind {
@@ -161,7 +155,7 @@ impl<'a> LoggedChange<'a> {
         if let Some(key) = self.kind.document_key() {
             b.append_doc("documentKey", key.as_raw());
         }
-        if let Some(description) = self.description().filter(|_| expanded) {
+        if let Some(description) = self.kind.description().filter(|_| expanded) {
             b.append_doc("operationDescription", description.as_raw());
         }
         if let ChangeKind::Update { difference, .. } = self.kind {
@@ -174,9 +168,7 @@ impl<'a> LoggedChange<'a> {
                 }),
             };
         }
-        if let (ChangeKind::Expanded { name: "modify", .. }, Some(before)) =
-            (&self.kind, self.image)
-        {
+        if let ChangeKind::Expanded(DdlEvent { state_before: Some(before), .. }) = self.kind {
             b.append_doc("stateBeforeChange", before);
         }
         if let Some(before) = images.before.value() {
@@ -190,17 +182,6 @@ impl<'a> LoggedChange<'a> {
             });
         }
         b.finish()
-    }
-
-    /// What was done to a collection, but for its name.
-    fn description(&self) -> Option<DocBuf> {
-        let whole = self.kind.description()?;
-        Some(match (&self.kind, self.image) {
-            (ChangeKind::Expanded { name: "modify", .. }, Some(before)) => {
-                modification::changed(before, whole.as_raw())
-            }
-            _ => whole,
-        })
     }
 
     /// What names the event in a message. Its documents may be larger than any reply.
@@ -249,7 +230,11 @@ pub(super) fn append_namespace(b: &mut DocBuilder, name: &str, namespace: &Names
 }
 
 impl<'a> ChangeKind<'a> {
-    fn of(content: &'a Effects, effect: &'a Effect) -> Option<ChangeKind<'a>> {
+    fn of(
+        content: &'a Effects,
+        effect: &'a Effect,
+        image: Option<RawDoc<'a>>,
+    ) -> Option<ChangeKind<'a>> {
         Some(match effect {
             Effect::InsertRow { doc, .. } => ChangeKind::Insert(doc.as_raw()),
             Effect::ReplaceRow { doc, .. } => ChangeKind::Replace(doc.as_raw()),
@@ -268,10 +253,7 @@ impl<'a> ChangeKind<'a> {
                 let dropped = drop_target.and_then(|id| identity_of(content, id));
                 ChangeKind::Rename { to, dropped: dropped.and_then(|(uuid, _)| uuid) }
             }
-            _ => {
-                let (name, description) = expanded(content, effect)?;
-                ChangeKind::Expanded { name, description }
-            }
+            _ => ChangeKind::Expanded(ddl::event(content, effect, image)?),
         })
     }
 
@@ -284,7 +266,7 @@ impl<'a> ChangeKind<'a> {
             ChangeKind::Drop => "drop",
             ChangeKind::DropDatabase(_) => "dropDatabase",
             ChangeKind::Rename { .. } => "rename",
-            ChangeKind::Expanded { name, .. } => name,
+            ChangeKind::Expanded(event) => event.name,
         }
     }
 
@@ -307,7 +289,7 @@ impl<'a> ChangeKind<'a> {
             ChangeKind::Drop
             | ChangeKind::DropDatabase(_)
             | ChangeKind::Rename { .. }
-            | ChangeKind::Expanded { .. } => return None,
+            | ChangeKind::Expanded(_) => return None,
         };
         let mut key = DocBuilder::new();
         if let Some(id) = doc.get("_id") {
@@ -316,14 +298,7 @@ impl<'a> ChangeKind<'a> {
         Some(key.finish())
     }
 
-    /// What kind of namespace was created.
-    fn created(&self) -> Option<&'static str> {
-        let ChangeKind::Expanded { name: "create", description } = self else { return None };
-        let is_view = description.as_raw().get("viewOn").is_some();
-        Some(if is_view { "view" } else { "collection" })
-    }
-
-    /// The same as the log tells it.
+    /// The `operationDescription` of the event.
     fn description(&self) -> Option<DocBuf> {
         match self {
             ChangeKind::Rename { to, dropped } => {
@@ -334,43 +309,8 @@ impl<'a> ChangeKind<'a> {
                 }
                 Some(b.finish())
             }
-            ChangeKind::Expanded { description, .. } => Some(description.clone()),
+            ChangeKind::Expanded(event) => Some(event.description.clone()),
             _ => None,
         }
     }
-}
-
-/// A change of the catalogue by the name that watchers have for it, and what it did.
-fn expanded(content: &Effects, effect: &Effect) -> Option<(&'static str, DocBuf)> {
-    let of_index = |index: &DocBuf| {
-        let mut b = DocBuilder::new();
-        b.append_array("indexes", |list| _ = list.push_doc(index.as_raw()));
-        b.finish()
-    };
-    if let Effect::IndexReady { index, .. } = effect {
-        // Nobody can use it before that.
-        return Some(("createIndexes", of_index(specification(content, *index)?)));
-    }
-    let (command, index) = command_of(content, effect)?;
-    let command = command.as_raw();
-    let options = || {
-        let mut options = DocBuilder::new();
-        command.iter().skip(1).for_each(|option| _ = options.append_element(option));
-        options.finish()
-    };
-    Some(match command.nth(0)?.key() {
-        "create" => ("create", options()),
-        "collMod" => ("modify", options()),
-        "dropIndexes" => ("dropIndexes", of_index(&index?)),
-        _ => return None,
-    })
-}
-
-/// An index that the entry knows, or creates.
-fn specification(content: &Effects, index: IndexId) -> Option<&DocBuf> {
-    let created = |effect| match effect {
-        &Effect::CreateIndex { id, ref spec, .. } if id == index => Some(spec),
-        _ => None,
-    };
-    content.names.index(index).or_else(|| content.effects.iter().find_map(created))
 }

@@ -59,8 +59,6 @@ pub struct StreamOptions {
     pub catch_up: Option<DocBuf>,
     /// For how many seconds documents are told as they were; the server's setting, not the client's.
     pub image_lifetime: Option<u32>,
-    /// Of what is created it is told whether it is a view; the server's as well.
-    pub names_kinds: bool,
 }
 
 impl StreamOptions {
@@ -86,7 +84,6 @@ impl StreamOptions {
             raw_differences: arguments.optional_bool("showRawUpdateDescription")?.unwrap_or(false),
             whole_deployment: arguments.optional_bool("allChangesForCluster")?.unwrap_or(false),
             image_lifetime: None,
-            names_kinds: false,
         };
         arguments.finish()?;
         Ok(parsed)
@@ -201,7 +198,6 @@ mod tests {
             whole_deployment: true,
             catch_up: Some(DocBuf::new()),
             image_lifetime: None,
-            names_kinds: false,
         };
         assert_eq!(all.unwrap(), expected);
         for name in ["resumeAfter", "startAfter"] {

@@ -1,41 +1,42 @@
 //! The buckets of a time series, as MongoDB keeps them and its tools copy them.
 //!
-//! Measurements are single documents here. Whoever reads `system.buckets.…` gets them in buckets of the first,
-//! uncompressed version, and whoever inserts buckets there, of whichever version, gets their measurements back.
+//! Quire stores each measurement as a row. Reading `system.buckets.…` returns one uncompressed bucket per measurement,
+//! and the oplog shows the same buckets. Their `_id` depends only on the row, so replaying an oplog over a dump that
+//! overlaps it is idempotent. Larger buckets would not have that property: a log entry does not know a row's neighbours.
 
 mod column;
 mod numbers;
 mod objects;
+mod presentation;
 mod track;
 mod unpacking;
 
+pub(crate) use presentation::{SingleBucket, view_definition};
 pub use unpacking::unpacked;
 
 use super::Computed;
 use crate::server::{Context, namespace};
-use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawElement, RawValue, compare};
-use quire_documents::{Collection, CollectionId, Direction, Namespace, Range, ReadView, Row};
+use quire_bson::DocBuf;
+use quire_documents::{Collection, Direction, Namespace, Range, ReadView};
 use quire_errors::Result;
 use quire_execution::{BUCKETS, DocumentMaker, local_failure};
-use quire_query::interruption::checkpoint;
-use std::collections::HashMap;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// Measurements that are read before the buckets that are made of them are asked for.
-const ROWS_MAX: usize = 4096;
-const ROWS_BYTES_MAX: usize = 4 << 20;
-
-/// What one bucket holds at the most, as MongoDB has it.
-const MEASUREMENTS_MAX: usize = 1000;
-const BUCKET_BYTES_MAX: usize = 125 * 1024;
+/// The most measurements that are read at once.
+const ROWS_MAX: usize = 1024;
+const ROWS_BYTES_MAX: usize = 1 << 20;
 
 pub(super) fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
     let name = asked.collection().strip_prefix(BUCKETS)?;
     let catalog = context.catalog().ok()?;
     let collection = catalog.find_by_name(asked.database(), name)?.clone();
     collection.time_series()?;
-    Some(Computed::from_makers(move || BucketMaker::over(&collection)))
+    Some(Computed::from_makers(move || BucketMaker {
+        collection: collection.clone(),
+        after: None,
+        ended: false,
+    }))
 }
 
 /// The time series whose buckets a name stands for, if there is one.
@@ -46,190 +47,26 @@ pub fn series_of(context: &Context<'_>, asked: &Namespace) -> Result<Option<Arc<
     Ok(found.filter(|found| found.time_series().is_some()))
 }
 
-/// A walk over the measurements.
+/// A scan of the measurements.
 struct BucketMaker {
-    collection: CollectionId,
-    time_field: String,
-    meta_field: Option<String>,
-    /// To how many milliseconds the time is rounded where a bucket begins, and how many it spans.
-    rounding: i64,
-    span: i64,
+    collection: Arc<Collection>,
     after: Option<Vec<u8>>,
     ended: bool,
 }
 
-/// Measurements that go together.
-struct Bucket {
-    /// The second of the first one, rounded, and what tells the bucket from others.
-    begins: i64,
-    number: u64,
-    measurements: Vec<DocBuf>,
-    bytes: usize,
-    /// No value is made of others, so that each compares by itself.
-    is_flat: bool,
-}
-
-/// A name, and what measurements have under it, with their positions.
-type BucketColumn<'b> = (&'b str, Vec<(usize, RawValue<'b>)>);
-
-impl BucketMaker {
-    fn over(collection: &Collection) -> BucketMaker {
-        let options = collection.option("timeseries").and_then(RawValue::as_document);
-        let options = options.unwrap_or(RawDoc::EMPTY);
-        let seconds = |name: &str| match options.get(name) {
-            Some(RawValue::Int32(seconds)) => Some(i64::from(seconds)),
-            _ => None,
-        };
-        let rounding = match options.get("granularity").and_then(RawValue::as_str) {
-            Some("hours") => 24 * 3600,
-            Some("minutes") => 3600,
-            Some(_) => 60,
-            None => seconds("bucketRoundingSeconds").unwrap_or(60),
-        };
-        let series = collection.time_series();
-        BucketMaker {
-            collection: collection.id,
-            time_field: series.map_or("", |series| series.time_field).to_owned(),
-            meta_field: series.and_then(|series| series.meta_field).map(str::to_owned),
-            rounding: rounding.max(1) * 1000,
-            span: seconds("bucketMaxSpanSeconds").unwrap_or(3600) * 1000,
-            after: None,
-            ended: false,
-        }
-    }
-
-    /// Puts a measurement into the last bucket of what it is of, or into a new one.
-    fn put(&self, row: Row<'_>, latest: &mut HashMap<Vec<u8>, usize>, buckets: &mut Vec<Bucket>) {
-        let meta = self.meta_field.as_ref().and_then(|meta| row.doc.find(meta));
-        let meta = meta.map_or_else(Vec::new, |meta| [&[meta.tag()], meta.value_bytes()].concat());
-        let time = match row.doc.get(&self.time_field) {
-            Some(RawValue::DateTime(millis)) => millis,
-            _ => 0,
-        };
-        let bytes = row.doc.as_bytes().len();
-        let is_flat = !self.columns(row.doc).any(|field| matches!(field.tag(), 0x03 | 0x04));
-        let last = latest.get(&meta).and_then(|last| buckets.get_mut(*last)).filter(|last| {
-            last.is_flat
-                && is_flat
-                && (last.begins..last.begins.saturating_add(self.span)).contains(&time)
-                && last.measurements.len() < MEASUREMENTS_MAX
-                && last.bytes + bytes <= BUCKET_BYTES_MAX
-        });
-        if let Some(last) = last {
-            last.measurements.push(row.doc.into());
-            last.bytes += bytes;
-            return;
-        }
-        latest.insert(meta, buckets.len());
-        buckets.push(Bucket {
-            begins: time.div_euclid(self.rounding).saturating_mul(self.rounding),
-            number: row.arrival.0,
-            measurements: vec![row.doc.into()],
-            bytes,
-            is_flat,
-        });
-    }
-
-    /// What a measurement has besides what it is of.
-    fn columns<'a>(&self, measurement: RawDoc<'a>) -> impl Iterator<Item = RawElement<'a>> {
-        let meta_field = self.meta_field.as_deref();
-        measurement.iter().filter(move |field| Some(field.key()) != meta_field)
-    }
-
-    /// The columns of a bucket, that of the time first.
-    fn columns_of<'b>(&'b self, bucket: &'b Bucket) -> Vec<BucketColumn<'b>> {
-        let time_field = self.time_field.as_str();
-        let mut columns = vec![(time_field, Vec::new())];
-        let mut places = HashMap::from([(time_field, 0)]);
-        for (n, measurement) in bucket.measurements.iter().enumerate() {
-            for field in self.columns(measurement.as_raw()) {
-                let place = *places.entry(field.key()).or_insert_with(|| {
-                    columns.push((field.key(), Vec::new()));
-                    columns.len() - 1
-                });
-                // Of fields with the same name in one document the first counts.
-                if let Some((_, values)) = columns.get_mut(place)
-                    && values.last().is_none_or(|(last, _)| *last != n)
-                {
-                    values.push((n, field.value()));
-                }
-            }
-        }
-        columns
-    }
-
-    fn document(&self, bucket: &Bucket) -> DocBuf {
-        let columns = self.columns_of(bucket);
-        let mut b = DocBuilder::new();
-        b.append("_id", RawValue::ObjectId(bucket.id()));
-        b.append_with("control", |control| {
-            control.append_i32("version", 1);
-            control.append_with("min", |min| {
-                for (name, values) in &columns {
-                    let values = values.iter().map(|(_, value)| *value);
-                    match values.min_by(|a, b| compare(*a, *b)) {
-                        Some(_) if **name == *self.time_field => {
-                            min.append(name, RawValue::DateTime(bucket.begins));
-                        }
-                        Some(least) => {
-                            min.append(name, least);
-                        }
-                        None => {}
-                    }
-                }
-            });
-            control.append_with("max", |max| {
-                for (name, values) in &columns {
-                    let values = values.iter().map(|(_, value)| *value);
-                    if let Some(greatest) = values.max_by(|a, b| compare(*a, *b)) {
-                        max.append(name, greatest);
-                    }
-                }
-            });
-        });
-        let first = bucket.measurements.first().map_or(RawDoc::EMPTY, DocBuf::as_raw);
-        if let Some(meta) = self.meta_field.as_ref().and_then(|meta| first.get(meta)) {
-            b.append("meta", meta);
-        }
-        b.append_with("data", |data| {
-            for (name, values) in &columns {
-                data.append_with(name, |column| {
-                    for (n, value) in values {
-                        column.append(&n.to_string(), *value);
-                    }
-                });
-            }
-        });
-        b.finish()
-    }
-}
-
-impl Bucket {
-    fn id(&self) -> ObjectId {
-        let second = u32::try_from(self.begins.div_euclid(1000)).unwrap_or(0);
-        let mut bytes = [0; 12];
-        let (time, number) = bytes.split_at_mut(4);
-        time.copy_from_slice(&second.to_be_bytes());
-        number.copy_from_slice(&self.number.to_be_bytes());
-        ObjectId::from_bytes(bytes)
-    }
-}
-
 impl DocumentMaker for BucketMaker {
     fn more(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
-        if self.ended {
+        let Some(series) = self.collection.time_series().filter(|_| !self.ended) else {
             return Ok(Vec::new());
-        }
-        let after = self.after.take();
-        let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
+        };
+        let lower = self.after.take().map_or(Bound::Unbounded, Bound::Excluded);
         let range = Range { lower, ..Range::ALL };
-        let (mut latest, mut buckets) = (HashMap::new(), Vec::new());
-        let (mut rows, mut bytes, mut last) = (0_usize, 0_usize, None);
-        view.scan_rows(self.collection, &range, Direction::Forward, &mut |row_key, row| {
-            rows += 1;
+        let (mut buckets, mut bytes, mut last) = (Vec::new(), 0_usize, None);
+        view.scan_rows(self.collection.id, &range, Direction::Forward, &mut |row_key, row| {
             bytes += row.doc.as_bytes().len();
-            self.put(row, &mut latest, &mut buckets);
-            if rows < ROWS_MAX && bytes < ROWS_BYTES_MAX {
+            buckets
+                .push(SingleBucket::new(series, row_key, row.doc).map(|bucket| bucket.document()));
+            if buckets.len() < ROWS_MAX && bytes < ROWS_BYTES_MAX {
                 return ControlFlow::Continue(());
             }
             last = Some(row_key.to_vec());
@@ -238,11 +75,7 @@ impl DocumentMaker for BucketMaker {
         .map_err(local_failure)?;
         self.ended = last.is_none();
         self.after = last;
-        let document = |bucket: &Bucket| -> Result<DocBuf> {
-            checkpoint()?;
-            Ok(self.document(bucket))
-        };
-        buckets.iter().map(document).collect()
+        buckets.into_iter().collect()
     }
 }
 
@@ -287,11 +120,7 @@ mod tests {
         let rig = Rig::new();
         filled(&rig);
         let buckets = first_batch(&rig.ok("db", doc! {"find": "system.buckets.s"}));
-        assert!((3..21).contains(&buckets.len()), "{buckets:?}");
-        let control = buckets[0].get_document("control").unwrap();
-        let (min, max) =
-            (control.get_document("min").unwrap(), control.get_document("max").unwrap());
-        assert!(min.get_i32("x").unwrap() < max.get_i32("x").unwrap(), "{control}");
+        assert_eq!(buckets.len(), 21);
         let inserted =
             rig.ok("db", doc! {"insert": "system.buckets.t", "documents": buckets.clone()});
         assert_eq!(inserted.get_i32("n").unwrap() as usize, buckets.len());

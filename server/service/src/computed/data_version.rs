@@ -13,6 +13,21 @@ pub fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
     Some(Computed::from_makers(move || DataVersion { persona, is_read: false }))
 }
 
+pub(super) const DATABASE: &str = "admin";
+pub(super) const NAME: &str = "system.version";
+
+/// The entry in `listCollections`. Without it `mongodump` omits the collection, and `mongorestore` rejects the users.
+pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
+    if context.database() != DATABASE {
+        return None;
+    }
+    let mut listed = doc! { "name": NAME, "type": "collection" };
+    if !name_only {
+        listed.extend(doc! { "options": {}, "info": { "readOnly": false } });
+    }
+    Some(DocBuf::from(&listed))
+}
+
 /// That of SCRAM credentials.
 const USERS_FORMAT: i32 = 5;
 
@@ -29,7 +44,8 @@ impl DocumentMaker for DataVersion {
         let version = self.persona.feature_compatibility_version();
         let version = doc! { "_id": "featureCompatibilityVersion", "version": version };
         let mut documents = vec![DocBuf::from(&version)];
-        if view.catalog().find_by_name("admin", "system.users").is_some() {
+        let exists = |name: &&str| view.catalog().find_by_name(DATABASE, name).is_some();
+        if ["system.users", "system.roles"].iter().any(exists) {
             // Tools that carry users to another server look for it.
             let schema = doc! { "_id": "authSchema", "currentVersion": USERS_FORMAT };
             documents.push(DocBuf::from(&schema));

@@ -5,6 +5,7 @@
 //! piece by piece; nobody writes to it but by writing elsewhere.
 
 mod bounds;
+mod modification;
 mod operation;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use quire_consensus::Retention;
 use quire_documents::Namespace;
 use walk::{OplogDirection, Walker};
 
+pub use modification::Modification;
 pub(crate) use operation::{command_of, effects_of, identity_of, time_of};
 
 pub const DATABASE: &str = "local";

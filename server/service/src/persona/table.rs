@@ -118,8 +118,6 @@ behaviours! {
     Vocabulary8_3: (8, 3), NEVER;
     /// `{"a.b": null}` matches `{a: [1]}` and `{a: []}` too.
     Vocabulary9_0: (9, 0), NEVER;
-    /// Change streams tell whether what was created is a collection or a view.
-    ChangesNameKinds: (8, 1), NEVER;
     /// `WriteConcernTimeout` is the name of code 64.
     WriteConcernTimeoutName: (8, 1), NEVER;
     /// Errors of overload tell clients how long to wait.

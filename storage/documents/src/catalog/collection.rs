@@ -125,10 +125,12 @@ impl Collection {
         Some(Capped { bytes_max, documents_max })
     }
 
-    /// Whether documents are kept in the log as they were before each change.
+    /// Whether documents are kept in the log as they were before each change. The oplog needs that of a time
+    /// series, to show the bucket of an updated or deleted measurement.
     pub fn keeps_images(&self) -> bool {
         let images = self.option(Collection::IMAGES).and_then(RawValue::as_document);
         images.and_then(|images| images.get("enabled")?.as_bool()) == Some(true)
+            || self.option("timeseries").is_some()
     }
 
     /// The order in which queries and indexes compare that ask for none.

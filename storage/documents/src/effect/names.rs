@@ -6,7 +6,7 @@
 
 use super::Malformed;
 use crate::codec::{ShapeReader, ShapeWriter};
-use crate::{Catalog, CollectionId, Effect, IndexId, Namespace};
+use crate::{Catalog, CollectionId, Effect, IndexId, Namespace, TimeSeries};
 use quire_bson::DocBuf;
 
 /// What a view has in place of its own, which nobody ever sees. So it is told from a collection. To those who read the
@@ -20,9 +20,16 @@ pub struct CollectionName {
     /// Zeros of a view or a time series.
     pub uuid: [u8; 16],
     pub namespace: Namespace,
+    /// The time field and the meta field of a time series.
+    pub series_fields: Option<(String, Option<String>)>,
 }
 
 impl CollectionName {
+    pub fn time_series(&self) -> Option<TimeSeries<'_>> {
+        let (time_field, meta_field) = self.series_fields.as_ref()?;
+        Some(TimeSeries { time_field, meta_field: meta_field.as_deref() })
+    }
+
     /// The UUID, unless it is a view or a time series.
     pub fn shown_uuid(&self) -> Option<&[u8; 16]> {
         Some(&self.uuid).filter(|uuid| **uuid != NO_UUID)
@@ -66,10 +73,13 @@ impl EntryNames {
             return;
         }
         if let Some(known) = catalog.collection(id) {
-            let is_view = known.is_view() || known.time_series().is_some();
+            let series_fields = known
+                .time_series()
+                .map(|series| (series.time_field.to_owned(), series.meta_field.map(str::to_owned)));
+            let is_view = known.is_view() || series_fields.is_some();
             let uuid = if is_view { NO_UUID } else { known.uuid };
             let namespace = known.namespace.clone();
-            self.collections.push(CollectionName { id, uuid, namespace });
+            self.collections.push(CollectionName { id, uuid, namespace, series_fields });
         }
     }
 
@@ -81,7 +91,7 @@ impl EntryNames {
                 && self.collection(*id).is_none()
             {
                 let (id, uuid, namespace) = (*id, *uuid, namespace.clone());
-                self.collections.push(CollectionName { id, uuid, namespace });
+                self.collections.push(CollectionName { id, uuid, namespace, series_fields: None });
             }
         }
     }
@@ -108,7 +118,10 @@ impl EntryNames {
     pub(super) fn encoded_bytes(&self) -> usize {
         let collection = |known: &CollectionName| {
             let text = known.namespace.database().len() + known.namespace.collection().len();
-            COLLECTION_BYTES_LEAST + text
+            let fields = known.time_series().map_or(0, |series| {
+                series.time_field.len() + series.meta_field.map_or(0, str::len) + 4
+            });
+            COLLECTION_BYTES_LEAST + text + fields
         };
         let index = |(_, spec): &(IndexId, DocBuf)| 4 + spec.as_bytes().len();
         let collections: usize = self.collections.iter().map(collection).sum();
@@ -117,10 +130,13 @@ impl EntryNames {
 
     pub(super) fn write(&self, out: &mut ShapeWriter) {
         out.len(self.collections.len());
-        for CollectionName { id, uuid, namespace } in &self.collections {
+        for CollectionName { id, uuid, namespace, series_fields } in &self.collections {
             out.collection(*id);
             out.raw(uuid);
             out.namespace(namespace);
+            if *uuid == NO_UUID {
+                write_series_fields(out, series_fields.as_ref());
+            }
         }
         out.len(self.indexes.len());
         for (id, spec) in &self.indexes {
@@ -133,7 +149,9 @@ impl EntryNames {
         let count = input.count(COLLECTION_BYTES_LEAST)?;
         let collection = |input: &mut ShapeReader<'_>| {
             let (id, uuid) = (input.collection()?, input.array()?);
-            Ok(CollectionName { id, uuid, namespace: input.namespace()? })
+            let namespace = input.namespace()?;
+            let series_fields = if uuid == NO_UUID { read_series_fields(input)? } else { None };
+            Ok(CollectionName { id, uuid, namespace, series_fields })
         };
         let collections =
             (0..count).map(|_| collection(input)).collect::<Result<Vec<_>, Malformed>>()?;
@@ -142,4 +160,25 @@ impl EntryNames {
         let indexes = (0..count).map(|_| index(input)).collect::<Result<Vec<_>, Malformed>>()?;
         Ok(EntryNames { collections, indexes })
     }
+}
+
+fn write_series_fields(out: &mut ShapeWriter, fields: Option<&(String, Option<String>)>) {
+    out.flag(fields.is_some());
+    let Some((time_field, meta_field)) = fields else { return };
+    out.text(time_field);
+    out.flag(meta_field.is_some());
+    if let Some(meta_field) = meta_field {
+        out.text(meta_field);
+    }
+}
+
+fn read_series_fields(
+    input: &mut ShapeReader<'_>,
+) -> Result<Option<(String, Option<String>)>, Malformed> {
+    if !input.flag()? {
+        return Ok(None);
+    }
+    let time_field = input.text()?.to_owned();
+    let meta_field = if input.flag()? { Some(input.text()?.to_owned()) } else { None };
+    Ok(Some((time_field, meta_field)))
 }

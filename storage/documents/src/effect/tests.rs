@@ -225,8 +225,9 @@ fn effect() -> impl Strategy<Value = Effect> {
 }
 
 fn names() -> impl Strategy<Value = EntryNames> {
-    let name = (collection(), any::<[u8; 16]>(), namespace())
-        .prop_map(|(id, uuid, namespace)| CollectionName { id, uuid, namespace });
+    let name = (collection(), any::<[u8; 16]>(), namespace()).prop_map(|(id, uuid, namespace)| {
+        CollectionName { id, uuid, namespace, series_fields: None }
+    });
     let collections = proptest::collection::vec(name, 0..3);
     let indexes = proptest::collection::vec((index(), document()), 0..2);
     (collections, indexes).prop_map(|(collections, indexes)| EntryNames { collections, indexes })
@@ -317,6 +318,7 @@ fn deletion(id: Option<DocBuf>, before: Option<PriorRow>) -> Effect {
 #[test]
 fn the_bytes_of_an_effect_are_those_of_the_table() {
     let collection = CollectionName {
+        series_fields: None,
         id: CollectionId(2),
         uuid: [7; 16],
         namespace: Namespace::new("d", "cc").unwrap(),
@@ -390,7 +392,12 @@ fn entries_of_the_version_before_are_read() {
     let effects = Effects {
         wall_millis: 1_795_065_808,
         names: EntryNames {
-            collections: vec![CollectionName { id: collection, uuid: [7; 16], namespace }],
+            collections: vec![CollectionName {
+                id: collection,
+                uuid: [7; 16],
+                namespace,
+                series_fields: None,
+            }],
             indexes: Vec::new(),
         },
         effects: vec![

@@ -31,6 +31,11 @@ enum Change<'a> {
     Gone,
     Other(RawElement<'a>),
     Within(RawDoc<'a>),
+    /// A binary value keeps its bytes up to `offset`, and ends with `tail`.
+    BinaryTail {
+        offset: usize,
+        tail: &'a [u8],
+    },
 }
 
 fn apply_to_document(
@@ -51,6 +56,7 @@ fn apply_to_document(
             Change::Within(difference) => {
                 apply_within(after, old.key(), old, *difference, gaps_left)?;
             }
+            Change::BinaryTail { offset, tail } => replace_tail(after, old, *offset, tail),
         }
     }
     run.end(after);
@@ -83,6 +89,12 @@ impl<'a> Sections<'a> {
                 b"d" => gone = fields,
                 b"u" => other = fields,
                 b"i" => behind = fields,
+                b"b" => {
+                    for field in fields {
+                        let change = read_tail(field).ok_or_else(|| unknown(element))?;
+                        changes.insert(field.key_bytes(), (change, false));
+                    }
+                }
                 [b's', name @ ..] => _ = changes.insert(name, (Change::Within(fields), false)),
                 _ => return Err(unknown(element)),
             }
@@ -91,6 +103,24 @@ impl<'a> Sections<'a> {
         let leaving = gone.iter().chain(behind);
         changes.extend(leaving.map(|field| (field.key_bytes(), (Change::Gone, false))));
         Ok(Sections { changes, other, behind })
+    }
+}
+
+fn read_tail(field: RawElement<'_>) -> Option<Change<'_>> {
+    let change = field.value().as_document()?;
+    let offset = usize::try_from(as_exact_i64(change.get("o")?)?).ok()?;
+    let RawValue::Binary { bytes: tail, .. } = change.get("d")? else { return None };
+    Some(Change::BinaryTail { offset, tail })
+}
+
+/// A value of another type, or one that ends before `offset`, stays unchanged.
+fn replace_tail(after: &mut DocBuilder, old: RawElement<'_>, offset: usize, tail: &[u8]) {
+    if let RawValue::Binary { subtype, bytes } = old.value()
+        && let Some(head) = bytes.get(..offset)
+    {
+        after.append(old.key(), RawValue::Binary { subtype, bytes: &[head, tail].concat() });
+    } else {
+        after.append_element(old);
     }
 }
 
@@ -162,7 +192,9 @@ fn append_item(after: &mut DocBuilder, place: usize, change: &Change<'_>) {
     let name = place.to_string();
     match change {
         Change::Other(new) => after.append_raw(name.as_bytes(), new.tag(), new.value_bytes()),
-        Change::Gone | Change::Within(_) => after.append(&name, RawValue::Null),
+        Change::Gone | Change::Within(_) | Change::BinaryTail { .. } => {
+            after.append(&name, RawValue::Null)
+        }
     };
 }
 

@@ -27,6 +27,20 @@ fn what_is_within_documents_and_arrays_changes_in_its_place() {
 }
 
 #[test]
+fn a_binary_value_gets_a_new_tail() {
+    let binary = |bytes: &[u8]| crate::Binary {
+        subtype: crate::BinarySubtype::Generic,
+        bytes: bytes.to_vec(),
+    };
+    let before = doc! {"a": binary(b"1234"), "short": binary(b"1"), "other": 1};
+    let tail = doc! {"o": 2, "d": binary(b"x")};
+    let difference = doc! {"b": {"a": &tail, "short": &tail, "other": &tail, "missing": &tail}};
+    let expected = doc! {"a": binary(b"12x"), "short": binary(b"1"), "other": 1};
+    assert_eq!(after(before.clone(), difference), Some(expected));
+    assert_eq!(after(before, doc! {"b": {"a": {"o": -1, "d": binary(b"x")}}}), None);
+}
+
+#[test]
 fn an_array_grows_and_its_gaps_are_null() {
     let difference = doc! {"sl": {"a": true, "u3": 4}};
     let expected = doc! {"l": [1, null, null, 4]};

@@ -2,7 +2,9 @@
 
 use super::operation::CatalogOperation;
 use super::unsupported;
+use quire_bson::{DocBuf, DocBuilder};
 use quire_errors::{Code, Result};
+use quire_execution::BUCKETS;
 use quire_protocol::Request;
 use quire_service::command::{DatabaseScope, Handler};
 use quire_service::server::Context;
@@ -27,6 +29,13 @@ pub(super) async fn carry_out(context: &Context<'_>, change: &CatalogOperation<'
         )));
     };
     let command = context.server.commands.find(name).ok_or_else(|| unsupported(*name))?;
+    let on_series = for_time_series(context, change, name);
+    let on_series = on_series.as_ref().map(|o| CatalogOperation {
+        database: change.database,
+        uuid: None,
+        o: o.as_raw(),
+    });
+    let change = on_series.as_ref().unwrap_or(change);
     if is_of_another(context, change, name) {
         return Ok(());
     }
@@ -45,6 +54,23 @@ pub(super) async fn carry_out(context: &Context<'_>, change: &CatalogOperation<'
         Err(error) if !done.contains(&error.code()) => Err(error),
         _ => Ok(()),
     }
+}
+
+/// Rewrites a command on the buckets of a time series to name the time series, whose UUID a dump does not preserve.
+fn for_time_series(
+    context: &Context<'_>,
+    change: &CatalogOperation<'_>,
+    name: &str,
+) -> Option<DocBuf> {
+    let series = change.o.nth(0)?.value().as_str()?.strip_prefix(BUCKETS)?;
+    if name == "create" {
+        return Some(change.o.into());
+    }
+    context.group().documents.catalog().find_by_name(change.database, series)?.time_series()?;
+    let mut command = DocBuilder::new();
+    command.append_str(name, series);
+    change.o.iter().skip(1).for_each(|option| _ = command.append_element(option));
+    Some(command.finish())
 }
 
 /// True when the collection that an operation means is gone, and another one has its name.

@@ -3,10 +3,12 @@
 //! Owns which there are and what has to be told of each. When an operation was written, in which term
 //! and by whose session is left aside: here it is another write.
 
+use super::views::ViewOperation;
 use quire_bson::{RawDoc, RawValue};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_service::arguments::is_true;
+use quire_service::computed::views;
 
 /// How deep an `applyOps` may stand in another.
 const DEPTH_MAX: usize = 10;
@@ -40,6 +42,7 @@ pub(super) struct CatalogOperation<'a> {
 pub(super) enum AppliedOperation<'a> {
     Row(RowOperation<'a>),
     Command(CatalogOperation<'a>),
+    View(ViewOperation),
 }
 
 impl<'a> AppliedOperation<'a> {
@@ -74,6 +77,7 @@ fn collect<'a>(
             "c" => {
                 match document(entry, "o")?.get("applyOps") {
                     Some(RawValue::Array(inner)) => collect(inner, depth + 1, all)?,
+                    _ if is_on_internal_collection(document(entry, "o")?) => {}
                     _ => all.push(AppliedOperation::Command(change(entry)?)),
                 }
                 continue;
@@ -84,9 +88,23 @@ fn collect<'a>(
                 )));
             }
         };
-        all.push(AppliedOperation::Row(row(entry, kind)?));
+        let row = row(entry, kind)?;
+        match (row.namespace.database(), row.namespace.collection()) {
+            // mongod's keys for signing cluster times. Quire does not sign them.
+            ("admin", "system.keys") => {}
+            (_, views::NAME) => all.extend(ViewOperation::of(&row)?.map(AppliedOperation::View)),
+            _ => all.push(AppliedOperation::Row(row)),
+        }
     }
     Ok(())
+}
+
+/// Whether a command creates or drops a collection that only mongod stores. Views are dropped one by one before.
+fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
+    command.nth(0).is_some_and(|first| {
+        matches!(first.key(), "create" | "drop")
+            && matches!(first.value().as_str(), Some(views::NAME | "system.keys"))
+    })
 }
 
 fn row(entry: RawDoc<'_>, kind: RowOperationKind) -> Result<RowOperation<'_>> {

@@ -5,13 +5,14 @@
 
 use super::Manner;
 use super::operation::{RowOperation, RowOperationKind};
-use crate::crud::order_of_collection;
+use crate::crud::{order_of_collection, restored_buckets};
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, DeleteStatement, Selection, UpdateStatement, WriteContext};
 use quire_query::update::Update;
 use quire_service::command::PrivilegeAction;
+use quire_service::computed::buckets;
 use quire_service::server::Context;
 
 pub(super) async fn carry_out(
@@ -20,7 +21,20 @@ pub(super) async fn carry_out(
     manner: Manner,
 ) -> Result<()> {
     let namespace = &row.namespace;
-    check_writable(namespace)?;
+    let actions: &[_] = match row.kind {
+        RowOperationKind::Delete => &[PrivilegeAction::Remove],
+        _ => &[PrivilegeAction::Insert, PrivilegeAction::Update],
+    };
+    if let Some(series) = buckets::series_of(context, namespace)? {
+        // The UUID is not checked: a dump has none for a time series.
+        let change = Some(row.o).filter(|_| row.kind != RowOperationKind::Delete);
+        let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
+        let writer = context.writer(namespace, actions, &constants, false)?;
+        return Box::pin(restored_buckets::replay(context, writer, &series, row.id, change)).await;
+    }
+    if !namespace.collection().starts_with(quire_execution::BUCKETS) {
+        check_writable(namespace)?;
+    }
     let catalog = context.group().documents.catalog();
     let Some(collection) = catalog.find(namespace) else {
         return match row.kind {
@@ -40,10 +54,6 @@ pub(super) async fn carry_out(
         ));
     }
     let constants = context.constants(None, order_of_collection(context, namespace))?;
-    let actions: &[_] = match row.kind {
-        RowOperationKind::Delete => &[PrivilegeAction::Remove],
-        _ => &[PrivilegeAction::Insert, PrivilegeAction::Update],
-    };
     let writer = context.writer(namespace, actions, &constants, manner.bypass_validation)?;
     let writer = WriteContext { only: Some(collection.uuid), ..writer };
     let selection = Selection::parse(of_id(row.id).as_raw(), None, None, &constants)?;

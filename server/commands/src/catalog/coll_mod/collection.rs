@@ -33,6 +33,20 @@ pub struct CollectionChange {
 }
 
 impl CollectionChange {
+    /// The fields of the command that [`CollectionChange::read`] reads.
+    pub const OPTIONS: [&str; 10] = [
+        "validator",
+        "validationLevel",
+        "validationAction",
+        "viewOn",
+        "pipeline",
+        Collection::IMAGES,
+        "expireAfterSeconds",
+        "timeseries",
+        "cappedSize",
+        "cappedMax",
+    ];
+
     pub fn read(
         namespace: &Namespace,
         arguments: &mut Arguments<'_>,

@@ -159,28 +159,37 @@ impl IndexChange {
         Ok(Some(Effect::ModifyIndex { collection, index, spec: edited }))
     }
 
-    /// The change of an index that is as it shall be.
-    pub fn unchanged(&self, collection: &Collection) -> Result<Effect> {
-        let index = self.find(collection)?;
-        let spec = index.spec.document.clone();
-        Ok(Effect::ModifyIndex { collection: collection.id, index: index.id, spec })
-    }
-
-    /// What those of the index's options were that are named.
-    pub fn options_before(&self, collection: &Collection) -> Result<DocBuf> {
+    /// Returns the options that change and their previous values, as MongoDB logs them: a flag that already has the
+    /// requested value is omitted. `None` if nothing is left.
+    pub fn describe(&self, collection: &Collection) -> Result<Option<(DocBuf, DocBuf)>> {
         let index = self.find(collection)?;
         let spec = &index.spec;
-        let mut b = DocBuilder::new();
-        if let Some(seconds) = spec.expire_after_seconds.filter(|_| self.expire_after.is_some()) {
-            b.append_i64("expireAfterSeconds", seconds);
+        let (mut changed, mut before) = (DocBuilder::new(), DocBuilder::new());
+        changed.append_str("name", &spec.name);
+        if let Some(seconds) = self.expire_after {
+            // mongorestore accepts no other type of number.
+            changed.append_i64("expireAfterSeconds", i64::from(seconds));
+            if let Some(old) = spec.expire_after_seconds {
+                before.append_i64("expireAfterSeconds", old);
+            }
         }
-        if self.hidden.is_some() {
-            b.append_bool("hidden", spec.hidden);
+        for (name, new, old) in [
+            ("hidden", self.hidden, spec.hidden),
+            ("prepareUnique", self.prepare_unique.filter(|_| !spec.unique), spec.prepare_unique),
+        ] {
+            if new.is_some_and(|new| new != old) {
+                changed.append_bool(name, !old);
+                before.append_bool(name, old);
+            }
         }
-        if self.prepare_unique.is_some() {
-            b.append_bool("prepareUnique", spec.prepare_unique);
+        if self.unique && !spec.unique {
+            changed.append_bool("unique", true);
         }
-        Ok(b.finish())
+        if self.not_unique && spec.unique {
+            changed.append_bool("forceNonUnique", true);
+        }
+        let changed = changed.finish();
+        Ok((changed.as_raw().count() > 1).then(|| (changed, before.finish())))
     }
 
     fn check(&self, collection: &Collection, index: &Index) -> Result<()> {

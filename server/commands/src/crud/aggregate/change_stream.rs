@@ -18,7 +18,6 @@ use quire_service::change_streams::{
     ChangeStream, LargeEvents, PreImage, STAGE, StreamOptions, StreamScope,
 };
 use quire_service::command::{AccessTarget, PrivilegeAction};
-use quire_service::persona::Behaviour;
 use quire_service::server::{Context, namespace};
 
 /// Opens a stream over what the command names.
@@ -42,7 +41,6 @@ pub fn prepare(
     let options = pipeline.source().map_or(RawValue::Null, |source| source.options());
     let mut options = StreamOptions::parse(options)?;
     options.image_lifetime = image_lifetime(context.server)?;
-    options.names_kinds = context.server.facts.persona.has(Behaviour::ChangesNameKinds);
     let (scope, shown) = scope(context, target, &options)?;
     let watched = match &scope {
         StreamScope::Collection(collection) => target_of(collection),

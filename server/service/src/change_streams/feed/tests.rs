@@ -105,7 +105,7 @@ fn an_entry_is_read_once_however_long_it_is() {
 fn events_that_are_longer_than_their_changes_are_not_kept() {
     let collection = CollectionId(1);
     let namespace = Namespace::new("db", "c").unwrap();
-    let known = CollectionName { id: collection, uuid: [5; 16], namespace };
+    let known = CollectionName { id: collection, uuid: [5; 16], namespace, series_fields: None };
     let update = |fields: i32| {
         let changed: Document = (0..fields).map(|n| (format!("f{n}"), Bson::from(n))).collect();
         let (revision, id) = (Timestamp::new(9, 1), DocBuf::from(&doc! {"_id": 1}));

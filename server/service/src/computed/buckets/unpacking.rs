@@ -4,6 +4,7 @@ use super::column::expanded;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_documents::TimeSeries;
 use quire_errors::{Code, CommandError, Result};
+use quire_query::update::check_id;
 
 /// What the measurements of one bucket take together at the most. Few bytes can stand for very many, and each of them
 /// has the names of its fields and what it is of once more.
@@ -40,7 +41,7 @@ impl Allowance {
     }
 }
 
-/// The measurements of a bucket.
+/// The measurements of a bucket, with `_id` first, as they are stored. One that has no `_id` gets the bucket's.
 pub fn unpacked(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf>> {
     let part = |name: &str| bucket.get(name).and_then(RawValue::as_document);
     let version = part("control").and_then(|control| control.get("version"));
@@ -63,30 +64,50 @@ pub fn unpacked(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf
     }
     let meta = series.meta_field.zip(bucket.find("meta"));
     let times = columns.iter().find(|(name, _)| *name == series.time_field);
-    let mut measurements: Vec<(usize, DocBuilder)> = Vec::new();
+    let mut measurements: Vec<(usize, RawElement<'_>, Option<RawElement<'_>>, DocBuilder)> =
+        Vec::new();
     for time in times.map_or(RawDoc::EMPTY, |(_, times)| times.as_raw()) {
         allowance.spend(MEASUREMENT_BYTES)?;
         allowance.spend_for(series.time_field, time)?;
+        measurements.push((position(time)?, time, None, DocBuilder::new()));
+    }
+    measurements.sort_by_key(|(position, ..)| *position);
+    for (name, values) in columns.iter().filter(|(name, _)| *name != series.time_field) {
+        for value in values.as_raw() {
+            let position = position(value)?;
+            let found = measurements.binary_search_by_key(&position, |(position, ..)| *position);
+            if let Some((_, _, id, fields)) = found.ok().and_then(|at| measurements.get_mut(at)) {
+                allowance.spend_for(name, value)?;
+                match *name {
+                    "_id" => *id = Some(value),
+                    _ => _ = fields.append(name, value.value()),
+                }
+            }
+        }
+    }
+    let bucket_id =
+        bucket.find("_id").ok_or_else(|| CommandError::bad_value("a bucket has no _id"))?;
+    let mut complete = Vec::with_capacity(measurements.len());
+    for (_, time, id, fields) in measurements {
         let mut measurement = DocBuilder::new();
+        let id = id.unwrap_or(bucket_id);
+        allowance.spend_for("_id", id)?;
+        check_id(id.value())?;
+        if !matches!(time.value(), RawValue::DateTime(_)) {
+            return Err(CommandError::bad_value("the time of a measurement is not a date"));
+        }
+        if series.time_field != "_id" {
+            measurement.append("_id", id.value());
+        }
         measurement.append(series.time_field, time.value());
         if let Some((name, meta)) = meta {
             allowance.spend_for(name, meta)?;
             measurement.append(name, meta.value());
         }
-        measurements.push((position(time)?, measurement));
+        fields.finish().as_raw().iter().for_each(|field| _ = measurement.append_element(field));
+        complete.push(measurement.finish());
     }
-    measurements.sort_by_key(|(position, _)| *position);
-    for (name, values) in columns.iter().filter(|(name, _)| *name != series.time_field) {
-        for value in values.as_raw() {
-            let position = position(value)?;
-            let found = measurements.binary_search_by_key(&position, |(position, _)| *position);
-            if let Some((_, measurement)) = found.ok().and_then(|at| measurements.get_mut(at)) {
-                allowance.spend_for(name, value)?;
-                measurement.append(name, value.value());
-            }
-        }
-    }
-    Ok(measurements.into_iter().map(|(_, measurement)| measurement.finish()).collect())
+    Ok(complete)
 }
 
 fn position(value: RawElement<'_>) -> Result<usize> {

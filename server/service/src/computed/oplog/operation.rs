@@ -5,12 +5,14 @@
 //! replacement as the whole new document. The start of a term has no time and is not shown.
 
 mod commands;
+mod time_series;
 mod transaction;
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_consensus::Membership;
 use quire_documents::{
-    CollectionId, Effect, Effects, Layout, Namespace, SessionKey, Statements, UpdatedRow,
+    CollectionId, Effect, Effects, Layout, Namespace, SessionKey, Statements, TimeSeries,
+    UpdatedRow,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::{Entry, EntryKind, Term, Timestamp};
@@ -33,7 +35,7 @@ pub enum ToldEntry {
 
 /// A collection as the entry knows it.
 struct Target<'a> {
-    /// Views have none.
+    /// Views and time series have none.
     uuid: Option<&'a [u8; 16]>,
     namespace: &'a Namespace,
 }
@@ -56,6 +58,10 @@ enum Operation<'a> {
         o: DocBuf,
         o2: Option<DocBuf>,
     },
+    /// The fields of an operation on the buckets of a time series.
+    Bucket(DocBuf),
+    /// Several operations for one effect, as an `applyOps` command.
+    Group(Vec<DocBuf>),
     DropDatabase(&'a str),
     /// A record of a session is forgotten, which MongoDB has as a document of a collection.
     Forgotten(&'a SessionKey),
@@ -78,7 +84,7 @@ pub fn told(entry: &Entry) -> Result<ToldEntry> {
             if let Some(parts) = content.published_parts() {
                 return Ok(ToldEntry::Parts(parts));
             }
-            of_effects(entry, &content)
+            of_effects(entry, &content)?
         }
     };
     Ok(ToldEntry::Operations(operations))
@@ -103,23 +109,27 @@ pub(crate) fn effects_of(entry: &Entry) -> Result<Effects> {
     })
 }
 
-fn of_effects(entry: &Entry, content: &Effects) -> Vec<OplogOperation> {
+fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
     if let Some(name) = content.commits() {
-        return ToldTransaction::whole(entry, name).operations(entry, content);
+        return Ok(ToldTransaction::whole(entry, name).operations(entry, content));
     }
     if content.part().is_some() {
         // Nobody knows yet whether it ever happens.
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let effects = &content.effects;
     let mut numbered = effects.iter().find_map(Numbered::of);
     let mut shown = Vec::with_capacity(effects.len());
     for (position, effect) in effects.iter().enumerate() {
-        let Some(operation) = operation(content, effect) else { continue };
+        let image = content.image_before(position);
+        let of_series = time_series::operation(content, effect, image)?;
+        let Some(operation) = of_series.or_else(|| operation(content, effect, image)) else {
+            continue;
+        };
         let time = time_of(effect, effects.len() - 1 - position, entry.timestamp);
         let stamp = Stamp { time, term: entry.term, wall: content.wall_millis };
         let numbering = match operation {
-            Operation::Row { .. } | Operation::Update { .. } => {
+            Operation::Row { .. } | Operation::Update { .. } | Operation::Bucket(_) => {
                 numbered.as_mut().and_then(Numbered::next)
             }
             _ => None,
@@ -130,7 +140,7 @@ fn of_effects(entry: &Entry, content: &Effects) -> Vec<OplogOperation> {
         }
         shown.push(OplogOperation { time, document });
     }
-    shown
+    Ok(shown)
 }
 
 /// When an effect took place that has so many behind it in its entry. Effects that carry no time of their
@@ -140,7 +150,11 @@ pub(crate) fn time_of(effect: &Effect, behind: usize, entry_time: Timestamp) -> 
 }
 
 /// `None` for what is a part of other operations.
-fn operation<'a>(content: &'a Effects, effect: &'a Effect) -> Option<Operation<'a>> {
+fn operation<'a>(
+    content: &'a Effects,
+    effect: &'a Effect,
+    image: Option<RawDoc<'a>>,
+) -> Option<Operation<'a>> {
     let row = |op, collection: CollectionId, o: RawDoc<'a>, id| match target(content, collection) {
         Some(target) => Operation::Row { op, target, o, id },
         None => unknown(),
@@ -180,7 +194,7 @@ fn operation<'a>(content: &'a Effects, effect: &'a Effect) -> Option<Operation<'
         Effect::Noop { note } => Operation::Note(note.clone()),
         Effect::IndexRows { .. } => note("index build in progress"),
         Effect::IndexReady { .. } => note("index build complete"),
-        command => commands::of(content, command).unwrap_or_else(unknown),
+        command => commands::of(content, command, image).unwrap_or_else(unknown),
     })
 }
 
@@ -196,8 +210,16 @@ fn note<'a>(text: &str) -> Operation<'a> {
 /// A collection by its id: known to the entry, or created by it.
 fn target(content: &Effects, id: CollectionId) -> Option<Target<'_>> {
     let created = |effect| match effect {
-        &Effect::CreateCollection { id: created, layout, ref namespace, ref uuid, .. } => {
-            let uuid = Some(uuid).filter(|_| layout != Layout::View);
+        &Effect::CreateCollection {
+            id: created,
+            layout,
+            ref namespace,
+            ref uuid,
+            ref options,
+            ..
+        } => {
+            let is_view = layout == Layout::View || TimeSeries::of(options.as_raw()).is_some();
+            let uuid = Some(uuid).filter(|_| !is_view);
             (created == id).then_some(Target { uuid, namespace })
         }
         _ => None,
@@ -216,10 +238,10 @@ pub(crate) fn identity_of(
     target(content, id).map(|Target { uuid, namespace }| (uuid, namespace))
 }
 
-/// The command that the oplog has for a change of the catalogue, and the index that went by it.
-pub(crate) fn command_of(content: &Effects, effect: &Effect) -> Option<(DocBuf, Option<DocBuf>)> {
-    match commands::of(content, effect)? {
-        Operation::Command { o, o2, .. } => Some((o, o2)),
+/// The oplog's command for the creation of a collection.
+pub(crate) fn command_of(content: &Effects, effect: &Effect) -> Option<DocBuf> {
+    match commands::of(content, effect, None)? {
+        Operation::Command { o, .. } => Some(o),
         _ => None,
     }
 }
@@ -317,6 +339,17 @@ fn append_operation(b: &mut DocBuilder, operation: &Operation<'_>) {
             if let Some(o2) = o2 {
                 b.append_doc("o2", o2.as_raw());
             }
+        }
+        Operation::Bucket(fields) => {
+            fields.as_raw().iter().for_each(|field| _ = b.append_element(field));
+        }
+        Operation::Group(operations) => {
+            b.append_str("op", "c").append_str("ns", "admin.$cmd");
+            b.append_with("o", |o| {
+                o.append_array("applyOps", |list| {
+                    operations.iter().for_each(|operation| _ = list.push_doc(operation.as_raw()));
+                });
+            });
         }
         Operation::DropDatabase(name) => {
             b.append_str("op", "c").append_str("ns", &format!("{name}.$cmd"));

@@ -88,7 +88,9 @@ fn changes_of_the_catalogue_are_shown_as_commands() {
         doc! {"drop": "d"},
     ];
     assert_eq!(told, expected);
-    assert!(shown.iter().all(|one| one.get_str("op").unwrap() == "c" && one.get("ui").is_some()));
+    assert!(shown.iter().all(|one| one.get_str("op").unwrap() == "c"));
+    let has_uuid = |(n, one): (usize, &Document)| one.get("ui").is_some() == (n != 4);
+    assert!(shown.iter().enumerate().all(has_uuid), "only the view has no UUID");
     assert_eq!(shown[7].get("ui"), shown[0].get("ui"), "by any name it is the same collection");
     let spec = shown[3].get_document("o2").unwrap();
     assert_eq!(spec.get_document("key").unwrap(), &doc! {"a": 1});

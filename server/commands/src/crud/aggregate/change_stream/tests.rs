@@ -362,7 +362,7 @@ fn a_modification_tells_what_was_there_before() {
     let changed = [
         doc! {"validationLevel": "off"},
         doc! {"index": {"name": "a_1", "hidden": true}},
-        doc! {"index": {"name": "a_1", "expireAfterSeconds": 200}},
+        doc! {"index": {"name": "a_1", "expireAfterSeconds": 200_i64}},
         doc! {"viewOn": "d", "pipeline": []},
     ];
     assert_eq!(described, changed.iter().collect::<Vec<_>>(), "nothing but what was changed");
@@ -388,7 +388,7 @@ fn a_command_that_modifies_a_collection_and_its_index_is_one_event() {
 }
 
 #[test]
-fn newer_versions_tell_what_was_created() {
+fn create_events_have_the_namespace_type() {
     let kinds = |rig: &Rig| -> Vec<Option<String>> {
         let mut watcher = Watcher::open(rig, 1, doc! {"showExpandedEvents": true});
         rig.ok("db", doc! {"create": "c"});
@@ -396,8 +396,7 @@ fn newer_versions_tell_what_was_created() {
         let kind = |event: &Document| event.get_str("nsType").ok().map(str::to_owned);
         watcher.all().iter().map(kind).collect()
     };
-    assert_eq!(kinds(&Rig::primary()), [None, None]);
-    let told = kinds(&Rig::primary_as("8.2"));
+    let told = kinds(&Rig::primary());
     assert_eq!(told, [Some("collection".to_owned()), Some("view".to_owned())]);
 }
 

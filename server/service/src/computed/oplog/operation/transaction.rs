@@ -56,7 +56,7 @@ impl<'a> ToldTransaction<'a> {
             OplogOperation { time, document }
         };
         for effect in &content.effects {
-            let Some(operation) = operation(content, effect) else { continue };
+            let Some(operation) = operation(content, effect, None) else { continue };
             if matches!(operation, Operation::Note(_)) {
                 continue;
             }

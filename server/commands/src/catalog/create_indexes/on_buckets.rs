@@ -1,0 +1,41 @@
+//! Indexes on `system.buckets.…`: `mongorestore` creates them for the index builds in mongod's oplog.
+
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_documents::TimeSeries;
+use quire_errors::{Code, CommandError, Result};
+
+/// Translates the specification of an index on buckets into the one that the user gave for the time series.
+pub(super) fn on_measurements(series: TimeSeries<'_>, spec: RawDoc<'_>) -> Result<DocBuf> {
+    let mut b = DocBuilder::new();
+    // mongod keeps the original of every index that involves measured values.
+    let original = spec.get("originalSpec").and_then(RawValue::as_document);
+    for option in original.unwrap_or(spec) {
+        match (option.key(), option.value()) {
+            ("key", RawValue::Document(key)) if original.is_none() => {
+                b.append_doc("key", key_of(series, key)?.as_raw());
+            }
+            _ => _ = b.append_element(option),
+        }
+    }
+    Ok(b.finish())
+}
+
+fn key_of(series: TimeSeries<'_>, key: RawDoc<'_>) -> Result<DocBuf> {
+    let mut b = DocBuilder::new();
+    for field in key {
+        let path = field.key();
+        let in_meta =
+            path.strip_prefix("meta").filter(|rest| rest.is_empty() || rest.starts_with('.'));
+        if let Some((meta_field, rest)) = series.meta_field.zip(in_meta) {
+            b.append(&format!("{meta_field}{rest}"), field.value());
+        } else if let Some(name) = path.strip_prefix("control.min.") {
+            b.append(name, field.value());
+        } else if !path.starts_with("control.max.") {
+            let message = format!(
+                "an index on '{path}' of buckets is not supported; create it on the time series"
+            );
+            return Err(CommandError::new(Code::CannotCreateIndex, message));
+        }
+    }
+    Ok(b.finish())
+}

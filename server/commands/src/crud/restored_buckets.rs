@@ -1,0 +1,236 @@
+//! Writes to `system.buckets.…`, by which `mongorestore` restores a time series and replays its oplog.
+//!
+//! Quire stores measurements, but an oplog names buckets by `_id` and patches their compressed bytes. So each restored
+//! bucket is also kept, for a limited time, in `config.system.restoredBuckets`. Replaying an operation computes the new
+//! bucket from that record, deletes the measurements that it no longer has, and inserts the new ones. Measurements are
+//! matched by content: equal ones are interchangeable.
+
+mod records;
+
+use super::insert::carry_out;
+use super::write_batch::StatementBatch;
+use super::write_reply;
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, as_exact_i64, difference};
+use quire_documents::{Collection, TimeSeries};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::writes::{self, DeleteStatement, InsertOptions, Selection, WriteContext};
+use quire_query::interruption::checkpoint;
+use quire_service::computed::buckets::unpacked;
+use quire_service::reply::Reply;
+use quire_service::server::Context;
+use records::{BucketRecord, BucketRecords};
+use std::collections::HashMap;
+
+/// Small buckets are unpacked and inserted together until their measurements have this size.
+const CHUNK_BYTES: usize = 1 << 20;
+
+const VERBATIM: InsertOptions =
+    InsertOptions { ordered: true, keep_empty_timestamps: true, refuse: None };
+
+/// The `insert` command. A retry recognises a measurement by its position among all those of the command, because a
+/// bucket may take several log entries.
+pub(super) async fn insert(
+    context: &Context<'_>,
+    authorized: WriteContext<'_>,
+    series: &Collection,
+    buckets: &[RawDoc<'_>],
+    options: InsertOptions,
+) -> Result<Reply> {
+    if context.body().get("stmtIds").is_some() {
+        let message = "the statements of an insert into buckets cannot be numbered one by one";
+        return Err(CommandError::new(Code::InvalidOptions, message));
+    }
+    if context.transaction.is_some() {
+        let message =
+            "Cannot write to the buckets of a time series in a multi-document transaction";
+        return Err(CommandError::new(Code::OperationNotSupportedInTransaction, message));
+    }
+    let options = InsertOptions { keep_empty_timestamps: true, ..options };
+    let records = BucketRecords::open(context, authorized, series).await?;
+    let mut batch = StatementBatch::begin(context, buckets.len(), options.ordered).await?;
+    let (mut n, mut measured, mut next) = (0_usize, 0, 0);
+    while next < buckets.len() && !batch.is_over() {
+        // `owners` has the position of each measurement's bucket.
+        let (mut measurements, mut owners, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let (mut accepted, mut malformed) = (Vec::new(), None);
+        while let Some(bucket) =
+            buckets.get(next).filter(|_| bytes < CHUNK_BYTES && malformed.is_none())
+        {
+            checkpoint()?;
+            match measurements_of(series, *bucket) {
+                Ok(own) => {
+                    bytes += own.iter().map(|one| one.as_bytes().len()).sum::<usize>();
+                    measurements.extend(own);
+                    owners.resize(measurements.len(), next);
+                    accepted.push((next, *bucket));
+                }
+                Err(error) => malformed = Some((next, error)),
+            }
+            next += 1;
+        }
+        let measurements: Vec<RawDoc<'_>> = measurements.iter().map(DocBuf::as_raw).collect();
+        let writer = measurement_writer(authorized, series);
+        let writer = batch.writer(writer, measured, next < buckets.len());
+        let inserted = carry_out(context, &writer, &measurements, options).await?;
+        measured += measurements.len();
+        let mut retried: Vec<usize> =
+            inserted.retried.iter().filter_map(|at| owners.get(*at).copied()).collect();
+        retried.dedup();
+        batch.found_done(retried);
+        let mut failed = Vec::new();
+        for (at, error) in inserted.errors {
+            if let Some(owner) = owners.get(at).filter(|owner| failed.last() != Some(*owner)) {
+                failed.push(*owner);
+                batch.failed(*owner, error)?;
+            }
+        }
+        accepted.retain(|(position, _)| match options.ordered {
+            true => failed.first().is_none_or(|first| position < first),
+            false => failed.binary_search(position).is_err(),
+        });
+        let accepted: Vec<RawDoc<'_>> = accepted.into_iter().map(|(_, bucket)| bucket).collect();
+        records.insert_all(&accepted).await?;
+        n += accepted.len();
+        if let Some((position, error)) = malformed.filter(|_| !batch.is_over()) {
+            batch.failed(position, error)?;
+        }
+    }
+    let mut written = batch.finish().await?;
+    Ok(write_reply::answer(context, |reply| {
+        reply.append_i32("n", i32::try_from(n).unwrap_or(i32::MAX));
+        written.append_errors(reply);
+        written.append_retried(reply);
+    }))
+}
+
+/// Replays an oplog operation on the bucket with this `_id`. `change` is the new bucket, a `$v: 2` diff, or `None` to
+/// delete the bucket.
+pub(crate) async fn replay(
+    context: &Context<'_>,
+    authorized: WriteContext<'_>,
+    series: &Collection,
+    id: RawValue<'_>,
+    change: Option<RawDoc<'_>>,
+) -> Result<()> {
+    let records = BucketRecords::open(context, authorized, series).await?;
+    let before = records.find(id)?;
+    let diff = change.filter(|change| change.get("_id").is_none());
+    let after = match (change, diff, &before) {
+        (_, Some(diff), Some(before)) => Some(patch(series, before, diff)?),
+        (Some(bucket), None, _) => Some(BucketRecord { applied: bucket.into(), pending: None }),
+        (None, _, Some(_)) => None,
+        // The bucket was deleted before the dump read it.
+        (_, _, None) => return records.check_tracked(series),
+    };
+    let unpack = |record: &Option<BucketRecord>| match record {
+        Some(record) => measurements_of(series, record.applied.as_raw()),
+        None => Ok(Vec::new()),
+    };
+    replace_measurements(
+        measurement_writer(authorized, series),
+        series,
+        &unpack(&before)?,
+        &unpack(&after)?,
+    )
+    .await?;
+    records.replace(id, after.as_ref()).await
+}
+
+/// A diff that is older than the dumped bucket can leave its compressed columns inconsistent. Later operations of the
+/// same oplog repair them; until then the measurements stay as they are.
+fn patch(series: &Collection, before: &BucketRecord, update: RawDoc<'_>) -> Result<BucketRecord> {
+    let diff = update.get("diff").and_then(RawValue::as_document);
+    let diff = diff.ok_or_else(|| {
+        CommandError::bad_value("an update of a bucket must be a replacement or a $v: 2 diff")
+    })?;
+    let current = before.pending.as_ref().unwrap_or(&before.applied);
+    let patched = difference::apply(current.as_raw(), diff)
+        .map_err(|error| CommandError::bad_value(error.to_string()))?;
+    let control = patched.as_raw().get("control").and_then(RawValue::as_document);
+    let count = control.and_then(|control| as_exact_i64(control.get("count")?));
+    let is_consistent = measurements_of(series, patched.as_raw())
+        .is_ok_and(|found| count.is_none_or(|count| usize::try_from(count) == Ok(found.len())));
+    // An interruption must not pass for an inconsistent bucket.
+    checkpoint()?;
+    Ok(match is_consistent {
+        true => BucketRecord { applied: patched, pending: None },
+        false => BucketRecord { applied: before.applied.clone(), pending: Some(patched) },
+    })
+}
+
+/// The privilege on `system.buckets.…`, which `authorized` proves, covers the time series that stores them.
+fn measurement_writer<'w>(
+    authorized: WriteContext<'w>,
+    series: &'w Collection,
+) -> WriteContext<'w> {
+    WriteContext {
+        namespace: &series.namespace,
+        only: Some(series.uuid),
+        bypass_validation: true,
+        ..authorized
+    }
+}
+
+fn fields_of(series: &Collection) -> Result<TimeSeries<'_>> {
+    series.time_series().ok_or_else(|| CommandError::internal("a time series has no time field"))
+}
+
+/// The measurements of a bucket, exactly as they are stored.
+fn measurements_of(series: &Collection, bucket: RawDoc<'_>) -> Result<Vec<DocBuf>> {
+    let sorted = |one: DocBuf| writes::with_sorted_meta(series, one.as_raw()).unwrap_or(one);
+    Ok(unpacked(bucket, fields_of(series)?)?.into_iter().map(sorted).collect())
+}
+
+/// Writes the multiset difference.
+async fn replace_measurements(
+    writer: WriteContext<'_>,
+    series: &Collection,
+    before: &[DocBuf],
+    after: &[DocBuf],
+) -> Result<()> {
+    let (removed, added) = (without(before, after), without(after, before));
+    for measurement in removed {
+        writer.watch.check()?;
+        let filter = filter_for(fields_of(series)?, measurement);
+        let selection = Selection::parse(filter.as_raw(), None, None, writer.constants)?;
+        writes::delete(&writer, &DeleteStatement { selection, multi: false }).await?;
+    }
+    let inserted = writes::insert(&writer, &added, VERBATIM).await?;
+    inserted.errors.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+}
+
+/// `all` without one occurrence of each of `others`.
+fn without<'a>(all: &'a [DocBuf], others: &'a [DocBuf]) -> Vec<RawDoc<'a>> {
+    let mut counts: HashMap<&[u8], usize> = HashMap::new();
+    for other in others {
+        *counts.entry(other.as_bytes()).or_default() += 1;
+    }
+    let mut rest = Vec::new();
+    for one in all {
+        match counts.get_mut(one.as_bytes()) {
+            Some(count) if *count > 0 => *count -= 1,
+            _ => rest.push(one.as_raw()),
+        }
+    }
+    rest
+}
+
+/// Matches the rows that equal a measurement. The conditions on time and meta field let the query use an index.
+fn filter_for(series: TimeSeries<'_>, measurement: RawDoc<'_>) -> DocBuf {
+    let mut filter = DocBuilder::new();
+    for name in std::iter::once(series.time_field).chain(series.meta_field) {
+        let is_plain = !name.contains('.') && !name.starts_with('$');
+        let value =
+            measurement.get(name).filter(|value| is_plain && !matches!(value, RawValue::Undefined));
+        if let Some(value) = value {
+            filter.append_with(name, |condition| _ = condition.append("$eq", value));
+        }
+    }
+    filter.append_with("$expr", |expression| {
+        expression.append_array("$eq", |operands| {
+            operands.push(RawValue::String("$$ROOT"));
+            operands.push_with(|literal| _ = literal.append_doc("$literal", measurement));
+        });
+    });
+    filter.finish()
+}

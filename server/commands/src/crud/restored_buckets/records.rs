@@ -1,0 +1,201 @@
+//! `config.system.restoredBuckets`: the restored buckets that an oplog may still refer to.
+//!
+//! It is an ordinary replicated collection with a TTL index. The key is the UUID of the time series and the bucket's `_id`.
+
+use super::VERBATIM;
+use quire_bson::validate::{DEPTH_MAX, USER_BYTES_MAX, validate};
+use quire_bson::{DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, compare, doc};
+use quire_documents::{Collection, Direction, Effect, Namespace, Range, id_row_key};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::local_failure;
+use quire_execution::writes::{
+    self, DeleteStatement, InsertOptions, Selection, UpdateStatement, WriteContext,
+};
+use quire_query::update::Update;
+use quire_service::server::{Context, namespace};
+use std::ops::{Bound, ControlFlow};
+
+/// How long after its last write a record expires. An oplog must be replayed within this time after the restore.
+const RETENTION_SECONDS: i32 = 48 * 3600;
+
+const LIMITS: DocumentLimits = DocumentLimits { bytes_max: USER_BYTES_MAX, depth_max: DEPTH_MAX };
+
+/// The state of a restored bucket.
+pub(super) struct BucketRecord {
+    /// The version whose measurements are stored.
+    pub(super) applied: DocBuf,
+    /// A later version that cannot be unpacked.
+    pub(super) pending: Option<DocBuf>,
+}
+
+/// The records of one time series.
+pub(super) struct BucketRecords<'a, 'c> {
+    context: &'a Context<'c>,
+    series: [u8; 16],
+    namespace: Namespace,
+    /// The writer of the buckets, whose privilege covers their records.
+    authorized: WriteContext<'a>,
+}
+
+impl<'a, 'c> BucketRecords<'a, 'c> {
+    /// Creates the collection and its TTL index if necessary.
+    pub(super) async fn open(
+        context: &'a Context<'c>,
+        authorized: WriteContext<'a>,
+        series: &Collection,
+    ) -> Result<BucketRecords<'a, 'c>> {
+        let namespace = namespace("config", "system.restoredBuckets")?;
+        let group = &context.server.group;
+        if group.documents.catalog().find(&namespace).is_none() {
+            group.sequencer.change_catalog(|catalog| {
+                if catalog.find(&namespace).is_some() {
+                    return Ok((Vec::new(), ()));
+                }
+                let (create, planned) = quire_execution::plan_collection(catalog, context.server.as_ref(), &namespace)?;
+                let (collection, index) = (catalog.next_ids().collection, planned.next_ids().index);
+                let spec = DocBuf::from(&doc! {
+                    "v": 2, "key": { "written": 1 }, "name": "written_1", "expireAfterSeconds": RETENTION_SECONDS,
+                });
+                let create_index = Effect::CreateIndex { collection, id: index, spec };
+                Ok((vec![create, create_index, Effect::IndexReady { collection, index }], ()))
+            }).await?;
+        }
+        Ok(BucketRecords { context, series: series.uuid, namespace, authorized })
+    }
+
+    fn writer(&self) -> WriteContext<'_> {
+        let sequencer = &self.context.server.group.sequencer;
+        WriteContext {
+            sequencer,
+            namespace: &self.namespace,
+            bypass_validation: true,
+            ..self.authorized
+        }
+    }
+
+    /// A document with nothing but the `_id` of a record.
+    fn key(&self, bucket_id: RawValue<'_>) -> DocBuilder {
+        let mut b = DocBuilder::new();
+        b.append_with("_id", |id| {
+            id.append("series", RawValue::Binary { subtype: 4, bytes: &self.series });
+            id.append("bucket", bucket_id);
+        });
+        b
+    }
+
+    /// Buckets are stored as bytes, because their field names and nesting need not be valid in a document.
+    fn document(
+        &self,
+        bucket_id: RawValue<'_>,
+        applied: RawDoc<'_>,
+        pending: Option<&DocBuf>,
+    ) -> DocBuf {
+        let mut b = self.key(bucket_id);
+        b.append("written", RawValue::DateTime(self.authorized.constants.now_millis));
+        b.append("applied", RawValue::Binary { subtype: 0, bytes: applied.as_bytes() });
+        if let Some(pending) = pending {
+            b.append("pending", RawValue::Binary { subtype: 0, bytes: pending.as_bytes() });
+        }
+        b.finish()
+    }
+
+    /// Records new buckets. After a retry some records exist already.
+    pub(super) async fn insert_all(&self, buckets: &[RawDoc<'_>]) -> Result<()> {
+        let documents: Vec<DocBuf> = buckets
+            .iter()
+            .filter_map(|bucket| Some(self.document(bucket.get("_id")?, *bucket, None)))
+            .collect();
+        let documents: Vec<RawDoc<'_>> = documents.iter().map(DocBuf::as_raw).collect();
+        let options = InsertOptions { ordered: false, ..VERBATIM };
+        let inserted = writes::insert(&self.writer(), &documents, options).await?;
+        let mut errors = inserted.errors.into_iter().map(|(_, error)| error);
+        errors.find(|error| error.code() != Code::DuplicateKey).map_or(Ok(()), Err)
+    }
+
+    pub(super) fn find(&self, bucket_id: RawValue<'_>) -> Result<Option<BucketRecord>> {
+        let group = &self.context.server.group;
+        let catalog = group.documents.catalog();
+        let key = self.key(bucket_id).finish();
+        let (Some(collection), Some(id)) = (catalog.find(&self.namespace), key.as_raw().get("_id"))
+        else {
+            return Ok(None);
+        };
+        let Some(row) = group.sequencer.current(collection, &id_row_key(id))? else {
+            return Ok(None);
+        };
+        let damaged = || {
+            let message = format!("a record in {} is malformed", self.namespace);
+            CommandError::new(Code::DataCorruptionDetected, message)
+        };
+        let bucket = |name: &str| match row.doc.as_raw().get(name) {
+            None => Ok(None),
+            Some(RawValue::Binary { bytes, .. }) => validate(bytes, LIMITS)
+                .map(|bucket| Some(DocBuf::from(bucket)))
+                .map_err(|_| damaged()),
+            Some(_) => Err(damaged()),
+        };
+        Ok(Some(BucketRecord {
+            applied: bucket("applied")?.ok_or_else(damaged)?,
+            pending: bucket("pending")?,
+        }))
+    }
+
+    /// Fails if the time series has measurements but no records. An unknown bucket may then be one of its own.
+    pub(super) fn check_tracked(&self, series: &Collection) -> Result<()> {
+        let view = self.context.server.group.documents.view();
+        let first_row =
+            |collection: &Collection, lower: Bound<Vec<u8>>| -> Result<Option<DocBuf>> {
+                let mut first = None;
+                let range = Range { lower, ..Range::ALL };
+                view.scan_rows(collection.id, &range, Direction::Forward, &mut |_, row| {
+                    first = Some(DocBuf::from(row.doc));
+                    ControlFlow::Break(())
+                })
+                .map_err(local_failure)?;
+                Ok(first)
+            };
+        let uuid = RawValue::Binary { subtype: 4, bytes: &self.series };
+        let mut prefix = DocBuilder::new();
+        prefix.append("series", uuid);
+        let lower = Bound::Included(id_row_key(RawValue::Document(prefix.finish().as_raw())));
+        let record = match view.catalog().find(&self.namespace) {
+            Some(records) => first_row(records, lower)?,
+            None => None,
+        };
+        let owner = record
+            .as_ref()
+            .and_then(|record| record.as_raw().get("_id")?.as_document()?.get("series"));
+        if owner.is_some_and(|owner| compare(owner, uuid).is_eq())
+            || first_row(series, Bound::Unbounded)?.is_none()
+        {
+            return Ok(());
+        }
+        let (namespace, hours) = (&series.namespace, RETENTION_SECONDS / 3600);
+        Err(CommandError::new(
+            Code::IllegalOperation,
+            format!(
+                "cannot replay an operation on a bucket of {namespace}: the time series was not restored by \
+                 mongorestore in the last {hours} hours. Restore the dump again, then replay the oplog"
+            ),
+        ))
+    }
+
+    /// Stores a record, or deletes it.
+    pub(super) async fn replace(
+        &self,
+        bucket_id: RawValue<'_>,
+        record: Option<&BucketRecord>,
+    ) -> Result<()> {
+        let key = self.key(bucket_id).finish();
+        let selection = Selection::parse(key.as_raw(), None, None, self.authorized.constants)?;
+        let Some(record) = record else {
+            return writes::delete(&self.writer(), &DeleteStatement { selection, multi: false })
+                .await
+                .map(drop);
+        };
+        let document = self.document(bucket_id, record.applied.as_raw(), record.pending.as_ref());
+        let update = Update::from_oplog(document.as_raw(), self.authorized.constants)?;
+        let statement = UpdateStatement { selection, update, multi: false, upsert: true };
+        writes::update(&self.writer(), &statement).await.map(drop)
+    }
+}
