@@ -84,12 +84,17 @@ impl ReplicaSet {
         let parts = self.parts()?;
         // Nothing may be acknowledged before the configuration stands in the log.
         let _refusal = Refusal::begin(&parts.replica);
+        let term_before = parts.replica.view().term;
         parts
             .replica
             .force()
             .map_err(|error| CommandError::new(Code::InternalError, error.to_string()))?;
         // It leads, though it takes no proposals yet.
-        let leads = || self.inner.lock().view.writable;
+        // A member that was primary already shows the view of its previous term for a moment.
+        let leads = || {
+            let inner = self.inner.lock();
+            inner.view.writable && inner.view.term > term_before
+        };
         self.wait_until(ELECTION_PATIENCE, LOOK_AGAIN, leads).await;
         self.install(&detail, detail.founding_sets(self.founding.node)).await
     }
