@@ -70,7 +70,7 @@ fn what_has_another_type_by_now_stays() {
 #[test]
 fn what_is_not_known_is_refused() {
     for difference in [
-        doc! {"b": {}},
+        doc! {"x": {}},
         doc! {"u": 1},
         doc! {"sl": {"a": true, "x1": 1}},
         doc! {"sl": {"a": true, "u-1": 1}},

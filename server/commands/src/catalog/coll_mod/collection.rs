@@ -227,9 +227,9 @@ impl CollectionChange {
                 b.append_str(name, value);
             }
         }
-        // Rules say how they are meant from then on.
+        // As in MongoDB, setting one validation option makes the defaults of the others explicit.
         for (name, value) in [("validationLevel", "strict"), ("validationAction", "error")] {
-            if validator.is_some() && before.get(name).is_none() && !self.replaces(name) {
+            if self.is_about_validation() && before.get(name).is_none() && !self.replaces(name) {
                 b.append_str(name, value);
             }
         }

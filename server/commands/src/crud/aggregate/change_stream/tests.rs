@@ -333,7 +333,7 @@ fn changes_of_the_catalogue_are_told_to_those_who_ask() {
 #[test]
 fn a_modification_tells_what_was_there_before() {
     let rig = Rig::primary();
-    rig.ok("db", doc! {"create": "c", "validationLevel": "strict"});
+    rig.ok("db", doc! {"create": "c", "validationLevel": "strict", "validationAction": "error"});
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": []});
     let index = doc! {"key": {"a": 1}, "name": "a_1", "expireAfterSeconds": 100};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
@@ -346,13 +346,15 @@ fn a_modification_tells_what_was_there_before() {
     let told = watcher.all();
     assert_eq!(told.iter().map(name).collect::<Vec<_>>(), ["modify"; 4]);
     let uuid = told[0].get("collectionUUID").unwrap();
-    let options = |level: &str| doc! {"uuid": uuid.clone(), "validationLevel": level};
+    let first =
+        doc! {"uuid": uuid.clone(), "validationLevel": "strict", "validationAction": "error"};
+    let later = doc! {"uuid": uuid.clone(), "validationAction": "error", "validationLevel": "off"};
     let before: Vec<Option<&Bson>> =
         told.iter().map(|event| event.get("stateBeforeChange")).collect();
     let expected = [
-        doc! {"collectionOptions": options("strict")},
-        doc! {"collectionOptions": options("off"), "indexOptions": {"hidden": false}},
-        doc! {"collectionOptions": options("off"), "indexOptions": {"expireAfterSeconds": 100_i64}},
+        doc! {"collectionOptions": first},
+        doc! {"collectionOptions": &later, "indexOptions": {"hidden": false}},
+        doc! {"collectionOptions": &later, "indexOptions": {"expireAfterSeconds": 100_i64}},
     ]
     .map(Bson::from);
     let [first, second, third] = &expected;
