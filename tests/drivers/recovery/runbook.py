@@ -1,0 +1,13 @@
+"""Links the sections of deploy/RUNBOOK.md to the tests that execute them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+Test = TypeVar("Test")
+
+
+def executes(*sections: str) -> Callable[[Test], Test]:
+    """Declares which sections a test follows. test_runbook_coverage.py reads these declarations from the source."""
+    return lambda test: test

@@ -1,0 +1,58 @@
+"""Moving from mongod to Quire."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import subprocess
+from pathlib import Path
+
+import dataset
+from cluster import Cluster
+from mongod import Mongod
+from runbook import executes
+from tools import run_tool
+
+
+def fingerprint(directory: str) -> dict[Path, tuple[int, str]]:
+    paths = [Path(directory), *Path(directory).rglob("*")]
+    digests = {
+        path: hashlib.sha256(path.read_bytes()).hexdigest() for path in paths if path.is_file()
+    }
+    return {path: (path.stat().st_mtime_ns, digests.get(path, "")) for path in paths}
+
+
+@executes("Migrate from MongoDB")
+def test_mongod_directory_is_rejected_and_migrated_by_a_dump(tmp_path: Path) -> None:
+    with Cluster(tmp_path, Mongod) as old, Cluster(tmp_path) as new:
+        mongod = old.start(1).members[0]
+        dataset.populate(old.direct(mongod))
+        mongod.stop()
+        before = fingerprint(mongod.directory)
+        for flags in ([], ["--replSet", "rs0"], ["--repair"]):
+            command = [
+                os.environ["QUIRE_BIN"],
+                "--dbpath",
+                mongod.directory,
+                "--port",
+                "0",
+                "--nounixsocket",
+                *flags,
+            ]
+            done = subprocess.run(command, capture_output=True, text=True, timeout=30)
+            assert done.returncode == 100
+            assert "mongodump" in done.stderr and "mongorestore" in done.stderr
+            assert fingerprint(mongod.directory) == before
+
+        mongod.start()
+        old.wait_until_healthy()
+        run_tool("mongodump", mongod.address, "--oplog", f"--archive={tmp_path}/dump")
+        run_tool(
+            "mongorestore",
+            new.start(3).primary().address,
+            "--oplogReplay",
+            f"--archive={tmp_path}/dump",
+        )
+        dataset.assert_same(
+            dataset.image(new.direct(new.primary())), dataset.image(old.direct(mongod))
+        )

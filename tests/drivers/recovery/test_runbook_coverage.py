@@ -1,0 +1,57 @@
+"""Every section of the runbook is executed by a test."""
+
+from __future__ import annotations
+
+import ast
+import re
+from pathlib import Path
+
+HERE = Path(__file__).parent
+TESTS = HERE.parent.parent
+
+WITHOUT_PROCEDURE = {"Differences"}
+
+# Procedures that other suites execute, as `file::test`. Tests in this suite use `@executes`.
+ELSEWHERE = {
+    "Four rules": [
+        "system/operators/damaged.rs::an_older_copy_of_a_whole_directory_elects_nobody_who_lacks_what_it_had_acknowledged"
+    ],
+    "Upgrade": ["system/newer.rs::data_of_a_newer_format_is_left_to_the_version_that_wrote_it"],
+    "Damaged files": [
+        "system/corruption.rs::a_damaged_table_file_is_named_and_never_gives_wrong_data"
+    ],
+    "Access control": [
+        "system/rolling.rs::a_running_set_goes_over_to_authentication_and_then_to_tls",
+        "system/rolling.rs::a_running_set_is_given_another_key",
+    ],
+    "Encryption": [
+        "system/rolling.rs::a_running_set_goes_over_to_authentication_and_then_to_tls",
+        "system/rolling.rs::the_members_of_a_running_set_go_over_from_a_key_to_certificates",
+    ],
+    "Users that are known elsewhere": ["drivers/python/test_single_sign_on.py::test_a_token_opens"],
+}
+
+
+def declared_sections() -> set[str]:
+    nodes = (
+        node for path in HERE.glob("test_*.py") for node in ast.walk(ast.parse(path.read_text()))
+    )
+    calls = (
+        node
+        for node in nodes
+        if isinstance(node, ast.Call) and getattr(node.func, "id", "") == "executes"
+    )
+    return {ast.literal_eval(argument) for call in calls for argument in call.args}
+
+
+def test_every_section_has_a_test() -> None:
+    text = (TESTS.parent / "deploy/RUNBOOK.md").read_text()
+    prose = re.sub(r"```.*?```", "", text, flags=re.DOTALL)
+    sections = set(re.findall(r"^##+ (.+)$", prose, flags=re.MULTILINE))
+    assert sections == declared_sections() | set(ELSEWHERE) | WITHOUT_PROCEDURE
+
+
+def test_referenced_tests_exist() -> None:
+    for reference in (reference for references in ELSEWHERE.values() for reference in references):
+        path, name = reference.split("::")
+        assert re.search(rf"\b(fn|def) {name}\(", (TESTS / path).read_text()), reference

@@ -1,0 +1,125 @@
+"""The runbook's procedures that end a set and start another, with authentication and a long log."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from cluster import LONG_LOG_MEGABYTES, Cluster, eventually, quire
+from quired import Quired
+from runbook import executes
+from tools import run_tool
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[Cluster]:
+    with Cluster(tmp_path) as cluster:
+        cluster.start(3).write_long_log()
+        yield cluster
+
+
+@pytest.fixture
+def backup(cluster: Cluster) -> Iterator[str]:
+    """A copy of a stopped secondary. The collection `after` is written later."""
+    with tempfile.TemporaryDirectory(prefix="quire-test-") as parent:
+        member = cluster.secondaries()[0]
+        assert member.stop() == 0
+        subprocess.run(
+            ["cp", "-a", "--reflink=auto", member.directory, f"{parent}/backup"], check=True
+        )
+        member.start()
+        cluster.wait_until_healthy()
+        cluster.direct(cluster.primary()).shop.after.insert_one({})
+        yield f"{parent}/backup"
+
+
+def rebuild_from(cluster: Cluster, first: Quired, member_id: int | None) -> None:
+    """Forces a set of one member, and adds two empty ones at new addresses."""
+    if member_id is None:
+        cluster.reconfigure(
+            lambda members: [m for m in members if m["host"] == first.address], force=first
+        )
+    else:
+        cluster.reconfigure(lambda _: [{"_id": member_id, "host": first.address}], force=first)
+    cluster.members = [first]
+    cluster.wait_until_healthy()
+    with cluster.application():
+        cluster.add(cluster.server())
+        cluster.add(cluster.server())
+    cluster.assert_replicated()
+
+
+@executes("Back up", "Restore")
+def test_restore_at_new_addresses(cluster: Cluster, backup: str) -> None:
+    for member in cluster.members:
+        member.destroy()
+    rebuild_from(cluster, cluster.server(directory=backup), member_id=10)
+    assert cluster.direct(cluster.primary()).shop.after.count_documents({}) == 0
+
+
+@executes("Back up", "Restore")
+def test_restore_at_the_address_of_another_member(cluster: Cluster, backup: str) -> None:
+    first = cluster.primary()
+    for member in cluster.members:
+        member.kill()
+    shutil.rmtree(first.directory)
+    shutil.copytree(backup, first.directory)
+    rebuild_from(cluster, first.start(), member_id=None)
+    assert cluster.direct(cluster.primary()).shop.after.count_documents({}) == 0
+
+
+@executes("Back up", "Restore")
+def test_trial_restore_with_another_key_leaves_the_set_alone(
+    cluster: Cluster, backup: str, tmp_path: Path
+) -> None:
+    (tmp_path / "trial").mkdir()
+    with cluster.application(), Cluster(tmp_path / "trial") as trial:
+        trial.key_file.write_text("YW5vdGhlciBrZXk=")
+        rebuild_from(trial, trial.server(directory=backup), member_id=10)
+    cluster.wait_until_healthy()
+    cluster.assert_replicated()
+
+
+@executes("Restore")
+def test_set_of_one_is_restored_at_a_new_address(tmp_path: Path) -> None:
+    with Cluster(tmp_path) as cluster:
+        cluster.start(1).write_long_log()
+        original = cluster.members[0]
+        original.stop()
+        cluster.members = [cluster.server(directory=original.directory)]
+        # Unlike a member of a larger set, it is primary before the configuration is forced.
+        rebuild_from(cluster, cluster.primary(), member_id=10)
+
+
+@executes("Restore", "Look into a member's data")
+def test_one_collection_is_restored_from_a_backup(
+    cluster: Cluster, backup: str, tmp_path: Path
+) -> None:
+    shop = cluster.direct(cluster.primary()).shop
+    shop.bulk.drop()
+    with quire("--auth", directory=backup) as copy:
+        run_tool(
+            "mongodump",
+            copy.address,
+            "--db=shop",
+            "--collection=bulk",
+            f"--archive={tmp_path}/bulk",
+        )
+    run_tool("mongorestore", cluster.primary().address, f"--archive={tmp_path}/bulk")
+    assert shop.bulk.count_documents({}) == LONG_LOG_MEGABYTES * 10
+    assert shop.after.count_documents({}) == 1
+
+
+@executes("Lost quorum")
+def test_survivor_is_forced_and_the_set_is_rebuilt(cluster: Cluster) -> None:
+    survivor = cluster.secondaries()[0]
+    for member in cluster.members:
+        if member is not survivor:
+            member.destroy()
+    eventually(lambda: "primary" not in cluster.hello(survivor), "no primary")
+    assert {"t", "ts"} <= set(cluster.hello(survivor)["lastWrite"]["opTime"])
+    rebuild_from(cluster, survivor, member_id=None)

@@ -1,0 +1,311 @@
+"""The runbook's routine procedures, on one set with authentication and a long log, while an application writes."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import shutil
+import socket
+import subprocess
+import urllib.error
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from cluster import LONG_LOG_MEGABYTES, ROOT, SYSTEM, Cluster, eventually, quire
+from pymongo import MongoClient
+from pymongo.errors import OperationFailure
+from quired import Quired
+from runbook import executes
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with Cluster(tmp_path_factory.mktemp("set")) as cluster:
+        cluster.start(3).write_long_log()
+        yield cluster
+
+
+@pytest.fixture
+def cluster(shared: Cluster) -> Iterator[Cluster]:
+    with shared.application():
+        yield shared
+    shared.wait_until_healthy()
+    shared.assert_replicated()
+
+
+def unused_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as unused:
+        return unused.getsockname()[1]
+
+
+def restart(cluster: Cluster, member: Quired, *flags: str) -> None:
+    assert member.stop() == 0
+    member.start(*flags)
+    cluster.wait_until_healthy()
+
+
+def replace(cluster: Cluster, old: Quired, new: Quired) -> None:
+    old.destroy()
+    cluster.members.remove(old)
+    cluster.reconfigure(
+        lambda members: [member for member in members if member["host"] != old.address]
+    )
+    cluster.add(new)
+
+
+def step_down(cluster: Cluster) -> Quired:
+    former = cluster.primary()
+    cluster.admin("replSetStepDown", 60)
+    assert cluster.primary() is not former
+    # Later tests may need this member as primary.
+    cluster.direct(former).admin.command("replSetFreeze", 0)
+    return former
+
+
+@executes("Start a set")
+def test_set_is_initiated_on_the_member_that_has_data(tmp_path: Path) -> None:
+    with quire() as standalone, Cluster(tmp_path) as cluster:
+        with standalone.client() as client:
+            client.shop.before.insert_one({"_id": 1})
+        standalone.stop()
+        cluster.initiate(
+            [cluster.server(directory=standalone.directory), cluster.server(), cluster.server()]
+        )
+        for member in cluster.members:
+            assert cluster.direct(member).shop.before.find_one() == {"_id": 1}
+
+
+@executes("See how it is", "Access control")
+def test_status_and_metrics(cluster: Cluster) -> None:
+    member, port = cluster.secondaries()[0], unused_port()
+    restart(cluster, member, "--httpPort", str(port))
+
+    def get(path: str, login: str = "") -> str:
+        headers = (
+            {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"} if login else {}
+        )
+        request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", headers=headers)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as reply:
+            return reply.read().decode()
+
+    status = cluster.admin("replSetGetStatus")
+    assert all(shown["health"] == 1 and shown["optimeDate"] for shown in status["members"])
+    assert sorted(status["quire"]["voters"]) == sorted(shown["_id"] for shown in status["members"])
+    get("/healthz")
+    get("/readyz")
+    for path in ("/", "/metrics"):
+        with pytest.raises(urllib.error.HTTPError, match="401"):
+            get(path)
+    cluster.admin(
+        "createUser", "monitor", pwd="watch", roles=["clusterMonitor"], writeConcern={"w": 3}
+    )
+    assert "SECONDARY" in get("/", "monitor:watch")
+    metrics = get("/metrics", "monitor:watch")
+    assert (
+        "quire_replica_set_member_lag_seconds" in metrics
+        and "quire_oplog_window_seconds" in metrics
+    )
+    assert not [line for line in member.lines if '"s":"E"' in line or '"s":"F"' in line]
+
+
+@executes("Restart or stop a member", "Four rules")
+def test_primary_is_stopped_and_killed(cluster: Cluster) -> None:
+    restart(cluster, cluster.primary())
+    primary = cluster.primary()
+    primary.kill()
+    primary.start()
+
+
+@executes("Upgrade")
+def test_rolling_restart(cluster: Cluster) -> None:
+    for member in cluster.secondaries():
+        restart(cluster, member)
+    restart(cluster, step_down(cluster))
+
+
+@executes("Replace a node")
+def test_every_member_is_replaced_at_a_new_address(cluster: Cluster) -> None:
+    for old in list(cluster.members):
+        if old is cluster.primary():
+            step_down(cluster)
+        replace(cluster, old, cluster.server())
+
+
+def move(cluster: Cluster, member: Quired) -> None:
+    old_address = member.address
+    member.stop()
+    member.port = unused_port()
+    member.start()
+    cluster.reconfigure(
+        lambda members: [
+            m | {"host": member.address} if m["host"] == old_address else m for m in members
+        ]
+    )
+    eventually(
+        lambda: cluster.direct(member).admin.command("replSetStepUp"), "the moved member is elected"
+    )
+
+
+@executes("Move a member to another address")
+def test_moved_primary_adds_a_member(cluster: Cluster) -> None:
+    moved, other = cluster.secondaries()
+    move(cluster, moved)
+    cluster.wait_until_healthy()
+    replace(cluster, other, cluster.server())
+
+
+@executes("Move a member to another address")
+def test_member_that_missed_a_move_catches_up(tmp_path: Path) -> None:
+    with Cluster(tmp_path) as cluster:
+        moved, absent, *_ = cluster.start(5).secondaries()
+        absent.stop()
+        cluster.members.remove(absent)
+        move(cluster, moved)
+        cluster.members.append(absent.start())
+        cluster.wait_until_healthy()
+        cluster.direct(cluster.primary()).shop.command(
+            "insert", "marks", documents=[{}], writeConcern={"w": 5}, maxTimeMS=60_000
+        )
+
+
+@executes("A wiped node", "Replace a node")
+def test_wiped_member_returns_at_its_address(cluster: Cluster) -> None:
+    member = cluster.primary()
+    member.kill()
+    shutil.rmtree(member.directory)
+    os.mkdir(member.directory)
+    member.start()
+
+
+@executes("Damaged files")
+def test_member_with_a_damaged_log_heals(cluster: Cluster) -> None:
+    member = cluster.secondaries()[0]
+    member.stop()
+    for segment in (path for path in Path(member.directory, "log").iterdir() if path.is_file()):
+        with segment.open("r+b") as file:
+            file.seek(5000)
+            file.write(b"damage")
+    member.start()
+
+
+@executes("Look into a member's data")
+def test_member_is_opened_without_its_set(cluster: Cluster) -> None:
+    member = cluster.secondaries()[0]
+    member.stop()
+    with quire("--auth", directory=member.directory) as alone:
+        with alone.client(**ROOT) as client:
+            assert client.shop.bulk.count_documents({}) == LONG_LOG_MEGABYTES * 10
+            assert client.shop.command("validate", "bulk")["valid"]
+            with pytest.raises(OperationFailure):
+                client.shop.command("insert", "marks", documents=[{}])
+        alone.stop()
+    subprocess.run(
+        [member.program, "--dbpath", member.directory, "--repair"], check=True, capture_output=True
+    )
+    member.start()
+
+
+@executes("Disk full")
+def test_full_primary_steps_down_and_catches_up(cluster: Cluster, tmp_path: Path) -> None:
+    if subprocess.run(
+        ["mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", tmp_path], capture_output=True
+    ).returncode:
+        pytest.skip("mounting a file system is not permitted")
+    try:
+        (tmp_path / "db").mkdir()
+        small = cluster.server(directory=str(tmp_path / "db"))
+        replace(cluster, cluster.secondaries()[0], small)
+        eventually(
+            lambda: cluster.direct(small).admin.command("replSetStepUp"), "the member is elected"
+        )
+        cluster.wait_until_healthy()
+        with (tmp_path / "ballast").open("wb") as ballast:
+            os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(tmp_path).free - (30 << 20))
+
+        def rejects_writes() -> bool:
+            try:
+                cluster.direct(small).shop.marks.insert_one({})
+            except OperationFailure as error:
+                return error.code == 14031
+            return False
+
+        eventually(rejects_writes, "OutOfDiskSpace")
+        assert cluster.direct(small).shop.bulk.find_one()
+        step_down(cluster)
+        cluster.direct(cluster.primary()).shop.marks.insert_one({})
+        (tmp_path / "ballast").unlink()
+        cluster.direct(cluster.primary()).shop.command(
+            "insert", "marks", documents=[{}], writeConcern={"w": 3}
+        )
+        replace(cluster, small, cluster.server())
+    finally:
+        subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+@executes("Access control")
+def test_lost_password_is_reset_with_the_key(cluster: Cluster) -> None:
+    cluster.admin("createUser", "owner", pwd="forgotten", roles=["root"])
+    with cluster.client(**SYSTEM) as system:
+        system.admin.command("updateUser", "owner", pwd="remembered")
+    with cluster.client(username="owner", password="remembered") as owner:
+        assert owner.shop.bulk.find_one()
+    with (
+        cluster.client(username="owner", password="forgotten") as owner,
+        pytest.raises(OperationFailure),
+    ):
+        owner.shop.bulk.find_one()
+
+
+@executes("Access control")
+def test_lost_password_of_a_standalone_is_reset_without_authentication() -> None:
+    server = quire()
+    try:
+        with server.start("--auth").client() as first:
+            first.admin.command("createUser", "root", pwd="forgotten", roles=["root"])
+        server.stop()
+        with server.start("--noauth").client() as anybody:
+            anybody.admin.command("updateUser", "root", pwd=ROOT["password"])
+        server.stop()
+        with server.start("--auth").client(**ROOT) as root:
+            root.shop.marks.insert_one({})
+    finally:
+        server.destroy()
+
+
+@executes("Who did what")
+def test_audit_log_is_filtered_and_rotated(cluster: Cluster, tmp_path: Path) -> None:
+    member, path = cluster.secondaries()[0], tmp_path / "audit.json"
+    kinds = '{ atype: { $in: ["authenticate", "authCheck", "createUser", "dropCollection"] } }'
+    restart(
+        cluster,
+        member,
+        "--auditDestination",
+        "file",
+        "--auditPath",
+        str(path),
+        "--auditFilter",
+        kinds,
+    )
+    eventually(
+        lambda: cluster.direct(member).admin.command("replSetStepUp"), "the member is elected"
+    )
+    cluster.wait_until_healthy()
+    shop = cluster.direct(member).shop
+    shop.command("createUser", "audited", pwd="secret", roles=[])
+    shop.create_collection("audited").drop()
+    with MongoClient(
+        member.address,
+        directConnection=True,
+        username="audited",
+        password="secret",
+        authSource="shop",
+    ) as user:
+        with pytest.raises(OperationFailure):
+            user.shop.bulk.find_one()
+    logged = {json.loads(line)["atype"] for line in path.read_text().splitlines()}
+    assert logged == {"authenticate", "authCheck", "createUser", "dropCollection"}
+    cluster.direct(member).admin.command("logRotate", "audit")
+    assert "createUser" not in path.read_text() and len(list(tmp_path.iterdir())) == 2
