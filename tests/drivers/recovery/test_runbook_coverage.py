@@ -20,6 +20,14 @@ ELSEWHERE = {
     "Damaged files": [
         "system/corruption.rs::a_damaged_table_file_is_named_and_never_gives_wrong_data"
     ],
+    "A log entry cannot be applied": [
+        "system/unappliable.rs::a_set_keeps_its_data_when_no_member_can_apply_an_entry_and_the_runbook_recovers_it"
+    ],
+    "JavaScript sandbox": [
+        "system/scripts.rs::scripts_run_unless_an_operator_wants_none",
+        "drivers/python/test_scripts.py::test_killed_workers_are_replaced",
+        "drivers/python/test_scripts.py::test_worker_is_confined_and_dies_with_the_server",
+    ],
     "Access control": [
         "system/rolling.rs::a_running_set_goes_over_to_authentication_and_then_to_tls",
         "system/rolling.rs::a_running_set_is_given_another_key",
