@@ -32,6 +32,8 @@ const NICENESS: i32 = 10;
 pub(crate) fn prepare() -> io::Result<()> {
     // If the server died before this call, the first read finds the socket closed.
     set_parent_process_death_signal(Some(Signal::KILL))?;
+    // Seeds the generator of ObjectIds, which in a static executable reads /dev/urandom.
+    quire_bson::ObjectId::new();
     // Both are optional, and need /proc: a name for `ps`, and being the first choice of the OOM killer.
     let _ = fs::write("/proc/self/comm", "quired-script");
     let _ = fs::write("/proc/self/oom_score_adj", "1000");

@@ -171,8 +171,8 @@ def test_worker_is_confined_and_dies_with_the_server(own: Quired, client: Client
             assert int(hard["Max data size"]) <= 152 << 20
             # Only root may inspect a process that is not dumpable.
             if os.access(process / "fd", os.R_OK):
-                assert {os.readlink(fd).split(":")[0] for fd in (process / "fd").iterdir()} == {"socket", "pipe"}
-                assert len(list((process / "fd").iterdir())) == 4
+                opened = [os.readlink(fd).split(":")[0] for fd in (process / "fd").iterdir()]
+                assert sorted(name for name in opened if name != "/dev/urandom") == ["pipe", "pipe", "socket", "socket"]
                 names = {entry.split("=")[0] for entry in (process / "environ").read_text().split("\0") if entry}
                 assert names <= {"MALLOC_CONF", "TZ"}
             pids = workers(own)
@@ -202,6 +202,14 @@ def test_workers_start_after_the_executable_was_replaced(tmp_path: Path) -> None
         os.remove(server.program)
         Path(server.program).write_text("a newer version")
         assert evaluate(client, "() => 7") == 7
+
+
+@pytest.mark.parametrize(
+    "value",
+    ["ObjectId()", "UUID()", "new Date().toString()", "Math.random()", "print(1)", "sleep(1)", "hex_md5('a')"],
+)
+def test_builtins_work_inside_the_sandbox(client: Client, value: str) -> None:
+    assert evaluate(client, f"function() {{ {value}; return 7 }}") == 7
 
 
 def test_largest_values_fit_in_the_worker(client: Client) -> None:
