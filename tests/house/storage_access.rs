@@ -19,6 +19,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "access_control/stored.rs",
             "catalog/coll_mod/index.rs",
             "crud/find/by_id.rs",
+            "crud/restored_buckets/records.rs",
             "diagnostics/db_hash.rs",
             "test_commands/cap_trunc.rs",
         ],
@@ -35,6 +36,8 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "diagnostics/current_op.rs",
             "test_commands/quire_expire.rs",
             "test_commands/sleep.rs",
+            // Maintains an internal collection, and requires a writer for the buckets that it describes.
+            "crud/restored_buckets/records.rs",
             // These require privileges on all databases.
             "test_commands/quire_fork.rs",
             "test_commands/quire_restore.rs",
@@ -42,7 +45,10 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
         ],
     ),
     // A writer for another namespace than the one that was checked.
-    (&["WriteContext{namespace", "WriteContext{sequencer"], &["crud/insert.rs"]),
+    (
+        &["WriteContext{namespace", "WriteContext{sequencer"],
+        &["crud/restored_buckets.rs", "crud/restored_buckets/records.rs"],
+    ),
 ];
 
 #[test]
