@@ -44,6 +44,8 @@ pub struct Settings {
     pub oplog: Oplog,
     /// Memory for all requests together; ours to choose when nothing is said.
     pub request_memory_bytes: Option<u64>,
+    /// Disk space for the temporary files of all queries; by default a fraction of the disk.
+    pub spill_bytes: Option<u64>,
     /// Server parameters by name; what a value means is the parameter's own affair.
     pub parameters: BTreeMap<String, String>,
     /// What to say about settings that were accepted and are not in force.
@@ -272,6 +274,7 @@ impl Settings {
             storage: storage(&all)?,
             oplog: oplog(&all)?,
             request_memory_bytes: all.gigabytes("memory.requestsGB")?,
+            spill_bytes: all.gigabytes("memory.spillGB")?,
             log,
             process,
             profiling: profiling(&all)?,

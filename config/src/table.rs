@@ -399,6 +399,13 @@ pub const SETTINGS: &[Setting] = &[
          machine's, no more than the cache if that is set, and at least 0.25.",
     )
     .flags(&[takes("requestMemoryGB")]),
+    Setting::new(
+        "memory.spillGB",
+        Float { min: 0.001, max: 1_000_000.0 },
+        "Disk space for the temporary files of all sorts, groups, joins and idle cursors together. \
+         A query that would exceed it fails. By default a quarter of the disk.",
+    )
+    .flags(&[takes("spillGB")]),
     // ---- compatibility
     Setting::new(
         "compatibility.emulateVersion",

@@ -27,6 +27,7 @@ use quire_protocol::{
 };
 use quire_service::redaction::has_secrets;
 use quire_service::{Answer, Behaviour, Client, QueueTurn, Server};
+use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -468,6 +469,9 @@ impl<S: Socket> ServedConnection<S> {
         };
         // Not a part of the connection's own task, which would be as large while it is idle.
         let mut work = Box::pin(work);
+        // Parsing, authorising and logging a large request take long even without a checkpoint.
+        let bytes = request.message_bytes();
+        let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
         let watches = self.server.facts.persona.has(Behaviour::StopsForTheGone);
         // Of a stranger it is enough to know that he is still there.
         let bounds = self.server.stranger_bounds(&self.client, true);

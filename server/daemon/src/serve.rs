@@ -287,7 +287,7 @@ fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalErr
         None => DiskUse::NoDisk,
         Some(directory) => {
             let path = directory.path();
-            let files = SpillDirectory::open(path).map_err(|error| {
+            let files = SpillDirectory::open(path, settings.spill_bytes).map_err(|error| {
                 let path = path.display();
                 FatalError::new(UNCAUGHT, format!("no temporary files in {path}: {error}"))
             })?;

@@ -171,6 +171,7 @@ fn new_operation(
     let mut new = Operation::new(pool, client.clone(), command, operations::kept_body(body));
     new.is_write = command.data_use.is_write(body);
     new.namespace = namespace_of(command, request.database(), body);
+    new.memory = Some(server.workspace.memory.clone());
     new.comment = generic.comment.clone();
     new.lsid = generic.lsid.clone();
     new.started_millis = server.now_millis();

@@ -215,6 +215,18 @@ impl MemoryCharge {
         if self.try_hold(bytes) { Ok(()) } else { Err(self.refuse()) }
     }
 
+    /// Like [`MemoryCharge::hold`], but may exceed the limit by an eighth. For memory that cannot be
+    /// spilled: a sort fills the whole budget before it spills, and must still be able to emit rows.
+    pub fn hold_with_reserve(&mut self, bytes: usize) -> Result<(), MemoryRefused> {
+        let (before, limit) = (self.bytes, self.budget.bytes_max);
+        self.hold_anyway(bytes);
+        if bytes <= before || self.budget.used() <= limit.saturating_add(limit / 8) {
+            return Ok(());
+        }
+        self.hold_anyway(before);
+        Err(self.refuse())
+    }
+
     /// Counts that there was not enough, and gives the error for it.
     pub fn refuse(&self) -> MemoryRefused {
         let budget = &self.budget;

@@ -4,6 +4,7 @@ use crate::clock::TickingClock;
 use crate::details::AskedDetails;
 use crate::expression::RandomStream;
 use crate::scripts::Scripting;
+use crate::variable_scope::VariableScope;
 use crate::vocabulary::Vocabulary;
 use crate::workspace::Workspace;
 use quire_bson::Bson;
@@ -23,10 +24,10 @@ pub struct Constants {
     /// the same for all users, and has none.
     pub user_roles: Option<Arc<[Bson]>>,
     /// The command's `let` variables, already evaluated; one may be missing.
-    pub variables: Vec<(String, Option<Bson>)>,
+    pub variables: VariableScope<Option<Bson>>,
     /// Names of variables that get their values with each run of what is parsed: as many
     /// [`Variables`](crate::expression::Variables), in this order.
-    pub unbound: Vec<String>,
+    pub unbound: VariableScope<usize>,
     /// In how many stages of other pipelines that stands which is parsed.
     pub nesting: usize,
     /// How many stages the pipelines have that it stands in, without the outermost.
@@ -94,13 +95,13 @@ impl Constants {
 
     /// A variable that the command gave a value to; its value may be missing.
     pub(crate) fn variable(&self, name: &str) -> Option<&Option<Bson>> {
-        self.variables.iter().rev().find(|(known, _)| known == name).map(|(_, value)| value)
+        self.variables.get(name)
     }
 
     /// The slot of a variable that gets its value later. It hides one of the same name that the command
     /// has.
     pub(crate) fn slot(&self, name: &str) -> Option<usize> {
-        self.unbound.iter().rposition(|unbound| unbound == name)
+        self.unbound.get(name).copied()
     }
 
     /// The same for a filter that a collection keeps: it may not bring scripts, nor ask for a user's roles.

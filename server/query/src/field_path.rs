@@ -5,7 +5,7 @@
 use quire_errors::{Code, CommandError, Result};
 
 /// How many components a path may have: no stored document is nested deeper.
-const COMPONENTS_MAX: usize = 200;
+pub(crate) const COMPONENTS_MAX: usize = 200;
 
 /// Names with a dollar that old database references are made of.
 pub(crate) const REFERENCE_NAMES: [&str; 3] = ["$ref", "$id", "$db"];
@@ -23,7 +23,7 @@ pub(crate) fn components(path: &str) -> Result<std::str::Split<'_, char>> {
     }
     for (depth, name) in path.split('.').enumerate() {
         if depth >= COMPONENTS_MAX {
-            return Err(CommandError::new(Code::Overflow, "FieldPath is too long"));
+            return Err(too_long());
         }
         if name.is_empty() {
             return Err(empty_name());
@@ -47,6 +47,16 @@ pub(crate) fn components(path: &str) -> Result<std::str::Split<'_, char>> {
 /// The components of `path`, to be kept.
 pub(crate) fn names(path: &str) -> Result<Vec<String>> {
     Ok(components(path)?.map(str::to_owned).collect())
+}
+
+/// Returns the depth at which `path` ends if it starts `depth` levels down, or an error if that is too deep.
+pub fn depth_below(depth: usize, path: &str) -> Result<usize> {
+    let depth = depth + 1 + memchr::memchr_iter(b'.', path.as_bytes()).count();
+    if depth <= COMPONENTS_MAX { Ok(depth) } else { Err(too_long()) }
+}
+
+fn too_long() -> CommandError {
+    CommandError::new(Code::Overflow, "FieldPath is too long")
 }
 
 fn empty_name() -> CommandError {

@@ -79,10 +79,13 @@ impl FieldSet {
     }
 }
 
+/// Up to this many names are searched linearly.
+const LINEAR_MAX: usize = 64;
+
 /// Makes documents with some of their fields alone. Of several fields with one name the first counts, as for whoever
 /// looks one up.
 pub(crate) struct FieldPicker {
-    /// In any order, which changes.
+    /// In any order, which changes; sorted if there are more than [`LINEAR_MAX`].
     names: Box<[PickedName]>,
     /// The names are those that are left out.
     spares: bool,
@@ -140,6 +143,9 @@ fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
 /// Copies fields of these names, or all others, and looks at none behind the last one that has a name. Those that
 /// stand side by side are copied together.
 fn append_picked(names: &mut [PickedName], spares: bool, doc: RawDoc<'_>, out: &mut DocBuilder) {
+    if names.len() > LINEAR_MAX {
+        return append_picked_of_many(names, spares, doc, out);
+    }
     let (mut left, mut elements) = (names.len(), doc.iter());
     let mut first = elements.clone();
     while left > 0 {
@@ -153,6 +159,23 @@ fn append_picked(names: &mut [PickedName], spares: bool, doc: RawDoc<'_>, out: &
     match spares {
         true => out.append_rest(&first),
         false => out.append_between(&first, &elements),
+    }
+}
+
+/// [`append_picked`] by binary search in sorted names.
+#[cold]
+fn append_picked_of_many(
+    names: &[PickedName],
+    spares: bool,
+    doc: RawDoc<'_>,
+    out: &mut DocBuilder,
+) {
+    let mut found = BTreeSet::new();
+    for element in doc {
+        let at = names.binary_search_by(|known| known.name.as_bytes().cmp(element.key_bytes()));
+        if at.is_ok_and(|at| found.insert(at)) != spares {
+            out.append_element(element);
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 //! costs two loads and a comparison (elsewhere this is called epoch interruption).
 
 use quire_errors::Result;
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use std::cell::{Cell, RefCell};
 use std::mem;
 use std::sync::Arc;
@@ -29,6 +30,11 @@ pub trait Supervisor: Send + Sync {
 
     /// The thread is waiting for another process, and uses no CPU until its next checkpoint.
     fn blocked(&self) {}
+
+    /// The budget to which the request's working memory is charged.
+    fn memory(&self) -> Option<&Arc<MemoryBudget>> {
+        None
+    }
 }
 
 /// Changes as time passes. Always odd, and so never [`NOTHING_ASKED`].
@@ -82,6 +88,13 @@ pub fn note_blocked() {
     if let Some(supervisor) = SUPERVISOR.with_borrow(Option::clone) {
         supervisor.blocked();
     }
+}
+
+/// Returns an empty charge on the budget of the request that runs on this thread, if there is one.
+pub(crate) fn request_charge() -> Option<MemoryCharge> {
+    SUPERVISOR.with_borrow(|supervisor| {
+        Some(MemoryCharge::new(supervisor.as_ref()?.memory()?, MemoryUser::Stages))
+    })
 }
 
 /// Runs a part of a request's computations under its supervisor, which is there again afterwards.

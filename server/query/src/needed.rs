@@ -9,6 +9,9 @@ use crate::projection::Projection;
 use crate::sort::SortPattern;
 use std::collections::BTreeSet;
 
+/// No index covers more fields, and each costs a pass over the filter and the projection.
+const FIELDS_MAX: usize = 64;
+
 /// Paths with all that is looked at: fields at the top of documents, or of those only what is in them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NeededFields {
@@ -27,6 +30,9 @@ impl NeededFields {
     ) -> Option<NeededFields> {
         let asked = filter.reads();
         let (FieldSet::Of(shown), FieldSet::Of(asked)) = (fields, &asked) else { return None };
+        if shown.len().max(asked.len()) > FIELDS_MAX {
+            return None;
+        }
         let mut paths = BTreeSet::new();
         for name in shown | asked {
             let mut inner = if shown.contains(&name) { below(&name) } else { FieldSet::NONE };

@@ -12,6 +12,8 @@ use crate::Constants;
 use crate::expression::{Env, Expression};
 use crate::field_set::FieldSet;
 use crate::filter::Filter;
+use crate::name_map::NameMap;
+use crate::working_memory::WorkingMemory;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -55,6 +57,7 @@ impl Projection {
         constants: &Arc<Constants>,
         mode: ProjectionMode,
     ) -> Result<Projection> {
+        let _memory = WorkingMemory::for_parsing(spec, usize::MAX)?;
         parse::projection(spec, filter, constants, mode)
     }
 
@@ -84,7 +87,7 @@ impl Projection {
     /// The fields that it looks at, not those that it only passes on.
     pub(crate) fn reads(&self) -> FieldSet {
         let mut reads = FieldSet::NONE;
-        for (name, node) in &self.root.entries {
+        for (name, node) in self.root.entries.iter() {
             match node {
                 Node::Include | Node::Exclude => {}
                 Node::Computed(value) => reads.extend(value.reads()),
@@ -101,7 +104,7 @@ impl Projection {
     /// The fields that it looks at of documents in a field.
     pub(crate) fn reads_below(&self, field: &str) -> FieldSet {
         let mut reads = FieldSet::NONE;
-        for (name, node) in &self.root.entries {
+        for (name, node) in self.root.entries.iter() {
             match node {
                 Node::Computed(value) => reads.extend(&value.reads_below(field)),
                 Node::Nested(fields) if fields.computes => {
@@ -172,15 +175,10 @@ enum Node {
     Nested(Fields),
 }
 
-/// Up to how many names of a level are looked through one by one.
-const LINEAR_MAX: usize = 8;
-
 /// The fields of one level in the order of the specification.
 #[derive(Clone, Debug, Default)]
 struct Fields {
-    entries: Vec<(String, Node)>,
-    /// Positions in `entries`, sorted by name, for lookup.
-    sorted: Vec<usize>,
+    entries: NameMap<Node>,
     /// Some field below is computed, so the level must exist in the result.
     computes: bool,
     /// Some field below is positional.
@@ -189,51 +187,12 @@ struct Fields {
 
 impl Fields {
     fn add_computed_reads(&self, reads: &mut FieldSet) {
-        for (_, node) in &self.entries {
+        for (_, node) in self.entries.iter() {
             match node {
                 Node::Computed(value) => reads.extend(value.reads()),
                 Node::Nested(fields) => fields.add_computed_reads(reads),
                 _ => {}
             }
-        }
-    }
-
-    /// Where `name` is, or would be inserted, in `sorted`.
-    fn search(&self, name: &[u8]) -> Result<usize, usize> {
-        self.sorted.binary_search_by(|at| {
-            self.entries.get(*at).map_or(&b""[..], |(known, _)| known.as_bytes()).cmp(name)
-        })
-    }
-
-    fn position(&self, name: &[u8]) -> Option<usize> {
-        // Among a few names, looking at each is faster than searching.
-        if self.entries.len() <= LINEAR_MAX {
-            return self.entries.iter().position(|(known, _)| known.as_bytes() == name);
-        }
-        self.search(name).ok().and_then(|at| self.sorted.get(at)).copied()
-    }
-
-    fn get(&self, name: &[u8]) -> Option<&Node> {
-        self.position(name).and_then(|at| self.entries.get(at)).map(|(_, node)| node)
-    }
-
-    fn get_mut(&mut self, name: &[u8]) -> Option<&mut Node> {
-        self.position(name).and_then(|at| self.entries.get_mut(at)).map(|(_, node)| node)
-    }
-
-    /// Adds a field that is not there yet.
-    fn add(&mut self, name: &str, node: Node) {
-        if let Err(at) = self.search(name.as_bytes()) {
-            self.sorted.insert(at, self.entries.len());
-            self.entries.push((name.to_owned(), node));
-        }
-    }
-
-    fn remove(&mut self, name: &str) {
-        if let Some(gone) = self.position(name.as_bytes()) {
-            self.entries.remove(gone);
-            self.sorted.retain(|at| *at != gone);
-            self.sorted.iter_mut().filter(|at| **at > gone).for_each(|at| *at -= 1);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! What flows between the stages of a pipeline: documents, and what is known of each besides its fields.
 
 use quire_bson::{DocBuilder, RawDoc, ScratchBuffer};
+use quire_errors::{Code, CommandError, Result};
 use smallvec::SmallVec;
 
 /// A document on its way through a pipeline, there for one call only.
@@ -60,6 +61,23 @@ impl<'a> PipelineRow<'a> {
         let (doc, meta) = bytes.split_at_checked(length).unwrap_or((bytes, &[]));
         PipelineRow { doc: RawDoc::from_validated(doc), meta: RawDoc::from_validated(meta) }
     }
+}
+
+/// The largest intermediate document. It exceeds the 100 MiB that `$facet`, `$lookup` and `$group` may gather.
+const ROW_BYTES_MAX: usize = 128 << 20;
+
+/// Rejects an intermediate document that has grown too large.
+#[inline]
+pub(crate) fn check_row_size(bytes: usize) -> Result<()> {
+    if bytes <= ROW_BYTES_MAX {
+        return Ok(());
+    }
+    Err(CommandError::new(
+        Code::BSONObjectTooLarge,
+        format!(
+            "a computed document has {bytes} bytes, which exceeds the limit of {ROW_BYTES_MAX}"
+        ),
+    ))
 }
 
 /// Rows that are no longer take no memory elsewhere.

@@ -71,6 +71,9 @@ impl SortPattern {
     ) -> Result<SortPattern> {
         let mut sort = SortPattern::unsorted(order);
         for element in pattern {
+            if sort.fields.len() > FIELDS_MAX {
+                break;
+            }
             let path = element.key();
             if let RawValue::Document(spec) = element.value() {
                 let name = details.and_then(|details| asked_metadata(spec, details));

@@ -23,6 +23,7 @@ pub(crate) use rows::SpilledRows;
 
 use quire_errors::Result;
 use std::fmt;
+use std::ops::Range;
 
 /// Makes files that nobody needs after a crash.
 pub trait SpillStore: fmt::Debug + Send + Sync {
@@ -35,4 +36,7 @@ pub trait SpillFile: Send {
 
     /// Appends to `out` the `count` bytes that stand from `at` on.
     fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()>;
+
+    /// Frees the disk space of a range that will not be read again. Ranges must not overlap.
+    fn release(&mut self, _range: Range<u64>) {}
 }

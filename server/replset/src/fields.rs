@@ -1,6 +1,7 @@
 //! Reading a document's fields strictly: every field is known or refused, has the right type, stands
 //! once, and required ones are there.
 
+use quire_bson::first_duplicate;
 use quire_bson::{Number, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::ops::RangeInclusive;
@@ -17,14 +18,10 @@ pub(crate) struct ConfigFields<'a> {
 
 impl<'a> ConfigFields<'a> {
     pub(crate) fn read(context: &'static str, doc: RawDoc<'a>) -> Result<ConfigFields<'a>> {
-        let mut fields: Vec<(&'a str, RawValue<'a>)> = Vec::new();
-        for element in doc {
-            let key = element.key();
-            if fields.iter().any(|(seen, _)| *seen == key) {
-                let message = format!("BSON field '{context}.{key}' is a duplicate field");
-                return Err(CommandError::new(Code::Location(40413), message));
-            }
-            fields.push((key, element.value()));
+        let fields: Vec<_> = doc.iter().map(|element| (element.key(), element.value())).collect();
+        if let Some(key) = first_duplicate(fields.iter().map(|(key, _)| *key)) {
+            let message = format!("BSON field '{context}.{key}' is a duplicate field");
+            return Err(CommandError::new(Code::Location(40413), message));
         }
         Ok(ConfigFields { context, fields })
     }

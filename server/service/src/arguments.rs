@@ -5,7 +5,7 @@
 //! calls [`Arguments::finish`], which refuses what is left.
 
 use crate::generic::{is_absent, is_generic_key, mismatch};
-use quire_bson::{Number, RawDoc, RawValue};
+use quire_bson::{Number, RawDoc, RawValue, first_duplicate};
 use quire_errors::{Code, CommandError, Result};
 
 /// The fields of one command that are not generic arguments.
@@ -33,12 +33,12 @@ impl<'a> Arguments<'a> {
             if skip == 1 && is_generic_key(key) {
                 continue;
             }
-            if fields.iter().any(|(seen, _)| *seen == key) {
-                let key = element.key();
-                let message = format!("BSON field '{command}.{key}' is a duplicate field");
-                return Err(CommandError::new(Code::Location(40413), message));
-            }
             fields.push((key, element.value()));
+        }
+        if let Some(key) = first_duplicate(fields.iter().map(|(key, _)| *key)) {
+            let key = String::from_utf8_lossy(key);
+            let message = format!("BSON field '{command}.{key}' is a duplicate field");
+            return Err(CommandError::new(Code::Location(40413), message));
         }
         Ok(Arguments { command, fields })
     }

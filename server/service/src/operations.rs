@@ -17,6 +17,7 @@ use quire_access::Demands;
 use quire_bson::{Bson, DocBuf, RawDoc};
 use quire_documents::Index;
 use quire_errors::{Code, CommandError, Result};
+use quire_memory::MemoryBudget;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::atomic::{
@@ -76,6 +77,8 @@ pub struct Operation {
     is_carried_out: AtomicBool,
     /// Where it computes when it takes long.
     pool: Arc<dyn ComputePool>,
+    /// The budget to which its working memory is charged.
+    pub memory: Option<Arc<MemoryBudget>>,
     /// Figures for the profiler, slow-operation lines and `currentOp`.
     pub figures: OperationStats,
 }
@@ -138,6 +141,7 @@ impl Operation {
             outlasts_step_down: AtomicBool::new(false),
             is_carried_out: AtomicBool::new(false),
             pool,
+            memory: None,
             figures: OperationStats::default(),
         }
     }
@@ -331,6 +335,10 @@ impl Supervisor for Operation {
 
     fn uses_disk(&self) {
         self.figures.used_disk.store(true, Ordering::Relaxed);
+    }
+
+    fn memory(&self) -> Option<&Arc<MemoryBudget>> {
+        self.memory.as_ref()
     }
 }
 

@@ -37,7 +37,8 @@ use quire_execution::writes::WriteContext;
 use quire_execution::{IdentitySource, ReadSnapshot, TemporaryCollections};
 use quire_failpoints::{AppNameFilter, FailCommand, FailPoints};
 use quire_protocol::Request;
-use quire_query::expression::{Env, Expression, check_command_variable};
+use quire_query::VariableScope;
+use quire_query::expression::bind_command_variables;
 use quire_query::scripts::{ScriptEngine, Scripts};
 use quire_query::{
     AskedDetails, Constants, DiskUse, StageOrigin, TickingClock, ValueOrder, Vocabulary, Workspace,
@@ -431,12 +432,12 @@ impl<'a> Context<'a> {
         allow_disk_use: Option<bool>,
     ) -> Result<Arc<Constants>> {
         let vocabulary = self.server.facts.persona.vocabulary();
-        let mut constants = Constants {
+        let constants = Constants {
             now_millis: self.operation.started_millis,
             cluster_time: self.cluster_time(),
             user_roles: Some(self.user_roles()),
-            variables: Vec::new(),
-            unbound: Vec::new(),
+            variables: VariableScope::default(),
+            unbound: VariableScope::default(),
             nesting: 0,
             inner_stages: 0,
             origin: StageOrigin::default(),
@@ -450,18 +451,11 @@ impl<'a> Context<'a> {
             scripting: self.scripting(),
             workspace: self.workspace(allow_disk_use),
         };
+        let mut constants = Arc::new(constants);
         if let Some(variables) = variables {
-            for element in variables {
-                let name = element.key();
-                check_command_variable(name, element.value())?;
-                // Each may refer to those before it.
-                let known = Arc::new(constants.clone());
-                let expression = Expression::parse(element.value(), &known)?;
-                let value = expression.evaluate(Env::of(RawDoc::EMPTY))?;
-                constants.variables.push((name.to_owned(), value));
-            }
+            bind_command_variables(&mut constants, variables)?;
         }
-        Ok(Arc::new(constants))
+        Ok(constants)
     }
 }
 

@@ -26,10 +26,7 @@ pub(crate) fn constants(choices: &mut Choices<'_>) -> Arc<Constants> {
     Arc::new(Constants {
         now_millis: 1_709_208_000_500,
         cluster_time: Some((1_709_208_000, 1)),
-        variables: vec![(
-            "v".to_owned(),
-            Some(Bson::Timestamp(Timestamp { time: 1, increment: 2 })),
-        )],
+        variables: [("v", Some(Bson::Timestamp(Timestamp { time: 1, increment: 2 })))].into(),
         random: RandomStream::new(7),
         order: if choices.one_in(4) { CASELESS.clone() } else { ValueOrder::BYTES },
         vocabulary: if choices.one_in(2) { Vocabulary::Of9_0 } else { Vocabulary::Of8_0 },

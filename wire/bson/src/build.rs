@@ -107,6 +107,11 @@ impl DocBuilder {
         self.bytes.len() - self.start + 1
     }
 
+    /// The bytes in the whole buffer, including the enclosing documents.
+    pub fn buffer_len(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// True when nothing was appended yet.
     pub fn is_empty(&self) -> bool {
         self.len() == 5

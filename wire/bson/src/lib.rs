@@ -10,6 +10,7 @@ mod build;
 pub mod compare;
 pub mod decimal;
 pub mod difference;
+mod duplicates;
 mod layout;
 pub mod number;
 mod raw;
@@ -29,6 +30,7 @@ pub use compare::{
     canonical_type, canonical_type_of_tag, compare, compare_bson, compare_docs, compare_documents,
 };
 pub use decimal::Decimal;
+pub use duplicates::first_duplicate;
 pub use layout::key_word;
 pub use number::{Number, as_exact_i64};
 pub use raw::{Elements, RawDoc, RawElement, RawValue};

@@ -6,6 +6,7 @@
 //! keys of arrays are not, because nothing reads them. Walks with a stack of its own instead of
 //! recursing, and allocates nothing.
 
+use crate::RawValue;
 use crate::layout::{i32_at, key_at};
 use crate::raw::RawDoc;
 use std::fmt;
@@ -145,30 +146,26 @@ pub fn validate_first(
 }
 
 /// True when `doc` has more than `levels_max` levels, itself counted. Empty documents and arrays
-/// inside it do not count as a level.
+/// inside it do not count as a level; the scope of JavaScript code does.
+#[inline]
 pub fn is_nested_deeper_than(doc: RawDoc<'_>, levels_max: usize) -> bool {
-    if doc.as_bytes().len() / LEVEL_BYTES_MIN < levels_max {
-        return false;
-    }
-    let mut open = vec![doc.iter()];
-    while let Some(elements) = open.last_mut() {
-        // The type is looked at first: decoding would check the UTF-8 of every string again.
-        let inner = elements.find_map(|element| match element.tag() {
-            0x03 | 0x04 => {
-                let doc = RawDoc::from_validated(element.value_bytes());
-                (!doc.is_empty()).then_some(doc)
-            }
-            _ => None,
-        });
-        match inner {
-            Some(_) if open.len() >= levels_max => return true,
-            Some(doc) => open.push(doc.iter()),
-            None => {
-                open.pop();
-            }
-        }
-    }
-    false
+    doc.as_bytes().len() / LEVEL_BYTES_MIN >= levels_max && has_more_levels(doc, levels_max)
+}
+
+/// Recurses at most `levels_max` deep, and skips subdocuments that are too short to exceed it.
+fn has_more_levels(doc: RawDoc<'_>, levels_max: usize) -> bool {
+    // The type is checked first: decoding would validate the UTF-8 of every string again.
+    doc.iter().any(|element| {
+        let inner = match element.tag() {
+            0x03 | 0x04 => RawDoc::from_validated(element.value_bytes()),
+            0x0F => match element.value() {
+                RawValue::CodeWithScope { scope, .. } => scope,
+                _ => return false,
+            },
+            _ => return false,
+        };
+        !inner.is_empty() && (levels_max <= 1 || is_nested_deeper_than(inner, levels_max - 1))
+    })
 }
 
 /// The walk: `at` is the next byte to look at, `end` the place of the NUL that closes the innermost

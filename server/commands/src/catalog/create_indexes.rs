@@ -158,7 +158,10 @@ fn read(
         let known = drop_unknown.then(|| index_spec::known_only(given));
         let given = known.as_ref().map_or(given, DocBuf::as_raw);
         let spec = index_spec::parse(given, &inherited, &constants)?;
-        check_among(&specs, &spec)?;
+        // A longer list is rejected later for exceeding the limit; this check is quadratic.
+        if specs.len() <= INDEXES_MAX {
+            check_among(&specs, &spec)?;
+        }
         specs.push(spec);
     }
     Ok((specs, quorum))

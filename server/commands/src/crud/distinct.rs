@@ -60,6 +60,7 @@ impl<'a> DistinctRequest<'a> {
                 "Key field cannot contain an embedded null byte",
             ));
         }
+        quire_query::depth_below(0, request.key)?;
         arguments.ignore("queryOptions");
         arguments.flag("mirrored")?;
         arguments.finish()?;

@@ -122,8 +122,9 @@ impl<'a> UpdateArguments<'a> {
             ));
         }
         let mut own = Constants::clone(constants);
-        let named = variables.iter().map(|e| (e.key().to_owned(), Some(e.value().to_bson())));
-        own.variables.extend(named);
+        for variable in variables {
+            own.variables.bind(variable.key(), Some(variable.value().to_bson()));
+        }
         Ok(Arc::new(own))
     }
 }

@@ -3,7 +3,7 @@
 //! A short expression can ask for a huge value: a range, a list that doubles at every level, a string
 //! split into single letters. What would not fit is refused before it is built.
 
-use quire_bson::Bson;
+use quire_bson::{Bson, Document};
 use quire_errors::{Code, CommandError, Result};
 
 /// What the values of one evaluation may take together. Decoded values are several times larger than
@@ -58,15 +58,37 @@ fn size_within(value: &Bson, levels: usize) -> Option<usize> {
             let sizes = items.iter().map(|item| size_within(item, levels));
             sizes.sum::<Option<usize>>()?
         }
-        Bson::Document(doc) => {
-            let levels = levels.checked_sub(1)?;
-            // Each field has its name, its place in the order and its hash beside its value.
-            let sizes = doc.iter().map(|(key, value)| {
-                size_within(value, levels).map(|size| own / 2 + key.len() + size)
-            });
-            sizes.sum::<Option<usize>>()?
+        Bson::Document(doc) => fields_within(doc, levels)?,
+        Bson::RegularExpression(regex) => {
+            regex.pattern.as_str().len() + regex.options.as_str().len()
+        }
+        Bson::DbPointer(_) => quire_bson::DocBuf::of_value(value).as_bytes().len(),
+        Bson::JavaScriptCodeWithScope(code) => {
+            code.code.len() + fields_within(&code.scope, levels)?
         }
         _ => 0,
     };
     Some(own + content)
+}
+
+fn fields_within(doc: &Document, levels: usize) -> Option<usize> {
+    let levels = levels.checked_sub(1)?;
+    // Each field has its name, its place in the order and its hash beside its value.
+    let sizes = doc.iter().map(|(key, value)| {
+        size_within(value, levels).map(|size| size_of::<Bson>() / 2 + key.len() + size)
+    });
+    sizes.sum()
+}
+
+/// False for the common scalars, which need not be measured.
+pub(super) fn is_of_variable_size(value: &Bson) -> bool {
+    !matches!(
+        value,
+        Bson::Int32(_)
+            | Bson::Int64(_)
+            | Bson::Double(_)
+            | Bson::Boolean(_)
+            | Bson::DateTime(_)
+            | Bson::Null
+    )
 }

@@ -6,7 +6,7 @@
 //! table line names the operator and its function or its parser, so adding one touches one file.
 //!
 //! Evaluation is pure: the clock, the `let` variables and the random seed come from [`Constants`].
-//! Recursion is bounded by [`DEPTH_MAX`] when the tree is built.
+//! Recursion is bounded by [`parser::DEPTH_MAX`] when the tree is built.
 
 pub mod accumulator;
 mod arguments;
@@ -56,9 +56,10 @@ mod tests;
 
 use crate::Constants;
 use crate::field_set::FieldSet;
+use crate::working_memory::WorkingMemory;
 use node::{EvaluationScope, ExpressionNode};
 use parser::Parser;
-use quire_bson::{Bson, Number, RawElement, RawValue};
+use quire_bson::{Bson, Number, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use reads::ExpressionReads;
 use std::sync::Arc;
@@ -72,13 +73,12 @@ pub use evaluated::Evaluated;
 pub use hashed::hashed_index_key;
 pub(crate) use memory::size_of_value;
 pub(crate) use object::merge_into;
-pub(crate) use parser::DEPTH_MAX;
 pub(crate) use percentile::PercentileOperands as WrittenPercentile;
 pub use random::RandomStream;
 pub(crate) use script::scripts;
 pub use table::operator_names;
 pub use value::{Value, compare_values, is_true, show, type_name};
-pub use variables::{check_command_variable, validate_for_write as check_variable_name};
+pub use variables::validate_for_write as check_variable_name;
 
 /// What stands before an error that a constant part of a pipeline's expression gives.
 const FOLD_FAILURE: &str = "Failed to optimize pipeline";
@@ -97,6 +97,8 @@ pub(crate) fn invalid_stage(name: &str, error: CommandError) -> CommandError {
 pub struct Expression {
     node: ExpressionNode,
     reads: ExpressionReads,
+    /// The charge for its constants.
+    _memory: WorkingMemory,
 }
 
 impl Expression {
@@ -126,18 +128,26 @@ impl Expression {
     }
 
     fn parsed_by(parser: Parser<'_>, value: RawValue<'_>) -> Result<Expression> {
-        let (node, reads) = parser.whole(value)?;
-        Ok(Expression { node, reads })
+        let (node, reads, memory) = parser.whole(value)?;
+        Ok(Expression { node, reads, _memory: memory })
     }
 
     /// An expression that always gives `value`.
     pub fn constant(value: Bson) -> Expression {
-        Expression { node: ExpressionNode::Constant(Some(value)), reads: ExpressionReads::NONE }
+        let node = ExpressionNode::Constant(Some(value));
+        Expression { node, reads: ExpressionReads::NONE, _memory: WorkingMemory::default() }
     }
 
     /// The value; `None` is a missing one.
     pub fn evaluate(&self, env: Env<'_>) -> Result<Option<Bson>> {
-        self.node.evaluate(&mut EvaluationScope::new(env))
+        let value = self.node.evaluate(&mut EvaluationScope::new(env))?;
+        // The result may be bound to a variable and nested again, so its depth is checked here.
+        if let Some(nested @ (Bson::Array(_) | Bson::Document(_))) = &value
+            && !matches!(self.node, ExpressionNode::Field(_) | ExpressionNode::Constant(_))
+        {
+            memory::measure(nested)?;
+        }
+        Ok(value)
     }
 
     /// [`Expression::evaluate`] for who may only look at the value.
@@ -209,6 +219,21 @@ impl Expression {
     pub fn as_field_path(&self) -> Option<String> {
         if let ExpressionNode::Field(path) = &self.node { Some(path.dotted()) } else { None }
     }
+}
+
+/// Evaluates the `let` variables of a command, each of which may refer to earlier ones.
+pub fn bind_command_variables(constants: &mut Arc<Constants>, variables: RawDoc<'_>) -> Result<()> {
+    let (mut bytes, mut charged) = (0_usize, WorkingMemory::default());
+    for variable in variables {
+        variables::check_command_variable(variable.key(), variable.value())?;
+        let env = Env::of(RawDoc::EMPTY);
+        let value = Expression::parse(variable.value(), constants)?.evaluate(env)?;
+        bytes = bytes.saturating_add(value.as_ref().map_or(Ok(0), memory::measure)?);
+        memory::check(bytes, "let")?;
+        charged.grow_to(bytes)?;
+        Arc::make_mut(constants).variables.bind(variable.key(), value);
+    }
+    Ok(())
 }
 
 /// The integer that a value stands for, when it is a number without fraction that fits.

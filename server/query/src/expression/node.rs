@@ -43,9 +43,7 @@ impl<'a> EvaluationScope<'a> {
     /// early: whatever becomes part of a larger value comes by here.
     pub(crate) fn hold(&mut self, value: &Value) -> Result<()> {
         let bytes = match value {
-            Some(value @ (Bson::Array(_) | Bson::Document(_) | Bson::String(_))) => {
-                memory::measure(value)?
-            }
+            Some(value) if memory::is_of_variable_size(value) => memory::measure(value)?,
             _ => return Ok(()),
         };
         self.held_bytes = self.held_bytes.saturating_add(bytes);

@@ -182,6 +182,7 @@ impl LazyOperator for SetField {
         if is_nullish(&input) {
             return Ok(NULL);
         }
+        scope.hold(&input)?;
         let (Some(Bson::Document(mut doc)), Some(Bson::String(field))) =
             (input, self.field.evaluate(scope)?)
         else {

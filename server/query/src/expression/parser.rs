@@ -8,12 +8,16 @@ mod folding;
 mod names;
 
 use super::field_path::validate_field_name;
+use super::memory;
 use super::node::ExpressionNode;
 use super::reads::ExpressionReads;
 use super::syntax::{OperatorEntry, Syntax};
 use crate::Constants;
 use crate::interruption::checkpoint;
+use crate::name_map::NameMap;
+use crate::variable_scope::VariableScope;
 use crate::vocabulary::Vocabulary;
+use crate::working_memory::WorkingMemory;
 use quire_bson::{Bson, Document, RawDoc, RawValue};
 use quire_collation::ValueOrder;
 use quire_errors::{Code, CommandError, Result};
@@ -31,8 +35,11 @@ pub(crate) struct Parser<'c> {
     /// The operators know the parser, as some parse their own operands; so it is told where they are.
     find_operator: FindOperator,
     pub(super) constants: &'c Arc<Constants>,
-    /// The names of the expression's own variables in scope; the position is the slot.
-    slots: Vec<String>,
+    /// The names of the expression's own variables in scope, with their slots.
+    slots: VariableScope<usize>,
+    /// The size of the constants in the tree. Folding and variables can make it far larger than the request.
+    constant_bytes: usize,
+    memory: WorkingMemory,
     depth: usize,
     reads: ExpressionReads,
     fold_context: Option<&'static str>,
@@ -54,7 +61,9 @@ impl<'c> Parser<'c> {
         Parser {
             find_operator,
             constants,
-            slots: variables.to_vec(),
+            slots: VariableScope::default().with_slots(variables),
+            constant_bytes: 0,
+            memory: WorkingMemory::default(),
             depth: 0,
             reads: ExpressionReads::NONE,
             fold_context: None,
@@ -88,6 +97,7 @@ impl<'c> Parser<'c> {
             ));
         }
         self.depth += 1;
+        let bytes_before = self.constant_bytes;
         let node = match value {
             RawValue::String(text) if text.starts_with('$') => self.path(text),
             RawValue::Document(doc) => self.object(doc),
@@ -98,7 +108,17 @@ impl<'c> Parser<'c> {
             _ => Ok(ExpressionNode::Constant(Some(value.to_bson()))),
         };
         self.depth -= 1;
+        if let Ok(ExpressionNode::Constant(Some(value))) = &node {
+            self.charge_constant(bytes_before, value)?;
+        }
         node
+    }
+
+    /// Charges a constant, which replaces the operands that were parsed since `bytes_before`.
+    fn charge_constant(&mut self, bytes_before: usize, value: &Bson) -> Result<()> {
+        self.constant_bytes = bytes_before.saturating_add(memory::measure(value)?);
+        memory::check(self.constant_bytes, "the expression")?;
+        self.memory.grow_to(self.constant_bytes)
     }
 
     /// Parses an object: an operator with its operands, or an object literal.
@@ -125,11 +145,11 @@ impl<'c> Parser<'c> {
     }
 
     fn object_literal(&mut self, doc: RawDoc<'_>) -> Result<ExpressionNode> {
-        let mut fields: Vec<(String, ExpressionNode)> = Vec::new();
+        let mut fields = NameMap::default();
         for element in doc {
             let name = element.key();
             validate_field_name(name)?;
-            if fields.iter().any(|(other, _)| other == name) {
+            if fields.position(name.as_bytes()).is_some() {
                 return Err(CommandError::location(
                     16406,
                     format!(
@@ -138,9 +158,9 @@ impl<'c> Parser<'c> {
                     ),
                 ));
             }
-            fields.push((name.to_owned(), self.operand(element.value())?));
+            fields.add(name, self.operand(element.value())?);
         }
-        Ok(self.fold(ExpressionNode::Object(fields)))
+        Ok(self.fold(ExpressionNode::Object(fields.into_entries())))
     }
 
     fn operator(&mut self, name: &str, operands: RawValue<'_>) -> Result<ExpressionNode> {

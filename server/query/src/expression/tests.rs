@@ -24,7 +24,7 @@ fn constants_of(vocabulary: Vocabulary) -> Arc<Constants> {
     Arc::new(Constants {
         now_millis: 1_700_000_000_000,
         cluster_time: Some((7, 8)),
-        variables: vec![("given".to_owned(), Some(Bson::Int32(42)))],
+        variables: [("given", Some(Bson::Int32(42)))].into(),
         unbound: Vec::new(),
         nesting: 0,
         inner_stages: 0,

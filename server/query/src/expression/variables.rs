@@ -38,7 +38,7 @@ const FIXED: [&str; 5] = ["NOW", "CLUSTER_TIME", "USER_ROLES", "JS_SCOPE", "IS_M
 
 /// Refuses a command's own variable (`let`) for its name, or for a value that asks for a document:
 /// there is none yet.
-pub fn check_command_variable(name: &str, value: RawValue<'_>) -> Result<()> {
+pub(super) fn check_command_variable(name: &str, value: RawValue<'_>) -> Result<()> {
     if FIXED.contains(&name) {
         return Err(CommandError::location(
             4_738_901,

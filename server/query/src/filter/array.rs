@@ -46,6 +46,7 @@ impl ElemMatch {
             },
             ElemMatch::Value(predicates) => {
                 for predicate in predicates {
+                    checkpoint()?;
                     if !predicate.matches_single(Some(item.value()))? {
                         return Ok(false);
                     }

@@ -49,6 +49,7 @@ pub(crate) use text::TextCondition;
 
 use crate::Constants;
 use crate::expression::Env;
+use crate::working_memory::WorkingMemory;
 use context::FilterContext;
 use predicate::PredicatePlace;
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, doc};
@@ -65,14 +66,14 @@ pub struct Filter {
 
 impl Filter {
     pub fn parse(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Filter> {
-        let root = parse::document(filter, &FilterContext::new(constants))?;
+        let root = parse_root(filter, &FilterContext::new(constants))?;
         Ok(Filter { root, order: constants.order.clone() })
     }
 
     /// Parses what a collection has already, as its validator. It is taken as it was when it was given, or nobody could
     /// write there any more.
     pub fn parse_stored(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Filter> {
-        let root = parse::document(filter, &FilterContext::of_stored(constants))?;
+        let root = parse_root(filter, &FilterContext::of_stored(constants))?;
         Ok(Filter { root, order: constants.order.clone() })
     }
 
@@ -81,7 +82,7 @@ impl Filter {
         filter: RawDoc<'_>,
         constants: &Arc<Constants>,
     ) -> Result<Filter> {
-        let root = parse::document(filter, &FilterContext::of_element(constants))?;
+        let root = parse_root(filter, &FilterContext::of_element(constants))?;
         Ok(Filter { root, order: constants.order.clone() })
     }
 
@@ -96,7 +97,7 @@ impl Filter {
     }
 
     fn parse_search(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Result<Filter> {
-        let root = parse::document(filter, context)?;
+        let root = parse_root(filter, context)?;
         searches::check(&root)?;
         Ok(Filter { root, order: context.constants.order.clone() })
     }
@@ -188,6 +189,11 @@ fn has_encryption_schema(node: &FilterNode) -> bool {
         }
         _ => false,
     }
+}
+
+fn parse_root(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Result<FilterNode> {
+    let _memory = WorkingMemory::for_parsing(filter, usize::MAX)?;
+    parse::document(filter, context)
 }
 
 fn collect_equalities(node: &FilterNode, found: &mut Vec<(String, Bson)>) {

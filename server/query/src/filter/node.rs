@@ -217,7 +217,10 @@ impl Conjunction {
 
     fn group_matches(&self, group: &Group, element: RawElement<'_>) -> Result<bool> {
         let fields = self.fields.get(group.start..group.end).unwrap_or_default();
-        for field in fields {
+        for (n, field) in fields.iter().enumerate() {
+            if n > 1 {
+                checkpoint()?;
+            }
             if !field.predicate.matches_field(element, &field.path)? {
                 return Ok(false);
             }

@@ -15,6 +15,7 @@ use super::text::TextCondition;
 use super::{
     array, bits, comparison, element, evaluation, geo, logical, modulo, near, pattern, script, text,
 };
+use crate::field_path::{COMPONENTS_MAX, depth_below};
 use crate::interruption::checkpoint;
 use crate::path::FieldPath;
 use crate::vocabulary::Vocabulary;
@@ -141,6 +142,10 @@ fn field(
     context: &FilterContext<'_>,
     nodes: &mut Vec<FilterNode>,
 ) -> Result<()> {
+    // MongoDB allows one component less in filters than elsewhere. The length test avoids the count.
+    if element.key_bytes().len() >= COMPONENTS_MAX - 1 && depth_below(1, element.key()).is_err() {
+        return Err(CommandError::location(5_729_100, "FieldPath is too long"));
+    }
     let path = FieldPath::new(element.key());
     let nothing_is_null = path.is_dotted() && context.constants.vocabulary >= Vocabulary::Of9_0;
     let predicates = match element.value() {

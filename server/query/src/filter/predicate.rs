@@ -149,6 +149,7 @@ impl Predicate {
             Predicate::OrNothing(inner) => inner.matches_single(value)?,
             Predicate::All(all) => {
                 for predicate in all {
+                    checkpoint()?;
                     if !predicate.matches_single(value)? {
                         return Ok(false);
                     }

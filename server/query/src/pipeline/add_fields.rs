@@ -3,18 +3,21 @@
 use super::flow::{Flow, Output, Stage};
 use super::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
 use crate::Constants;
-use crate::expression::{DEPTH_MAX, Env, Expression, Variables, invalid_stage};
+use crate::expression::{Env, Expression, Variables, invalid_stage};
 use crate::field_path;
 use crate::field_set::FieldSet;
-use crate::row::PipelineRow;
+use crate::interruption::checkpoint;
+use crate::name_map::NameMap;
+use crate::row::{PipelineRow, check_row_size};
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue, ScratchBuffer};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
+use smallvec::{SmallVec, smallvec};
 use std::sync::Arc;
 
 /// The assignments at one level of the document.
 #[derive(Debug, Default)]
 pub(super) struct AssignedFields {
-    entries: Vec<(String, Node)>,
+    entries: NameMap<Node>,
 }
 
 #[derive(Debug)]
@@ -104,8 +107,13 @@ impl AssignedFields {
 
     /// Writes `doc` with the assignments, which are computed in `env`.
     pub(super) fn write(&self, env: &Env<'_>, doc: RawDoc<'_>, out: &mut DocBuilder) -> Result<()> {
+        let mut present: SmallVec<[bool; 16]> = smallvec![false; self.entries.len()];
         for element in doc {
-            match self.entries.iter().find(|(name, _)| name.as_bytes() == element.key_bytes()) {
+            let at = self.entries.position(element.key_bytes());
+            if let Some(present) = at.and_then(|at| present.get_mut(at)) {
+                *present = true;
+            }
+            match at.and_then(|at| self.entries[..].get(at)) {
                 None => {
                     out.append_element(element);
                 }
@@ -115,10 +123,7 @@ impl AssignedFields {
                 Some((_, Node::Below(fields))) => fields.write_over(env, element, out)?,
             }
         }
-        for (name, node) in &self.entries {
-            if doc.get(name).is_some() {
-                continue;
-            }
+        for ((name, node), _) in self.entries.iter().zip(present).filter(|(_, present)| !present) {
             match node {
                 Node::Value(expression) => append(name, expression, env, out)?,
                 Node::Below(fields) => {
@@ -176,24 +181,24 @@ impl AssignedFields {
             Some((name, rest)) => (name, Some(rest)),
             None => (path, None),
         };
-        let known = self.entries.iter_mut().find(|(known, _)| known == name);
+        let known = self.entries.get_mut(name.as_bytes());
         match (known, rest) {
-            (None, None) => self.entries.push((name.to_owned(), node)),
+            (None, None) => _ = self.entries.add(name, node),
             (None, Some(rest)) => {
                 let mut below = AssignedFields::default();
                 below.add(rest, node)?;
-                self.entries.push((name.to_owned(), Node::Below(below)));
+                self.entries.add(name, Node::Below(below));
             }
-            (Some((_, Node::Below(below))), Some(rest)) => below.add(rest, node)?,
-            (Some((_, Node::Below(below))), None) => match node {
+            (Some(Node::Below(below)), Some(rest)) => below.add(rest, node)?,
+            (Some(Node::Below(below)), None) => match node {
                 Node::Below(more) => {
-                    for (name, node) in more.entries {
+                    for (name, node) in more.entries.into_entries() {
                         below.add(&name, node)?;
                     }
                 }
                 Node::Value(_) => return Err(collision(path)),
             },
-            (Some((_, Node::Value(_))), _) => return Err(collision(path)),
+            (Some(Node::Value(_)), _) => return Err(collision(path)),
         }
         Ok(())
     }
@@ -204,7 +209,7 @@ fn append(name: &str, expression: &Expression, env: &Env<'_>, out: &mut DocBuild
     if let Some(value) = expression.evaluate(*env)? {
         out.append_bson(name, &value);
     }
-    Ok(())
+    check_row_size(out.buffer_len())
 }
 
 fn collision(path: &str) -> CommandError {
@@ -212,16 +217,15 @@ fn collision(path: &str) -> CommandError {
 }
 
 fn read(spec: RawDoc<'_>, constants: &Arc<Constants>, depth: usize) -> Result<AssignedFields> {
-    if depth > DEPTH_MAX {
-        return Err(CommandError::new(Code::Overflow, "the specification is nested too deeply"));
-    }
     let mut fields = AssignedFields::default();
     for element in spec {
-        // Checked as a whole, which also bounds how deep `add` goes.
+        checkpoint()?;
         field_path::components(element.key())?;
+        // Dotted names and nested objects together determine the depth of the tree.
+        let depth = field_path::depth_below(depth, element.key())?;
         let node = match element.value() {
             RawValue::Document(below) if is_literal_object(below) => {
-                Node::Below(read(below, constants, depth + 1)?)
+                Node::Below(read(below, constants, depth)?)
             }
             value => Node::Value(Expression::parse_in_pipeline(value, constants)?),
         };

@@ -196,7 +196,7 @@ impl<'a> GeoNearOptions<'a> {
         if let Some(known) = point.as_constant() {
             return about(known.as_ref());
         }
-        if constants.unbound.is_empty() || *point.reads() != FieldSet::NONE {
+        if constants.unbound.count() == 0 || *point.reads() != FieldSet::NONE {
             let message = "$geoNear requires a constant near argument";
             return Err(CommandError::location(5_860_402, message));
         }

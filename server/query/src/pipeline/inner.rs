@@ -64,7 +64,7 @@ pub(super) fn parse(
     }
     // Its documents are others.
     constants.details = constants.details.without_filter();
-    constants.unbound.extend_from_slice(variables);
+    constants.unbound = constants.unbound.with_slots(variables);
     let constants = Arc::new(constants);
     let Pipeline { source, stages, sink: written, .. } = Pipeline::parse(stages, &constants)?;
     let refused = written.as_ref().or(source.as_ref().filter(|it| it.name() == "$changeStream"));

@@ -49,6 +49,7 @@ mod place;
 mod project;
 mod redact;
 mod replace_root;
+mod row_limits;
 mod row_queue;
 mod run;
 mod sample;

@@ -11,6 +11,7 @@ use super::sort_key::tell_sort_keys;
 use super::stage::{StageKind, StageSpec};
 use super::table::{self, StagePosition};
 use crate::vocabulary::Vocabulary;
+use crate::working_memory::WorkingMemory;
 use crate::{Constants, RowDetail};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -48,6 +49,9 @@ pub(super) fn behind_view(
             format!("Pipeline length must be no longer than {STAGES_MAX} stages"),
         ));
     }
+    // The estimate for the outermost pipeline includes its sub-pipelines.
+    let levels = if constants.inner_stages == 0 { usize::MAX } else { 0 };
+    let _memory = WorkingMemory::for_parsing(stages, levels)?;
     // Told only where each stage makes sense by itself.
     let mut misplaced: Option<CommandError> = None;
     for (at, element) in view_stages.iter().chain(stages.iter()).enumerate() {

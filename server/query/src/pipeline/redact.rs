@@ -36,8 +36,10 @@ impl Definition for Redact {
 
 impl Stage for Redact {
     fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        match self.level(Env::new(row, &self.variables), row.doc.to_document())? {
-            Some(kept) => output.take(row.with(DocBuf::from(&kept).as_raw())),
+        let kept = self.level(Env::new(row, &self.variables), row.doc.to_document())?;
+        // The decoded document is much larger, and is dropped before later stages run.
+        match kept.map(|kept| DocBuf::from(&kept)) {
+            Some(kept) => output.take(row.with(kept.as_raw())),
             None => Ok(Flow::More),
         }
     }

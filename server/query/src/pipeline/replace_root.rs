@@ -38,10 +38,12 @@ impl Definition for Replace {
 
 impl Stage for Replace {
     fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        match self.root.evaluate(Env::new(row, &self.variables))? {
-            Some(Bson::Document(root)) => output.take(row.with(DocBuf::from(&root).as_raw())),
-            other => Err(self.refuse(other.as_ref(), row.doc)),
-        }
+        // The decoded document is much larger, and is dropped before later stages run.
+        let root = match self.root.evaluate(Env::new(row, &self.variables))? {
+            Some(Bson::Document(root)) => DocBuf::from(&root),
+            other => return Err(self.refuse(other.as_ref(), row.doc)),
+        };
+        output.take(row.with(root.as_raw()))
     }
 
     fn needs(&self, wanted: u64) -> u64 {

@@ -178,7 +178,7 @@ impl Sorter {
         if self.sorted.is_none() {
             self.sorted = Some(self.sort()?);
         }
-        match &mut self.sorted {
+        let flow = match &mut self.sorted {
             Some(Sorted::InMemory(documents)) => {
                 for keyed in documents {
                     checkpoint()?;
@@ -188,14 +188,20 @@ impl Sorter {
                         return Ok(flow);
                     }
                 }
-                Ok(Flow::More)
+                Flow::More
             }
             Some(Sorted::OnDisk(merge)) => {
                 self.memory.settle(merge.bytes());
-                merge.give(&mut self.limit, take)
+                merge.give(&mut self.limit, take)?
             }
-            None => Ok(Flow::More),
+            None => Flow::More,
+        };
+        if flow == Flow::More {
+            // Everything was emitted: later stages can use the memory and the disk space.
+            self.sorted = Some(Sorted::InMemory(Vec::new().into_iter()));
+            self.memory.settle(0);
         }
+        Ok(flow)
     }
 
     fn sort(&mut self) -> Result<Sorted> {

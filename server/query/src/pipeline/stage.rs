@@ -3,6 +3,7 @@
 use super::flow::Stage;
 use super::limit::{Limit, Skip};
 use super::match_filter::Match;
+use super::row_limits::LimitedStage;
 use super::sort::{Sort, SortSpec};
 use crate::expression::Variables;
 use crate::field_set::FieldSet;
@@ -84,6 +85,9 @@ pub(super) trait Definition: std::fmt::Debug + Send + Sync {
 /// See [`Definition::with_conditions`].
 pub(super) type AskingStage = (Option<Arc<dyn Definition>>, Vec<Filter>);
 
+/// Longer names are not tracked, because the optimiser copies the name into every renamed condition.
+const RENAMED_BYTES_MAX: usize = 256;
+
 /// A field that comes out of a stage as one that came in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RenamedField {
@@ -96,7 +100,7 @@ impl RenamedField {
     /// For what comes out at `to` with the value at the path `from`. Below the top of a document there may
     /// be arrays on the way, of which a path makes others.
     pub(super) fn of(from: String, to: &str) -> Option<RenamedField> {
-        let is_at_top = !from.is_empty() && !from.contains('.');
+        let is_at_top = (1..=RENAMED_BYTES_MAX).contains(&from.len()) && !from.contains('.');
         is_at_top.then(|| RenamedField { from, to: to.to_owned() })
     }
 
@@ -228,7 +232,10 @@ impl StageSpec {
             StageKind::Sort(sort) => Box::new(Sort::new(sort)),
             StageKind::Limit(limit) => Box::new(Limit::new(*limit)),
             StageKind::Skip(skip) => Box::new(Skip::new(*skip)),
-            StageKind::Other(definition) => definition.start(variables),
+            StageKind::Other(definition) => {
+                let is_blocking = definition.rows() == Rows::OfSeveral;
+                Box::new(LimitedStage::new(definition.start(variables), is_blocking))
+            }
         }
     }
 }

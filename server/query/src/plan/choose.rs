@@ -101,6 +101,12 @@ pub fn candidates(
     Ok(ways.into_iter().map(QueryWay::into_plan).collect())
 }
 
+/// The `$or`s of a conjunction that are planned as unions.
+const UNIONS_MAX: usize = 16;
+
+/// Each branch of a union repeats the bounds of the enclosing conjunction. A larger union is not planned.
+const UNION_INTERVALS_MAX: usize = 1_000_000;
+
 impl<'q> Question<'q> {
     fn new(
         sort: &'q [(String, i32)],
@@ -177,7 +183,7 @@ impl<'q> Question<'q> {
                 | IndexKind::Unknown => {}
             }
         }
-        for branches in &conditions.unions {
+        for branches in conditions.unions.iter().take(UNIONS_MAX) {
             ways.extend(self.union(conditions, branches)?);
             ways.extend(self.sorted_union(conditions, branches)?);
         }
@@ -337,11 +343,15 @@ impl<'q> Question<'q> {
         let numbers = self.numbers.filter(|_| branches.len() <= MEASURED_BRANCHES_MAX);
         // What several scans find is told apart by its rows.
         let unsorted = Question { sort: &[], wanted: None, needed: None, numbers, ..self };
-        let mut ways = Vec::with_capacity(branches.len());
+        let (mut ways, mut intervals) = (Vec::with_capacity(branches.len()), 0);
         for branch in branches {
             checkpoint()?;
             let way = unsorted.best(&conditions.with_branch(branch))?;
             if !way.rank.is_bounded() {
+                return Ok(None);
+            }
+            intervals += way.intervals();
+            if intervals > UNION_INTERVALS_MAX {
                 return Ok(None);
             }
             match way.target {

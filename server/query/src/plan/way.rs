@@ -93,6 +93,19 @@ pub(super) static ROWS: LazyLock<IndexDescription> = LazyLock::new(|| IndexDescr
 });
 
 impl<'i> QueryWay<'i> {
+    /// The number of intervals in the bounds of all its scans.
+    pub(super) fn intervals(&self) -> usize {
+        match &self.target {
+            Target::Nothing => 0,
+            Target::Rows { scan, .. } | Target::Index { scan, .. } => {
+                scan.bounds.iter().map(|bounds| bounds.len()).sum()
+            }
+            Target::Union(ways) | Target::SortedUnion(ways) | Target::Intersection(ways) => {
+                ways.iter().map(QueryWay::intervals).sum()
+            }
+        }
+    }
+
     /// What ways are compared by: smaller is better.
     pub(super) fn preference(&self) -> impl Ord + use<> {
         let (equal, ranges, range, fields) = match &self.target {

@@ -5,6 +5,8 @@
 
 use super::{ArraySlice, Fields, Node, ProjectionKind};
 use crate::expression::Env;
+use crate::interruption::checkpoint;
+use crate::row::check_row_size;
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
@@ -35,7 +37,7 @@ impl ProjectionRun<'_> {
     ) -> Result<()> {
         let mut awaited = fields.entries.len();
         for element in doc {
-            match fields.get(element.key_bytes()) {
+            match fields.entries.get(element.key_bytes()) {
                 Some(node) => {
                     self.field(node, element, out)?;
                     awaited = awaited.saturating_sub(1);
@@ -134,12 +136,14 @@ impl ProjectionRun<'_> {
     /// Appends what the document's own fields did not give: computed values, `$elemMatch`, and
     /// levels that exist only because something below them is computed.
     fn added_fields(self, fields: &Fields, doc: RawDoc<'_>, out: &mut DocBuilder) -> Result<()> {
-        for (name, node) in &fields.entries {
+        for (name, node) in fields.entries.iter() {
+            checkpoint()?;
             match node {
                 Node::Computed(expression) => {
                     if let Some(value) = expression.evaluate(*self.env)? {
                         out.append_bson(name, &value);
                     }
+                    check_row_size(out.buffer_len())?;
                 }
                 Node::ElemMatch(filter) => {
                     let root = self.env.root;

@@ -14,7 +14,7 @@ use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// How deep sub-projections may nest.
+/// How deep the logical operators of a filter are searched.
 const DEPTH_MAX: usize = 200;
 
 pub(super) fn projection(
@@ -37,8 +37,8 @@ pub(super) fn projection(
     }
     let kind = parser.seen.kind.unwrap_or_else(|| parser.seen.ambiguous_kind());
     match kind {
-        ProjectionKind::Inclusion if !parser.seen.id => root.add("_id", Node::Include),
-        ProjectionKind::Exclusion if parser.seen.id_included => root.remove("_id"),
+        ProjectionKind::Inclusion if !parser.seen.id => _ = root.entries.add("_id", Node::Include),
+        ProjectionKind::Exclusion if parser.seen.id_included => root.entries.remove("_id"),
         ProjectionKind::Inclusion | ProjectionKind::Exclusion => {}
     }
     note_contents(&mut root);
@@ -47,7 +47,7 @@ pub(super) fn projection(
 
 /// Notes at every level whether something below is computed or positional.
 fn note_contents(fields: &mut Fields) {
-    for (_, node) in &mut fields.entries {
+    for node in fields.entries.values_mut() {
         match node {
             Node::Computed(_) | Node::ElemMatch(_) => fields.computes = true,
             Node::Positional => fields.positional = true,
@@ -96,6 +96,8 @@ impl Parser<'_> {
         fields: &mut Fields,
     ) -> Result<()> {
         checkpoint()?;
+        // Dotted names and nested objects together determine the depth of the tree.
+        field_path::depth_below(depth, element.key())?;
         let positional = positional_part(element.key());
         if positional.is_some() && self.mode == ProjectionMode::Aggregate {
             return Err(CommandError::location(
@@ -222,12 +224,10 @@ impl Parser<'_> {
         if is_operator && doc.count() == 1 {
             return self.operator(path, first, element.value(), depth, fields);
         }
-        if depth >= DEPTH_MAX {
-            return Err(CommandError::new(Code::Overflow, "projection is nested too deeply"));
-        }
+        let depth = field_path::depth_below(depth, path)?;
         let below = level_at(fields, path)?;
         for element in doc {
-            self.element(element, depth + 1, below)?;
+            self.element(element, depth, below)?;
         }
         Ok(())
     }
@@ -342,10 +342,9 @@ fn add_at(fields: &mut Fields, path: &str, node: Node) -> Result<()> {
         Some((above, name)) => (descend(fields, above, path)?, name),
         None => (fields, path),
     };
-    if level.get(name.as_bytes()).is_some() {
+    if !level.entries.add(name, node) {
         return Err(CommandError::location(31250, format!("Path collision at {path}")));
     }
-    level.add(name, node);
     Ok(())
 }
 
@@ -361,8 +360,8 @@ fn descend<'f>(fields: &'f mut Fields, above: &str, path: &str) -> Result<&'f mu
     let mut passed = 0;
     for name in above.split('.') {
         passed += name.len() + 1;
-        level.add_missing_level(name);
-        match level.get_mut(name.as_bytes()) {
+        level.entries.add(name, Node::Nested(Fields::default()));
+        match level.entries.get_mut(name.as_bytes()) {
             Some(Node::Nested(below)) => level = below,
             _ => {
                 let text = match path.get(passed..) {
@@ -375,14 +374,6 @@ fn descend<'f>(fields: &'f mut Fields, above: &str, path: &str) -> Result<&'f mu
         }
     }
     Ok(level)
-}
-
-impl Fields {
-    fn add_missing_level(&mut self, name: &str) {
-        if self.get(name.as_bytes()).is_none() {
-            self.add(name, Node::Nested(Fields::default()));
-        }
-    }
 }
 
 /// The truth of a number or boolean; `None` for every other type.

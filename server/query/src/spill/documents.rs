@@ -44,6 +44,7 @@ impl SpilledDocuments {
         while self.reader.load(self.file.as_ref(), READ_BYTES)? {
             let flow = output.take(self.reader.row())?;
             self.reader.advance();
+            self.reader.release_consumed(self.file.as_mut());
             if flow != Flow::More {
                 return Ok(flow);
             }

@@ -118,6 +118,7 @@ impl Merge {
             let flow = take(reader.key(), reader.row())?;
             *left = left.map(|left| left.saturating_sub(1));
             reader.advance();
+            reader.release_consumed(self.file.as_mut());
             if reader.load(self.file.as_ref(), self.ahead)? {
                 first.0.key.clear();
                 first.0.key.extend_from_slice(reader.key());

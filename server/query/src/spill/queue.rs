@@ -35,6 +35,7 @@ impl SpilledQueue {
         }
         let row = KeptRow::from(self.reader.row());
         self.reader.advance();
+        self.reader.release_consumed(self.records.file_mut());
         Ok(Some(row))
     }
 

@@ -16,6 +16,8 @@ const NUMBER_BYTES: usize = 4;
 /// What is gathered before it is written.
 const WRITTEN_BYTES: usize = 256 << 10;
 
+const RELEASED_BYTES_MIN: u64 = 1 << 20;
+
 /// Writes records behind each other.
 pub(super) struct RecordWriter {
     file: Box<dyn SpillFile>,
@@ -41,6 +43,10 @@ impl RecordWriter {
     /// What is written already, for those who read it meanwhile.
     pub(super) fn file(&self) -> &dyn SpillFile {
         self.file.as_ref()
+    }
+
+    pub(super) fn file_mut(&mut self) -> &mut dyn SpillFile {
+        self.file.as_mut()
     }
 
     /// Writes what is gathered, and keeps no memory for more.
@@ -82,6 +88,8 @@ fn number(count: usize) -> Result<[u8; NUMBER_BYTES]> {
 pub(super) struct RecordReader {
     /// Where the current record stands, and where the part ends.
     rest: Range<u64>,
+    /// The disk space of the part is released up to here.
+    released: u64,
     /// What was read, from the current record on.
     buffer: Vec<u8>,
     start: usize,
@@ -91,7 +99,13 @@ pub(super) struct RecordReader {
 
 impl RecordReader {
     pub(super) fn new(part: Range<u64>) -> RecordReader {
-        RecordReader { rest: part, buffer: Vec::new(), start: 0, current: None }
+        RecordReader {
+            released: part.start,
+            rest: part,
+            buffer: Vec::new(),
+            start: 0,
+            current: None,
+        }
     }
 
     /// Has the current record at hand; false when there is none. Reads `ahead` bytes at once.
@@ -156,6 +170,14 @@ impl RecordReader {
         self.rest.start = self.rest.start.saturating_add(row.end as u64);
     }
 
+    /// Frees the disk space of the records before the current one, once that is worth a system call.
+    pub(super) fn release_consumed(&mut self, file: &mut dyn SpillFile) {
+        if self.rest.start.saturating_sub(self.released) >= RELEASED_BYTES_MIN {
+            file.release(self.released..self.rest.start);
+            self.released = self.rest.start;
+        }
+    }
+
     /// More was written behind its part.
     pub(super) fn extend(&mut self, end: u64) {
         self.rest.end = end;
@@ -163,7 +185,7 @@ impl RecordReader {
 
     /// Keeps its place alone.
     pub(super) fn rest(&mut self) {
-        *self = RecordReader::new(self.rest.clone());
+        *self = RecordReader { released: self.released, ..RecordReader::new(self.rest.clone()) };
     }
 }
 

@@ -7,7 +7,7 @@ use super::array_filters::ArrayFilters;
 use super::limits::check_least_size;
 use super::operator::{Blocked, OperatorChange, OperatorPlace};
 use super::path::compare_names;
-use super::plan::{ElementsPlan, FieldsPlan, UpdateLeaf, UpdatePlan, merged};
+use super::plan::{ElementsPlan, FieldsPlan, PlannedName, UpdateLeaf, UpdatePlan, merged};
 use super::tree::{Tree, TreeField};
 use crate::Constants;
 use crate::field_path::array_index;
@@ -47,7 +47,7 @@ impl UpdateRun<'_> {
     pub(super) fn document<'a>(&mut self, plan: &FieldsPlan, tree: &mut Tree<'a>) -> Result<bool> {
         let keeps_id = self.document.get("_id").is_some();
         let mut changed = false;
-        for (name, child) in &plan.children {
+        for (PlannedName(name), child) in &plan.children {
             let change = self.at(name, |run| run.field(name, child, tree))?;
             if change == OperatorChange::None {
                 continue;
@@ -136,7 +136,7 @@ impl UpdateRun<'_> {
         let mut children: Vec<_> = plan
             .children
             .iter()
-            .map(|(name, child)| (Cow::Borrowed(name.as_str()), Cow::Borrowed(child)))
+            .map(|(name, child)| (Cow::Borrowed(name.0.as_str()), Cow::Borrowed(child)))
             .collect();
         let Some(below) = &plan.matched else {
             return Ok(children);
@@ -170,12 +170,11 @@ impl UpdateRun<'_> {
         if parent.is_array() {
             return self.numbered(name, plan, parent);
         }
-        let Some(fields) = parent.fields_through(name) else {
+        let Some(fields) = parent.fields_mut() else {
             self.refuse_blocked(name, plan, parent)?;
             return Ok(OperatorChange::None);
         };
-        let found = fields.iter().position(|field| field.name == name);
-        let Some(at) = found else {
+        let Some(at) = fields.position(name) else {
             return Ok(match self.made(plan)? {
                 Some(value) => {
                     fields.push(TreeField { name: Cow::Owned(name.to_owned()), value });
@@ -184,10 +183,10 @@ impl UpdateRun<'_> {
                 None => OperatorChange::None,
             });
         };
-        let Some(field) = fields.get_mut(at) else {
+        let Some(value) = fields.value_mut(at) else {
             return Ok(OperatorChange::None);
         };
-        let change = self.plan(plan, &mut field.value)?;
+        let change = self.plan(plan, value)?;
         if change == OperatorChange::Removed {
             fields.remove(at);
         }
@@ -336,6 +335,7 @@ impl UpdateRun<'_> {
     ) -> Result<Option<Cow<'p, UpdatePlan>>> {
         let mut chosen: Option<Cow<'p, UpdatePlan>> = None;
         for (identifier, child) in &plan.children {
+            checkpoint()?;
             if !item.with_value(|value| self.filters.matches(identifier, value))? {
                 continue;
             }

@@ -2,6 +2,7 @@
 
 use crate::Constants;
 use crate::filter::Filter;
+use crate::name_map::NameMap;
 use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
@@ -12,12 +13,11 @@ const DEPTH_MAX: usize = 100;
 /// The filters of one update, by identifier.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ArrayFilters {
-    filters: Vec<ArrayFilter>,
+    filters: NameMap<ArrayFilter>,
 }
 
 #[derive(Clone, Debug)]
 struct ArrayFilter {
-    identifier: String,
     filter: Filter,
     used: bool,
 }
@@ -36,30 +36,25 @@ impl ArrayFilters {
             };
             let filter = Filter::parse_of_element(spec, constants).map_err(in_array_filter)?;
             let identifier = identifier_of(spec)?;
-            if parsed.find(&identifier).is_some() {
+            if !parsed.filters.add(&identifier, ArrayFilter { filter, used: false }) {
                 return Err(CommandError::failed_to_parse(format!(
                     "Found multiple array filters with the same top-level field name {identifier}"
                 )));
             }
-            parsed.filters.push(ArrayFilter { identifier, filter, used: false });
         }
         Ok(parsed)
     }
 
-    fn find(&self, identifier: &str) -> Option<&ArrayFilter> {
-        self.filters.iter().find(|known| known.identifier == identifier)
-    }
-
     /// Notes that a path names the identifier; false when there is no such filter.
     pub(super) fn mark_used(&mut self, identifier: &str) -> bool {
-        let found = self.filters.iter_mut().find(|known| known.identifier == identifier);
+        let found = self.filters.get_mut(identifier.as_bytes());
         found.map(|filter| filter.used = true).is_some()
     }
 
     /// Refuses a filter that no path of the update names.
     pub(super) fn refuse_unused(&self, update: RawDoc<'_>) -> Result<()> {
-        match self.filters.iter().find(|filter| !filter.used) {
-            Some(ArrayFilter { identifier, .. }) => Err(CommandError::failed_to_parse(format!(
+        match self.filters.iter().find(|(_, filter)| !filter.used) {
+            Some((identifier, _)) => Err(CommandError::failed_to_parse(format!(
                 "The array filter for identifier '{identifier}' was not used in the update {}",
                 crate::render::document(update)
             ))),
@@ -72,7 +67,7 @@ impl ArrayFilters {
         if identifier.is_empty() {
             return Ok(true);
         }
-        let Some(known) = self.find(identifier) else {
+        let Some(known) = self.filters.get(identifier.as_bytes()) else {
             return Ok(false);
         };
         let mut holder = DocBuilder::new();

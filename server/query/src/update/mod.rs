@@ -12,6 +12,7 @@ use crate::expression::Variables;
 use crate::filter::{Filter, has_expr};
 use crate::interruption::checkpoint;
 use crate::pipeline::Pipeline;
+use crate::working_memory::WorkingMemory;
 use quire_bson::difference::{self, WholeValues};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -152,7 +153,7 @@ impl Update {
     /// Whether it consists of operators on this field, or below it.
     pub fn changes_only(&self, field: &str) -> bool {
         match &self.form {
-            Form::Operators { plan, .. } => plan.children.iter().all(|(name, _)| name == field),
+            Form::Operators { plan, .. } => plan.children.keys().all(|name| name.0 == field),
             _ => false,
         }
     }
@@ -290,6 +291,8 @@ fn operators(
     constants: &Arc<Constants>,
     options: UpdateOptions<'_>,
 ) -> Result<Form> {
+    // Only operators and paths become nodes; values stay in their encoded form.
+    let _memory = WorkingMemory::for_parsing(doc, 2)?;
     let filters = options.array_filters.unwrap_or(RawDoc::EMPTY);
     let mut filters = ArrayFilters::parse(filters, constants)?;
     let mut plan = FieldsPlan::default();

@@ -7,6 +7,9 @@
 use super::operator::UpdateOperator;
 use super::path::{PathComponent, compare_names};
 use quire_errors::{Code, CommandError, Result};
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 /// What happens at one place of the document.
@@ -25,10 +28,26 @@ pub(super) struct UpdateLeaf {
     pub(super) operator: Arc<dyn UpdateOperator>,
 }
 
+/// A field name or array position, ordered by [`compare_names`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PlannedName(pub(super) String);
+
+impl Ord for PlannedName {
+    fn cmp(&self, other: &PlannedName) -> Ordering {
+        compare_names(&self.0, &other.0)
+    }
+}
+
+impl PartialOrd for PlannedName {
+    fn partial_cmp(&self, other: &PlannedName) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
 /// Changes below named fields, or numbered elements of an array.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FieldsPlan {
-    pub(super) children: Vec<(String, UpdatePlan)>,
+    pub(super) children: BTreeMap<PlannedName, UpdatePlan>,
     /// Below `$`: the element that the filter matched.
     pub(super) matched: Option<Box<UpdatePlan>>,
 }
@@ -36,7 +55,7 @@ pub(super) struct FieldsPlan {
 /// Changes below `$[]` and `$[identifier]`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ElementsPlan {
-    pub(super) children: Vec<(String, UpdatePlan)>,
+    pub(super) children: BTreeMap<String, UpdatePlan>,
 }
 
 impl UpdatePlan {
@@ -45,11 +64,11 @@ impl UpdatePlan {
         match self {
             UpdatePlan::Leaf(leaf) => Some(leaf),
             UpdatePlan::Fields(fields) => {
-                let children = fields.children.iter().map(|(_, child)| child);
+                let children = fields.children.values();
                 children.chain(fields.matched.as_deref()).find_map(UpdatePlan::first_leaf)
             }
             UpdatePlan::Elements(elements) => {
-                elements.children.iter().find_map(|(_, child)| child.first_leaf())
+                elements.children.values().find_map(UpdatePlan::first_leaf)
             }
         }
     }
@@ -98,7 +117,7 @@ impl UpdatePlan {
 
 impl FieldsPlan {
     fn child(&mut self, name: &str, new: UpdatePlan) -> (&mut UpdatePlan, bool) {
-        insert_sorted(&mut self.children, name, new, compare_names)
+        child_of(&mut self.children, PlannedName(name.to_owned()), new)
     }
 
     /// Adds an operator at the end of a path; tells a conflict with what is there.
@@ -133,24 +152,20 @@ impl FieldsPlan {
 
 impl ElementsPlan {
     fn child(&mut self, identifier: &str, new: UpdatePlan) -> (&mut UpdatePlan, bool) {
-        insert_sorted(&mut self.children, identifier, new, |a: &str, b: &str| a.cmp(b))
+        child_of(&mut self.children, identifier.to_owned(), new)
     }
 }
 
-/// The entry of `name` in a sorted list, and whether it was made now.
-fn insert_sorted<'l>(
-    list: &'l mut Vec<(String, UpdatePlan)>,
-    name: &str,
+/// The entry of `name`, and whether it was inserted now.
+fn child_of<K: Ord>(
+    children: &mut BTreeMap<K, UpdatePlan>,
+    name: K,
     new: UpdatePlan,
-    compare: fn(&str, &str) -> std::cmp::Ordering,
-) -> (&'l mut UpdatePlan, bool) {
-    let found = list.binary_search_by(|(known, _)| compare(known, name));
-    let at = found.unwrap_or_else(|at| {
-        list.insert(at, (name.to_owned(), new));
-        at
-    });
-    // The entry at `at` was found or inserted just now.
-    (&mut list[at].1, found.is_err())
+) -> (&mut UpdatePlan, bool) {
+    match children.entry(name) {
+        Entry::Vacant(entry) => (entry.insert(new), true),
+        Entry::Occupied(entry) => (entry.into_mut(), false),
+    }
 }
 
 fn conflict(path: &str, components: usize) -> CommandError {
@@ -167,7 +182,7 @@ pub(super) fn merged(a: &UpdatePlan, b: &UpdatePlan, place: &str) -> Result<Upda
         (UpdatePlan::Fields(a), UpdatePlan::Fields(b)) => {
             let mut both = a.clone();
             for (name, plan) in &b.children {
-                merge_child(&mut both.children, name, plan, place, compare_names)?;
+                merge_child(both.child(&name.0, plan.clone()), &name.0, plan, place)?;
             }
             both.matched = match (&a.matched, &b.matched) {
                 (Some(a), Some(b)) => Some(Box::new(merged(a, b, &format!("{place}.$"))?)),
@@ -179,7 +194,7 @@ pub(super) fn merged(a: &UpdatePlan, b: &UpdatePlan, place: &str) -> Result<Upda
         (UpdatePlan::Elements(a), UpdatePlan::Elements(b)) => {
             let mut both = a.clone();
             for (name, plan) in &b.children {
-                merge_child(&mut both.children, name, plan, place, |a, b| a.cmp(b))?;
+                merge_child(both.child(name, plan.clone()), name, plan, place)?;
             }
             Ok(UpdatePlan::Elements(both))
         }
@@ -191,13 +206,11 @@ pub(super) fn merged(a: &UpdatePlan, b: &UpdatePlan, place: &str) -> Result<Upda
 }
 
 fn merge_child(
-    children: &mut Vec<(String, UpdatePlan)>,
+    (there, made): (&mut UpdatePlan, bool),
     name: &str,
     plan: &UpdatePlan,
     place: &str,
-    compare: fn(&str, &str) -> std::cmp::Ordering,
 ) -> Result<()> {
-    let (there, made) = insert_sorted(children, name, plan.clone(), compare);
     if !made {
         *there = merged(there, plan, &format!("{place}.{name}"))?;
     }

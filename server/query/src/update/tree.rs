@@ -6,6 +6,7 @@
 
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, Elements, RawDoc, RawElement, RawValue};
 use std::borrow::Cow;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// An immutable value as bytes, cheap to put into many documents.
@@ -65,9 +66,75 @@ pub(super) enum Tree<'a> {
 /// The fields of a document.
 #[derive(Clone, Debug)]
 pub(super) struct TreeFields<'a> {
-    opened: Vec<TreeField<'a>>,
+    /// A removed field leaves `None`, so that positions stay valid.
+    opened: Vec<Option<TreeField<'a>>>,
     /// Those behind them.
     rest: Elements<'a>,
+    /// The first position of each name, built once an update has looked up many fields.
+    index: Option<Box<FieldIndex<'a>>>,
+    lookups: usize,
+}
+
+#[derive(Clone, Debug, Default)]
+struct FieldIndex<'a> {
+    positions: HashMap<Cow<'a, str>, usize>,
+    /// The number of opened fields that are in `positions`.
+    covered: usize,
+}
+
+/// After this many linear searches in one document, its fields are indexed.
+const LINEAR_LOOKUPS_MAX: usize = 32;
+
+impl<'a> TreeFields<'a> {
+    fn new(opened: Vec<Option<TreeField<'a>>>, rest: Elements<'a>) -> TreeFields<'a> {
+        TreeFields { opened, rest, index: None, lookups: 0 }
+    }
+
+    /// The position of the first field of this name. Opens fields up to it, or all if there is none.
+    pub(super) fn position(&mut self, name: &str) -> Option<usize> {
+        if let Some(at) = self.position_in_opened(name) {
+            return Some(at);
+        }
+        for element in self.rest.by_ref() {
+            self.opened.push(Some(TreeField::borrowed(element)));
+            if element.key_bytes() == name.as_bytes() {
+                return Some(self.opened.len() - 1);
+            }
+        }
+        None
+    }
+
+    fn position_in_opened(&mut self, name: &str) -> Option<usize> {
+        self.lookups += 1;
+        if self.lookups <= LINEAR_LOOKUPS_MAX {
+            let is_named = |field: &TreeField<'_>| field.name == name;
+            return self.opened.iter().position(|field| field.as_ref().is_some_and(is_named));
+        }
+        let index = self.index.get_or_insert_default();
+        for (at, field) in self.opened.iter().enumerate().skip(index.covered) {
+            if let Some(field) = field {
+                index.positions.entry(field.name.clone()).or_insert(at);
+            }
+        }
+        index.covered = self.opened.len();
+        index.positions.get(name).copied()
+    }
+
+    pub(super) fn value_mut(&mut self, at: usize) -> Option<&mut Tree<'a>> {
+        self.opened.get_mut(at)?.as_mut().map(|field| &mut field.value)
+    }
+
+    /// Appends a field for which [`TreeFields::position`] returned `None`.
+    pub(super) fn push(&mut self, field: TreeField<'a>) {
+        self.opened.push(Some(field));
+    }
+
+    pub(super) fn remove(&mut self, at: usize) {
+        let removed = self.opened.get_mut(at).and_then(Option::take);
+        if let (Some(removed), Some(index)) = (removed, &mut self.index) {
+            index.positions.remove(&removed.name);
+        }
+    }
 }
 
 /// One named value.
@@ -88,12 +155,15 @@ impl<'a> Tree<'a> {
 
     /// A whole document, of which no field is opened yet.
     pub(super) fn of_document(doc: RawDoc<'a>) -> Tree<'a> {
-        Tree::Document(TreeFields { opened: Vec::new(), rest: doc.iter() })
+        Tree::Document(TreeFields::new(Vec::new(), doc.iter()))
     }
 
     /// A document of new fields.
     pub(super) fn of_fields(opened: Vec<TreeField<'a>>) -> Tree<'a> {
-        Tree::Document(TreeFields { opened, rest: RawDoc::EMPTY.iter() })
+        Tree::Document(TreeFields::new(
+            opened.into_iter().map(Some).collect(),
+            RawDoc::EMPTY.iter(),
+        ))
     }
 
     fn of_element(element: RawElement<'a>) -> Tree<'a> {
@@ -146,7 +216,9 @@ impl<'a> Tree<'a> {
         match self {
             Tree::Raw { bytes, .. } => bytes.len(),
             Tree::Shared(value) => value.least_bytes(),
-            Tree::Document(fields) => fields.opened.iter().map(|f| &f.value).fold(0, of_all),
+            Tree::Document(fields) => {
+                fields.opened.iter().flatten().map(|f| &f.value).fold(0, of_all)
+            }
             Tree::Array(items) => items.iter().fold(0, of_all),
         }
     }
@@ -161,9 +233,8 @@ impl<'a> Tree<'a> {
         self.tag() == value.tag && *self.bytes() == *value.bytes
     }
 
-    /// The fields of a document, opened up to the first of this name, and all where none has it; `None`
-    /// for every other type.
-    pub(super) fn fields_through(&mut self, name: &str) -> Option<&mut Vec<TreeField<'a>>> {
+    /// The fields of a document; `None` for every other type.
+    pub(super) fn fields_mut(&mut self) -> Option<&mut TreeFields<'a>> {
         let opened = match self {
             Tree::Raw { tag: DOCUMENT, bytes } => {
                 Some(Tree::of_document(RawDoc::from_validated(bytes)))
@@ -177,13 +248,7 @@ impl<'a> Tree<'a> {
         if let Some(opened) = opened {
             *self = opened;
         }
-        let Tree::Document(TreeFields { opened, rest }) = self else { return None };
-        let mut is_there = opened.iter().any(|field| field.name == name);
-        while !is_there && let Some(element) = rest.next() {
-            is_there = element.key_bytes() == name.as_bytes();
-            opened.push(TreeField::borrowed(element));
-        }
-        Some(opened)
+        if let Tree::Document(fields) = self { Some(fields) } else { None }
     }
 
     /// The items of an array, opened; `None` for every other type.
@@ -238,7 +303,7 @@ fn document_bytes(fields: &TreeFields<'_>, capacity: usize) -> DocBuf {
 }
 
 fn write_fields(fields: &TreeFields<'_>, out: &mut DocBuilder) {
-    for TreeField { name, value } in &fields.opened {
+    for TreeField { name, value } in fields.opened.iter().flatten() {
         match value {
             Tree::Raw { tag, bytes } => out.append_raw(name.as_bytes(), *tag, bytes),
             Tree::Shared(value) => out.append_raw(name.as_bytes(), value.tag, &value.bytes),

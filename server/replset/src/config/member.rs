@@ -7,6 +7,7 @@ use crate::fields::{ConfigFields, bounded};
 use crate::host_port::HostPort;
 use quire_bson::{Bson, Document, RawDoc, doc};
 use quire_errors::{CommandError, Result};
+use std::collections::HashSet;
 
 /// The `_id` of a member, by which it is known for as long as it is in the set.
 pub type MemberId = i32;
@@ -175,6 +176,7 @@ impl MemberConfig {
 }
 
 fn parse_tags(doc: RawDoc<'_>) -> Result<Vec<Tag>> {
+    let mut keys = HashSet::new();
     let mut tags: Vec<Tag> = Vec::new();
     for element in doc {
         let (key, value) = (element.key(), element.value());
@@ -184,7 +186,7 @@ fn parse_tags(doc: RawDoc<'_>) -> Result<Vec<Tag>> {
                 value.type_name()
             )));
         };
-        if tags.iter().any(|tag| tag.key == key) {
+        if !keys.insert(key) {
             return Err(CommandError::bad_value(format!("tags contains {key} more than once")));
         }
         tags.push(Tag { key: key.to_owned(), value: value.to_owned() });
@@ -193,6 +195,7 @@ fn parse_tags(doc: RawDoc<'_>) -> Result<Vec<Tag>> {
 }
 
 fn parse_horizons(doc: RawDoc<'_>) -> Result<Vec<SplitHorizon>> {
+    let (mut names, mut addresses) = (HashSet::new(), HashSet::new());
     let mut horizons: Vec<SplitHorizon> = Vec::new();
     if doc.is_empty() {
         return Err(CommandError::bad_value("horizons field cannot be empty, if present"));
@@ -210,9 +213,9 @@ fn parse_horizons(doc: RawDoc<'_>) -> Result<Vec<SplitHorizon>> {
             Some("Horizons cannot have empty names".to_owned())
         } else if name == "__default" {
             Some("Horizon name \"__default\" is reserved for internal mongodb usage".to_owned())
-        } else if horizons.iter().any(|h| h.name == name) {
+        } else if !names.insert(name) {
             Some(format!("Duplicate horizon name found \"{name}\"."))
-        } else if horizons.iter().any(|h| h.address == address) {
+        } else if !addresses.insert(address.to_string()) {
             Some(format!("Duplicate horizon member found \"{address}\"."))
         } else {
             None

@@ -7,6 +7,7 @@ use super::MemberConfig;
 use crate::fields::saturating_i64;
 use quire_bson::{Bson, Document, Number, RawDoc};
 use quire_errors::{CommandError, Result};
+use std::collections::HashSet;
 
 /// So many different values of one tag.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,10 +25,11 @@ pub struct WriteMode {
 
 impl WriteMode {
     pub(super) fn parse_all(doc: RawDoc<'_>) -> Result<Vec<WriteMode>> {
+        let mut names = HashSet::new();
         let mut modes: Vec<WriteMode> = Vec::new();
         for element in doc {
             let name = element.key();
-            if modes.iter().any(|mode| mode.name == name) {
+            if !names.insert(name) {
                 return Err(CommandError::bad_value(format!(
                     "settings.getLastErrorModes contains multiple fields named {name}"
                 )));
@@ -51,6 +53,7 @@ impl WriteMode {
 }
 
 fn parse_constraints(mode: &str, doc: RawDoc<'_>) -> Result<Vec<Constraint>> {
+    let mut keys = HashSet::new();
     let mut constraints: Vec<Constraint> = Vec::new();
     for element in doc {
         let path = format!("settings.getLastErrorModes.{mode}.{}", element.key());
@@ -66,7 +69,7 @@ fn parse_constraints(mode: &str, doc: RawDoc<'_>) -> Result<Vec<Constraint>> {
                 "Value of {path} must be positive, but found {count}"
             )));
         }
-        if constraints.iter().any(|c| c.key == element.key()) {
+        if !keys.insert(element.key()) {
             return Err(CommandError::bad_value(format!("{path} is there more than once")));
         }
         let values_min = i32::try_from(count).unwrap_or(i32::MAX);

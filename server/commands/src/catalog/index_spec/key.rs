@@ -94,6 +94,10 @@ fn check_path(field: RawElement<'_>) -> Result<()> {
     if path == "_fts" && kind != Some("text") {
         return Err(cannot_create("Index key contains an illegal field name: '_fts'"));
     }
+    if path.matches('.').count() > 255 {
+        let message = "Field paths cannot contain more than 255 '.'";
+        return Err(CommandError::location(10_396_001, message));
+    }
     let path = path.strip_suffix(".$**").filter(|_| kind.is_none()).unwrap_or(path);
     if path.split('.').any(str::is_empty) {
         return Err(cannot_create("Index keys cannot contain an empty field."));

@@ -3,6 +3,7 @@
 use super::elements;
 use crate::Vocabulary;
 use crate::expression::arguments::named;
+use crate::expression::memory;
 use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use crate::expression::numeric::exact_i32;
 use crate::expression::parser::Parser;
@@ -248,6 +249,10 @@ impl LazyOperator for Reduce {
                 true => scope.with([Some(item), value, int(at)], &self.step.node)?,
                 false => scope.with([Some(item), value], &self.step.node)?,
             };
+            // Each step can nest or double the value, with any operator.
+            if let Some(nested @ (Bson::Array(_) | Bson::Document(_))) = &value {
+                memory::check(memory::measure(nested)?, "$reduce")?;
+            }
         }
         Ok(value)
     }

@@ -4,6 +4,7 @@ use super::Parser;
 use crate::expression::node::{EvaluationScope, ExpressionNode};
 use crate::expression::reads::ExpressionReads;
 use crate::expression::syntax::ParseOperands;
+use crate::working_memory::WorkingMemory;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
@@ -18,11 +19,11 @@ impl Parser<'_> {
     pub(in crate::expression) fn whole(
         mut self,
         value: RawValue<'_>,
-    ) -> Result<(ExpressionNode, ExpressionReads)> {
+    ) -> Result<(ExpressionNode, ExpressionReads, WorkingMemory)> {
         let node = self.operand(value)?;
         match self.failures.into_iter().next().filter(|_| !self.constants.defers_constant_errors) {
             Some(failure) => Err(failure),
-            None => Ok((node, self.reads)),
+            None => Ok((node, self.reads, self.memory)),
         }
     }
 

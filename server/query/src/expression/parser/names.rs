@@ -16,10 +16,10 @@ impl Parser<'_> {
         names: &[&str],
         parse: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let before = self.slots.len();
-        self.slots.extend(names.iter().map(|name| (*name).to_owned()));
+        let inner = self.slots.with_slots(names);
+        let outer = std::mem::replace(&mut self.slots, inner);
         let parsed = parse(self);
-        self.slots.truncate(before);
+        self.slots = outer;
         parsed
     }
 
@@ -80,6 +80,6 @@ impl Parser<'_> {
     }
 
     fn slot(&self, name: &str) -> Option<usize> {
-        self.slots.iter().rposition(|slot| slot == name)
+        self.slots.get(name).copied()
     }
 }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 /// and a `z`.
 fn values(expression: Bson, rows: &[[Value; 2]]) -> Vec<Value> {
     let constants = Constants {
-        variables: vec![("x".to_owned(), Some(bson!("hidden"))), ("z".to_owned(), Some(bson!(7)))],
-        unbound: vec!["x".to_owned(), "y".to_owned()],
+        variables: [("x", Some(bson!("hidden"))), ("z", Some(bson!(7)))].into(),
+        unbound: [("x", 0), ("y", 1)].into(),
         ..Constants::default()
     };
     let holder = DocBuf::of_value(&expression);
@@ -50,7 +50,7 @@ fn they_get_their_values_with_each_evaluation() {
 
 #[test]
 fn what_needs_none_of_them_stays_constant() {
-    let constants = Arc::new(Constants { unbound: vec!["x".to_owned()], ..Constants::default() });
+    let constants = Arc::new(Constants { unbound: [("x", 0)].into(), ..Constants::default() });
     for (expression, constant) in [
         (bson!({"$add": [1, 2]}), Some(Some(bson!(3)))),
         (bson!({"$add": [1, "$$x"]}), None),
@@ -65,7 +65,7 @@ fn what_needs_none_of_them_stays_constant() {
 
 #[test]
 fn a_bound_current_is_what_fields_are_read_from() {
-    let constants = Constants { unbound: vec!["CURRENT".to_owned()], ..Constants::default() };
+    let constants = Constants { unbound: [("CURRENT", 0)].into(), ..Constants::default() };
     let holder = DocBuf::of_value(&bson!(["$a", "$$CURRENT.a", "$$ROOT.a"]));
     let operand = holder.as_raw().nth(0).unwrap().value();
     let parsed = Expression::parse(operand, &Arc::new(constants)).unwrap();

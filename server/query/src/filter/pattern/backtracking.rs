@@ -14,22 +14,56 @@ const STEPS_MAX: usize = 1_000_000;
 /// Texts that are searched in one go.
 const SHORT_BYTES_MAX: usize = 1024;
 
+/// The size limits that are tried for each automaton of a pattern, and the limit for all of them together.
+const AUTOMATON_BYTES: [usize; 4] = [4 << 10, 64 << 10, 512 << 10, PROGRAM_BYTES_MAX];
+const AUTOMATA_BYTES_MAX: usize = 64 << 20;
+
+/// The approximate compiled size of a pattern for which [`may_expand`] is false.
+const BYTES_PER_CHARACTER: usize = 256;
+
+/// Whether a pattern has counted repetitions or Unicode classes, whose compiled size is not proportional
+/// to their length.
+fn may_expand(text: &str) -> bool {
+    let text = text.replace(r"\\", "").replace(r"\x{", "");
+    ["{", r"\p", r"\P", r"\w", r"\W"].iter().any(|syntax| text.contains(syntax))
+}
+
 #[derive(Debug)]
-pub(super) struct Backtracking(Regex);
+pub(super) struct Backtracking {
+    regex: Regex,
+    bytes: usize,
+}
 
 impl Backtracking {
+    /// The engine compiles an automaton for each run between backtracking constructs and does not report
+    /// their sizes. The smallest limit under which the pattern compiles gives an upper bound.
     pub(super) fn new(text: &str) -> Result<Backtracking, Box<fancy_regex::Error>> {
-        let mut builder = RegexBuilder::new(text);
-        builder.backtrack_limit(STEPS_MAX).delegate_size_limit(PROGRAM_BYTES_MAX);
-        Ok(Backtracking(builder.build()?))
+        let automata = 1 + text.matches(['(', '|']).count() + text.matches("\\").count() / 2;
+        let build = |limit: usize| -> Result<Backtracking, Box<fancy_regex::Error>> {
+            let mut builder = RegexBuilder::new(text);
+            builder.backtrack_limit(STEPS_MAX).delegate_size_limit(limit);
+            Ok(Backtracking { regex: builder.build()?, bytes: automata * limit })
+        };
+        if !may_expand(text) {
+            let bytes = text.len() * BYTES_PER_CHARACTER;
+            return build(PROGRAM_BYTES_MAX).map(|built| Backtracking { bytes, ..built });
+        }
+        let [smallest, larger @ ..] = AUTOMATON_BYTES;
+        let larger = larger.into_iter().map(|limit| limit.min(AUTOMATA_BYTES_MAX / automata));
+        larger.fold(build(smallest), |built, limit| built.or_else(|_| build(limit)))
+    }
+
+    /// An upper bound for the size of the compiled pattern.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(super) fn is_match(&self, text: &str) -> Result<bool> {
         if text.len() <= SHORT_BYTES_MAX {
-            return self.0.is_match(text).map_err(|_| limit_exceeded());
+            return self.regex.is_match(text).map_err(|_| limit_exceeded());
         }
         self.first_of_places(text, 0, |input| {
-            self.0.is_match_input(input).map(|is_match| is_match.then_some(()))
+            self.regex.is_match_input(input).map(|is_match| is_match.then_some(()))
         })
         .map(|found| found.is_some())
     }
@@ -40,10 +74,10 @@ impl Backtracking {
             found.iter().map(|group| group.map(|group| group.range())).collect()
         };
         if text.len().saturating_sub(from) <= SHORT_BYTES_MAX {
-            let found = self.0.captures_from_pos(text, from);
+            let found = self.regex.captures_from_pos(text, from);
             return found.map(|found| found.map(groups)).map_err(|_| limit_exceeded());
         }
-        let look = |input| self.0.captures_input(input).map(|found| found.map(groups));
+        let look = |input| self.regex.captures_input(input).map(|found| found.map(groups));
         self.first_of_places(text, from, look)
     }
 

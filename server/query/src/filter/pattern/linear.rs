@@ -67,6 +67,11 @@ impl Linear {
         Ok(Linear { text: text.into(), regex, states, automata: OnceLock::new() })
     }
 
+    /// The size of the compiled pattern.
+    pub(super) fn bytes(&self) -> usize {
+        self.states * STATE_BYTES
+    }
+
     pub(super) fn is_match(&self, text: &str) -> Result<bool> {
         let steps = self.steps(text.len());
         if steps > STEPS_MAX {

@@ -10,6 +10,8 @@ mod linear;
 mod translate;
 
 use super::context::FieldOperator;
+use crate::interruption::checkpoint;
+use crate::working_memory::WorkingMemory;
 use backtracking::Backtracking;
 use linear::Linear;
 use quire_bson::RawValue;
@@ -22,12 +24,16 @@ const PATTERN_BYTES_MAX: usize = 32_764;
 /// What a compiled pattern may take.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
 
+/// What the engine allocates for any pattern, beyond the size that it reports.
+const ENGINE_BYTES: usize = 4 << 10;
+
 /// A compiled regular expression.
 #[derive(Clone)]
 pub(crate) struct RegexPattern {
     source: Box<str>,
     options: Box<str>,
     engine: Engine,
+    _memory: WorkingMemory,
 }
 
 /// Byte ranges of a whole match and of its groups; `None` for a group that took no part.
@@ -41,6 +47,7 @@ enum Engine {
 
 impl RegexPattern {
     pub(crate) fn new(source: &str, options: &str) -> Result<RegexPattern> {
+        checkpoint()?;
         let flags = flags(options)?;
         if source.contains('\0') {
             return Err(CommandError::bad_value(
@@ -63,7 +70,12 @@ impl RegexPattern {
                 Err(_) => backtracking(&translated.text)?,
             }
         };
-        Ok(RegexPattern { source: source.into(), options: options.into(), engine })
+        let bytes = match &engine {
+            Engine::Linear(regex) => regex.bytes(),
+            Engine::Backtracking(regex) => regex.bytes(),
+        };
+        let memory = WorkingMemory::of(ENGINE_BYTES + bytes)?;
+        Ok(RegexPattern { source: source.into(), options: options.into(), engine, _memory: memory })
     }
 
     pub(crate) fn source(&self) -> &str {
@@ -86,6 +98,7 @@ impl RegexPattern {
     }
 
     pub(crate) fn is_match(&self, text: &str) -> Result<bool> {
+        checkpoint()?;
         match &self.engine {
             Engine::Linear(regex) => regex.is_match(text),
             Engine::Backtracking(regex) => regex.is_match(text),

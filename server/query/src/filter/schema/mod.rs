@@ -17,9 +17,11 @@ use super::pattern::RegexPattern;
 use super::unordered::compare_unordered;
 use crate::interruption::checkpoint;
 use crate::merge_sort::sorted;
+use crate::working_memory::WorkingMemory;
 use quire_bson::{DocBuf, Number, RawDoc, RawElement, RawValue, compare};
 use quire_errors::Result;
 use std::cmp::Ordering;
+use std::collections::HashSet;
 
 /// A parsed schema.
 #[derive(Clone, Debug)]
@@ -72,7 +74,7 @@ enum Test {
     Properties(Vec<(String, Rules)>),
     PatternProperties(Vec<(RegexPattern, Rules)>),
     AdditionalProperties {
-        named: Vec<String>,
+        named: HashSet<String>,
         patterns: Vec<RegexPattern>,
         rules: Rest,
     },
@@ -114,6 +116,7 @@ impl Schema {
 
     /// The same for the schema of a collection, which may be from a time when less was refused.
     pub(crate) fn parse_stored(source: RawDoc<'_>) -> Result<Schema> {
+        let _memory = WorkingMemory::of(copied_bytes(source))?;
         Ok(Schema { source: source.into(), rules: parse::rules(source)? })
     }
 
@@ -129,6 +132,17 @@ impl Schema {
     pub(crate) fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
         self.rules.hold(RawValue::Document(doc))
     }
+}
+
+/// An upper bound for what the rules copy: each keeps its specification, nested schemas included.
+fn copied_bytes(schema: RawDoc<'_>) -> usize {
+    let sizes = schema.iter().map(|element| match element.value() {
+        RawValue::Document(inner) | RawValue::Array(inner) => {
+            inner.as_bytes().len() + copied_bytes(inner)
+        }
+        _ => 0,
+    });
+    sizes.sum()
 }
 
 impl Limit {
@@ -188,7 +202,7 @@ impl Test {
         Ok(match self {
             Test::Type(types) => types.has_tag(value.tag()),
             Test::Encrypted(types) => encryption::violation(*types, value).is_none(),
-            Test::Enum(list) => list.iter().any(|v| compare_unordered(v.value(), value).is_eq()),
+            Test::Enum(list) => !all(list, |v| Ok(compare_unordered(v.value(), value).is_ne()))?,
             Test::AllOf(schemas) => return all(schemas, |rules| rules.hold(value)),
             Test::AnyOf(schemas) => count_holding(schemas, value)? > 0,
             Test::OneOf(schemas) => count_holding(schemas, value)? == 1,
@@ -276,10 +290,10 @@ impl Test {
 /// True for a property that neither `properties` nor `patternProperties` speaks of.
 fn is_additional(
     element: RawElement<'_>,
-    named: &[String],
+    named: &HashSet<String>,
     patterns: &[RegexPattern],
 ) -> Result<bool> {
-    if named.iter().any(|name| name == element.key()) {
+    if named.contains(element.key()) {
         return Ok(false);
     }
     all(patterns, |pattern| Ok(!pattern.is_match(element.key())?))

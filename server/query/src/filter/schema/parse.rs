@@ -8,9 +8,11 @@ use crate::filter::element::TypeSet;
 use crate::filter::operand::Operand;
 use crate::filter::pattern::RegexPattern;
 use crate::filter::whole;
+use crate::interruption::checkpoint;
 use quire_bson::{Number, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
+use std::collections::HashSet;
 
 type Parser = fn(RawElement<'_>, RawDoc<'_>) -> Result<Test>;
 
@@ -53,6 +55,7 @@ const KEYWORDS: &[(&str, Parser)] = &[
 const UNSUPPORTED: &[&str] = &["$ref", "$schema", "default", "definitions", "format", "id"];
 
 pub(super) fn rules(schema: RawDoc<'_>) -> Result<Rules> {
+    checkpoint()?;
     for element in schema {
         let name = element.key();
         if UNSUPPORTED.contains(&name) {
@@ -141,7 +144,7 @@ fn schemas(element: RawElement<'_>) -> Result<Vec<Rules>> {
 }
 
 fn names(element: RawElement<'_>) -> Result<Vec<String>> {
-    let mut names: Vec<String> = Vec::new();
+    let (mut names, mut seen) = (Vec::new(), HashSet::new());
     for item in array(element)? {
         let RawValue::String(name) = item.value() else {
             return Err(CommandError::type_mismatch(format!(
@@ -151,7 +154,7 @@ fn names(element: RawElement<'_>) -> Result<Vec<String>> {
                 item.value().type_name()
             )));
         };
-        if names.iter().any(|known| known == name) {
+        if !seen.insert(name) {
             return Err(CommandError::failed_to_parse(format!(
                 "$jsonSchema keyword '{}' array cannot contain duplicate values",
                 element.key()
@@ -327,7 +330,7 @@ fn additional_properties(element: RawElement<'_>, schema: RawDoc<'_>) -> Result<
     let patterns = keys("patternProperties");
     let patterns = patterns.iter().map(|source| name_pattern(source));
     Ok(Test::AdditionalProperties {
-        named: keys("properties"),
+        named: keys("properties").into_iter().collect(),
         patterns: patterns.collect::<Result<Vec<_>>>()?,
         rules,
     })

@@ -9,6 +9,7 @@
 use super::GroupSpec;
 use super::recent::RecentGroups;
 use super::spilled::{self, GroupSpill};
+use super::state::bytes_beside;
 use super::state::{AccumulatorState, Growth, Kept};
 use crate::expression::{Env, Evaluated, Variables};
 use crate::interruption::checkpoint;
@@ -144,7 +145,9 @@ impl GroupTable {
             self.states.push(state?);
         }
         let states = self.states.iter().skip(first).map(Kept::bytes);
-        let bytes = states.fold(GROUP_BYTES + 2 * self.key.len(), usize::saturating_add);
+        // A decoded array or document is many times larger than its key.
+        let id_bytes = bytes_beside(Some(&id)).max(self.key.len());
+        let bytes = states.fold(GROUP_BYTES + self.key.len() + id_bytes, usize::saturating_add);
         self.by_key.insert(Key::from_slice(&self.key), self.ids.len());
         self.ids.push(id);
         Ok(bytes)

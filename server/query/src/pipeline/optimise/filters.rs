@@ -10,12 +10,20 @@ use crate::pipeline::stage::{Definition, RenamedField, Rows, StageKind, StageSpe
 use quire_errors::Result;
 use std::sync::Arc;
 
+/// Splitting a filter at a stage copies it. After copying this many bytes, the optimiser stops splitting.
+pub(super) const COPY_BUDGET: usize = 32 << 20;
+
+/// The renamed fields of a stage that are considered; each is compared with each condition.
+const RENAMES_MAX: usize = 256;
+
 /// Puts a filter as far in front of the stages before it as it may stand.
 pub(super) fn place(
     placed: &mut Vec<StageSpec>,
     stage: StageSpec,
     mut filter: Arc<Filter>,
+    copy_budget: &mut usize,
 ) -> Result<()> {
+    let filter_bytes = stage.to_bson().as_bytes().len();
     let (mut written, mut reads) = (Some(stage), filter.reads());
     // Among other filters it stays behind those that came first.
     let mut place = placed.len();
@@ -28,6 +36,8 @@ pub(super) fn place(
             StageKind::Sort(_) => {}
             StageKind::Other(stage) if leaves_alone(stage.as_ref(), &reads) => {}
             StageKind::Other(stage) => {
+                let Some(left) = copy_budget.checked_sub(filter_bytes) else { break };
+                *copy_budget = left;
                 let Conditions { before, behind, asked_by } = ask(stage, &filter)?;
                 if before.is_empty() && asked_by.is_none() {
                     break;
@@ -87,7 +97,8 @@ struct Conditions {
 }
 
 fn ask(stage: &Arc<dyn Definition>, filter: &Filter) -> Result<Conditions> {
-    let (rows, writes, renames) = (stage.rows(), stage.writes(), stage.renames());
+    let (rows, writes, mut renames) = (stage.rows(), stage.writes(), stage.renames());
+    renames.truncate(RENAMES_MAX);
     let mut conditions = Conditions::default();
     for condition in filter.conditions() {
         checkpoint()?;

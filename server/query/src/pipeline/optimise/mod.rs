@@ -41,12 +41,13 @@ impl Pipeline {
 
 fn optimise(stages: Vec<StageSpec>) -> Result<Vec<StageSpec>> {
     let mut placed: Vec<StageSpec> = Vec::with_capacity(stages.len());
+    let mut copy_budget = filters::COPY_BUDGET;
     for stage in stages {
         checkpoint()?;
         match &stage.kind {
             StageKind::Match(filter) => {
                 let filter = filter.clone();
-                filters::place(&mut placed, stage, filter)?;
+                filters::place(&mut placed, stage, filter, &mut copy_budget)?;
             }
             StageKind::Skip(_) | StageKind::Limit(_) => {
                 place_before(&mut placed, stage, |earlier| earlier.rows() == Rows::OneToOne);

@@ -72,7 +72,7 @@ fn read_fields(output: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Assigne
     for (number, field) in output.iter().enumerate() {
         let result = format!("result{number}");
         fields.append_str(field.key(), &format!("$${result}"));
-        constants.unbound.push(result);
+        constants.unbound.bind(&result, constants.unbound.count());
     }
     let fields = AssignedFields::parse(fields.finish().as_raw(), &Arc::new(constants));
     fields.map_err(|error| match error.code().number() {

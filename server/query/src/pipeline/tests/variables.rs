@@ -6,7 +6,7 @@ use super::*;
 /// Runs the stages, parsed once, for each value of `x`; gives what comes out each time.
 #[track_caller]
 fn runs<const N: usize>(stages: Vec<Document>, values: [i32; N]) -> [Vec<Document>; N] {
-    let constants = Constants { unbound: vec!["x".to_owned()], ..Constants::clone(&constants()) };
+    let constants = Constants { unbound: [("x", 0)].into(), ..Constants::clone(&constants()) };
     let pipeline = parse_by(&Arc::new(constants), stages).unwrap();
     let docs: Vec<Document> = (1..=3).map(|n| doc! { "_id": n, "in": { "n": n } }).collect();
     values.map(|x| {

@@ -2,6 +2,7 @@
 
 use crate::filter::{Filter, ValueFilter};
 use crate::interruption::checkpoint;
+use crate::merge_sort::sorted;
 use crate::update::operator::{
     Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one,
 };
@@ -17,7 +18,7 @@ enum Pull {
     Documents(Box<Filter>),
     /// Values that operators match.
     Values(Box<ValueFilter>),
-    /// Values equal to one of these.
+    /// Values equal to one of these, which are sorted.
     Equal(Vec<TreeValue>, ValueOrder),
 }
 
@@ -72,7 +73,9 @@ pub(super) fn parse_all(argument: &Argument<'_>) -> Result<ParsedOperator> {
         )));
     };
     let values = items.iter().map(TreeValue::of_element).collect();
-    one(argument, Pull::Equal(values, argument.constants.order.clone()))
+    let order = argument.constants.order.clone();
+    let values = sorted(values, |a: &TreeValue, b| order.compare(a.as_raw(), b.as_raw()))?;
+    one(argument, Pull::Equal(values, order))
 }
 
 fn is_condition_on_value(spec: RawDoc<'_>) -> bool {
@@ -89,7 +92,7 @@ impl Pull {
             },
             Pull::Values(filter) => filter.matches(element),
             Pull::Equal(values, order) => {
-                Ok(values.iter().any(|value| order.compare(value.as_raw(), element).is_eq()))
+                Ok(values.binary_search_by(|value| order.compare(value.as_raw(), element)).is_ok())
             }
         }
     }

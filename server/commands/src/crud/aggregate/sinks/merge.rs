@@ -44,7 +44,8 @@ fn parse_stages(
     variables: Vec<String>,
     constants: &Arc<Constants>,
 ) -> Result<Update> {
-    let constants = Constants { unbound: variables, ..Constants::clone(constants) };
+    let unbound = quire_query::VariableScope::default().with_slots(variables);
+    let constants = Constants { unbound, ..Constants::clone(constants) };
     Update::parse(stages, &Arc::new(constants), UpdateOptions::default())
 }
 

@@ -4,6 +4,7 @@ use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawValue};
 use quire_documents::{Catalog, FieldOrder, Index, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_query::{Constants, ValueOrder, Vocabulary, check_field_path};
+use std::collections::HashSet;
 
 /// The fields, each once.
 #[derive(Debug, PartialEq, Eq)]
@@ -38,9 +39,10 @@ impl On {
                 ));
             }
         };
+        let mut seen = HashSet::new();
         for name in named {
             check_field_path(name)?;
-            if fields.iter().any(|known| known == name) {
+            if !seen.insert(name) {
                 return Err(CommandError::location(
                     31465,
                     format!("Found a duplicate field '{name}'"),

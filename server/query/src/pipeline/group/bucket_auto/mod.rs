@@ -97,6 +97,9 @@ struct Running {
 /// Under which name a document's value is known of it. `$meta` cannot ask for that.
 const VALUE: &str = "";
 
+/// The copies of a value that exist outside the sorter: sort key, metadata, and the bounds of its bucket.
+const VALUE_COPIES: usize = 5;
+
 fn value_in(meta: RawDoc<'_>) -> RawValue<'_> {
     meta.get(VALUE).unwrap_or(RawValue::Null)
 }
@@ -183,6 +186,9 @@ impl Filling {
             Some(bucket) => bucket,
             none => {
                 self.begun = self.begun.saturating_add(1);
+                let bounds =
+                    self.memory.take(row.meta.as_bytes().len().saturating_mul(VALUE_COPIES));
+                bounds.map_err(|full| refusal(&self.memory, spec, full))?;
                 none.insert(Bucket::begin(spec, variables, value, self.end.take())?)
             }
         };

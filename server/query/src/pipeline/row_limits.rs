@@ -1,0 +1,123 @@
+//! Depth, size and memory limits on the rows that stages produce.
+//!
+//! A stage can nest or duplicate its input, so a pipeline could grow a row without bound. Every stage
+//! that builds rows runs inside [`LimitedStage`]; code that receives a row may therefore recurse over it.
+
+use super::flow::{Flow, Output, Stage};
+use super::foreign::ForeignCollections;
+use super::joined_row::JoinedRow;
+use crate::row::{PipelineRow, check_row_size};
+use crate::working_memory::WorkingMemory;
+use quire_bson::validate::{DEPTH_MAX, is_nested_deeper_than};
+use quire_errors::{Code, CommandError, Result};
+
+/// Buffers for rows up to this size are not charged.
+const SMALL_ROW_BYTES: usize = 16 << 10;
+
+/// Wraps a stage to check its output.
+pub(super) struct LimitedStage {
+    /// `None` after a blocking stage has emitted its last row, which frees its buffers and files.
+    stage: Option<Box<dyn Stage>>,
+    is_blocking: bool,
+    /// A stage reuses its output buffer, which stays as large as the largest row.
+    buffer: WorkingMemory,
+}
+
+impl LimitedStage {
+    pub(super) fn new(stage: Box<dyn Stage>, is_blocking: bool) -> LimitedStage {
+        LimitedStage { stage: Some(stage), is_blocking, buffer: WorkingMemory::default() }
+    }
+
+    #[inline]
+    fn call(
+        &mut self,
+        output: &mut dyn Output,
+        call: impl FnOnce(&mut dyn Stage, &mut dyn Output) -> Result<Flow>,
+    ) -> Result<Flow> {
+        let Some(stage) = &mut self.stage else { return Ok(Flow::More) };
+        call(stage.as_mut(), &mut CheckedOutput { output, buffer: &mut self.buffer })
+    }
+}
+
+impl Stage for LimitedStage {
+    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+        self.call(output, |stage, output| stage.take(row, output))
+    }
+
+    fn take_joined(&mut self, joined: JoinedRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+        self.call(output, |stage, output| stage.take_joined(joined, output))
+    }
+
+    fn go_on(
+        &mut self,
+        output: &mut dyn Output,
+        foreign: &mut dyn ForeignCollections,
+    ) -> Result<Flow> {
+        self.call(output, |stage, output| stage.go_on(output, foreign))
+    }
+
+    fn finish(
+        &mut self,
+        output: &mut dyn Output,
+        foreign: &mut dyn ForeignCollections,
+    ) -> Result<Flow> {
+        let flow = self.call(output, |stage, output| stage.finish(output, foreign))?;
+        if self.is_blocking && matches!(flow, Flow::More | Flow::End) {
+            (self.stage, self.buffer) = (None, WorkingMemory::default());
+        }
+        Ok(flow)
+    }
+
+    fn rest(&mut self) -> usize {
+        self.stage.as_mut().map_or(0, |stage| stage.rest())
+    }
+
+    fn needs(&self, wanted: u64) -> u64 {
+        self.stage.as_ref().map_or(u64::MAX, |stage| stage.needs(wanted))
+    }
+}
+
+struct CheckedOutput<'a> {
+    output: &'a mut dyn Output,
+    buffer: &'a mut WorkingMemory,
+}
+
+impl CheckedOutput<'_> {
+    #[inline]
+    fn check_size(&mut self, bytes: usize) -> Result<()> {
+        if bytes <= SMALL_ROW_BYTES {
+            return Ok(());
+        }
+        check_row_size(bytes)?;
+        self.buffer.grow_to(bytes)
+    }
+}
+
+impl Output for CheckedOutput<'_> {
+    fn take(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
+        self.check_size(row.doc.as_bytes().len())?;
+        if is_nested_deeper_than(row.doc, DEPTH_MAX) {
+            return Err(too_deep());
+        }
+        self.output.take(row)
+    }
+
+    fn take_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
+        self.check_size(joined.row.doc.as_bytes().len() + joined.document.as_bytes().len())?;
+        let levels_left = DEPTH_MAX.saturating_sub(joined.path.len());
+        if is_nested_deeper_than(joined.document, levels_left) {
+            return Err(too_deep());
+        }
+        self.output.take_joined(joined)
+    }
+}
+
+fn too_deep() -> CommandError {
+    CommandError::new(
+        Code::Overflow,
+        format!(
+            "cannot convert document to BSON because it exceeds the limit of {DEPTH_MAX} levels of \
+             nesting"
+        ),
+    )
+}

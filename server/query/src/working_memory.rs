@@ -1,0 +1,75 @@
+//! Accounting for memory that a request needs outside of blocking stages: parse trees, folded
+//! constants, compiled regular expressions and row buffers.
+//!
+//! All of these can be far larger than the request, so they are charged to the server's memory limit.
+
+use crate::interruption::request_charge;
+use quire_bson::RawDoc;
+use quire_errors::Result;
+use quire_memory::MemoryCharge;
+use std::sync::Arc;
+
+/// Smaller amounts are not charged, so that ordinary requests never touch the shared counter.
+const UNCHARGED_BYTES: usize = 2 << 10;
+
+/// Shorter specifications are parsed without estimating the size of their trees.
+const SHORT_SPEC_BYTES: usize = 16 << 10;
+
+/// Approximate size of the parse tree for an array item, a named field, and a further path component.
+const ITEM_BYTES: usize = 48;
+const FIELD_BYTES: usize = 192;
+const COMPONENT_BYTES: usize = 384;
+
+/// A charge on the budget of the current request, released when the last clone is dropped.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WorkingMemory(Option<Arc<MemoryCharge>>);
+
+impl WorkingMemory {
+    pub(crate) fn of(bytes: usize) -> Result<WorkingMemory> {
+        let mut memory = WorkingMemory::default();
+        memory.grow_to(bytes)?;
+        Ok(memory)
+    }
+
+    /// Charges the estimated size of the parse tree of `spec`, considering `levels` levels of it.
+    #[inline]
+    pub(crate) fn for_parsing(spec: RawDoc<'_>, levels: usize) -> Result<WorkingMemory> {
+        match spec.as_bytes().len() <= SHORT_SPEC_BYTES {
+            true => Ok(WorkingMemory::default()),
+            false => WorkingMemory::of(tree_bytes(spec, FIELD_BYTES, levels)),
+        }
+    }
+
+    /// Raises the charge to at least `bytes`.
+    #[inline]
+    pub(crate) fn grow_to(&mut self, bytes: usize) -> Result<()> {
+        let held = self.0.as_ref().map_or(UNCHARGED_BYTES, |charge| charge.bytes());
+        if bytes <= held { Ok(()) } else { self.charge(bytes) }
+    }
+
+    #[cold]
+    fn charge(&mut self, bytes: usize) -> Result<()> {
+        if self.0.as_mut().and_then(Arc::get_mut).is_none() {
+            self.0 = request_charge().map(Arc::new);
+        }
+        match self.0.as_mut().and_then(Arc::get_mut) {
+            Some(charge) => Ok(charge.hold_with_reserve(bytes)?),
+            None => Ok(()),
+        }
+    }
+}
+
+fn tree_bytes(spec: RawDoc<'_>, element_bytes: usize, levels: usize) -> usize {
+    let Some(below) = levels.checked_sub(1) else { return 0 };
+    let sizes = spec.iter().map(|element| {
+        let inner = || RawDoc::from_validated(element.value_bytes());
+        let nested = match element.tag() {
+            0x03 => tree_bytes(inner(), FIELD_BYTES, below),
+            0x04 => tree_bytes(inner(), ITEM_BYTES, below),
+            _ => 0,
+        };
+        let dots = memchr::memchr_iter(b'.', element.key_bytes()).count();
+        element_bytes + dots * COMPONENT_BYTES + nested
+    });
+    sizes.sum()
+}
