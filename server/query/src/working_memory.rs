@@ -5,6 +5,7 @@
 
 use crate::interruption::request_charge;
 use quire_bson::RawDoc;
+use quire_bson::validate::BYTES_MAX;
 use quire_errors::Result;
 use quire_memory::MemoryCharge;
 use std::sync::Arc;
@@ -37,6 +38,15 @@ impl WorkingMemory {
         match spec.as_bytes().len() <= SHORT_SPEC_BYTES {
             true => Ok(WorkingMemory::default()),
             false => WorkingMemory::of(tree_bytes(spec, FIELD_BYTES, levels)),
+        }
+    }
+
+    /// Charges the estimated size of a decoded document or array, if it is larger than a stored one can be.
+    #[inline]
+    pub(crate) fn for_decoding(doc: RawDoc<'_>) -> Result<WorkingMemory> {
+        match doc.as_bytes().len() <= BYTES_MAX {
+            true => Ok(WorkingMemory::default()),
+            false => WorkingMemory::of(2 * tree_bytes(doc, FIELD_BYTES, usize::MAX)),
         }
     }
 

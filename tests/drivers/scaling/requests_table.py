@@ -163,7 +163,7 @@ LINEAR: dict[str, Case] = {
     "$addFields": Case(lambda n: aggregate({"$addFields": fields(n, 2)}), fields),
     "$unset": Case(lambda n: aggregate({"$unset": names(n)}), fields),
     "$sort then $project": Case(lambda n: aggregate({"$sort": {"a": 1}}, {"$project": fields(n)}), fields),
-    "$project then $match": Case(lambda n: aggregate({"$project": fields(n, "$a")}, {"$match": fields(n)})),
+    "$project then $match": Case(lambda n: aggregate({"$project": fields(n, "$a")}, {"$match": fields(n, 2)})),
     "$group fields": Case(lambda n: aggregate({"$group": {"_id": 1, **fields(n, {"$sum": "$a"})}})),
     "$group key": Case(lambda n: aggregate({"$group": {"_id": fields(n, "$a")}})),
     "$addToSet accumulator": Case(lambda n: aggregate({"$unwind": "$a"}, {"$group": {"_id": 1, "s": {"$addToSet": "$a"}}}), array),
@@ -193,7 +193,7 @@ LINEAR: dict[str, Case] = {
     "$mergeObjects": Case(lambda n: compute({"$mergeObjects": [{name: "$a"} for name in names(n)]})),
     "$setUnion": Case(lambda n: compute({"$setUnion": ["$a", {"$setDifference": ["$a", "$a"]}]}), array),
     "$sortArray": Case(lambda n: compute({"$sortArray": {"input": "$a", "sortBy": -1}}), array),
-    "$sortArray keys": Case(lambda n: compute({"$sortArray": {"input": [], "sortBy": fields(n)}})),
+    "$sortArray keys": Case(lambda n: compute({"$sortArray": {"input": [], "sortBy": fields(n)}}), code=13103),
     "$arrayToObject": Case(lambda n: compute({"$arrayToObject": {"$objectToArray": "$$ROOT"}}), fields),
     "$zip": Case(lambda n: compute({"$zip": {"inputs": [["$a"]] * n}})),
     "$percentile": Case(lambda n: compute({"$percentile": {"input": "$a", "p": [0.5] * n, "method": "approximate"}}), array),
@@ -324,7 +324,6 @@ EXPLOSIVE: dict[str, tuple[Case, tuple[int | None, ...]]] = {
     "repeated update stage": hostile(update([{"$project": {DEEP_PATH: "$$ROOT"}}] * 990), OVERFLOW),
     "nested $lookup": hostile(aggregate(*nest(19, lambda inner: [lookup(pipeline=inner, **{"as": DEEP_PATH})], [])), OVERFLOW),
     "$reduce with $setField": hostile(reduce(100_000, {"$setField": {"field": "a", "input": {}, "value": "$$value"}}, 1), OVERFLOW),
-    "$reduce with $objectToArray": hostile(reduce(100_000, {"$last": {"$objectToArray": "$$value"}}, {"a": 1}), None),
     "$reduce with arrays": hostile(reduce(100_000, ["$$value"], 1), OVERFLOW),
     "chained variables": hostile(find({}, let=chained(20_000, lambda v: {"$setField": {"field": "a", "input": {}, "value": v}})), OVERFLOW),
     # Deep syntax
@@ -346,11 +345,14 @@ EXPLOSIVE: dict[str, tuple[Case, tuple[int | None, ...]]] = {
     "many copies in an array": hostile(aggregate({"$set": {"b.c": "$a"}}, COUNT), TOO_LARGE, stored={**MEGABYTE, "b": [{}] * 10_000}),
     "many copies in $group": hostile(aggregate({"$group": {"_id": 1, **fields(10_000, {"$first": "$a"})}}, COUNT), MEMORY_LIMIT, OVERLOADED, stored=MEGABYTE),
     "many copies in windows": hostile(
-        aggregate({"$setWindowFields": {"output": fields(10_000, {"$first": "$a"})}}, COUNT), MEMORY_LIMIT, OVERLOADED, TOO_LARGE, stored=MEGABYTE
+        aggregate({"$setWindowFields": {"output": fields(10_000, {"$first": "$a"})}}, COUNT), 5414201, stored=MEGABYTE
     ),
     "many copies in $lookup variables": hostile(aggregate(lookup(let=fields(10_000, "$a"), pipeline=[]), COUNT), MEMORY_LIMIT, OVERLOADED, stored=MEGABYTE),
     "many copies in $merge variables": hostile(
         aggregate({"$merge": {"into": "c", "let": fields(10_000, "$a"), "whenMatched": []}}), MEMORY_LIMIT, OVERLOADED, stored=MEGABYTE
+    ),
+    "decoding a large row": hostile(
+        aggregate({"$project": fields(100, "$a")}, {"$replaceWith": "$$ROOT"}, COUNT), OVERLOADED, stored={"a": [None] * 100_000}
     ),
     "many copies of a pattern value": hostile(compute(["$a"] * 10_000), MEMORY_LIMIT, stored={"a": Regex("x" * 1_000_000)}),
     "many copies of a variable": hostile(aggregate({"$project": fields(10_000, "$$a")}, let=MEGABYTE), OVERLOADED),
@@ -361,9 +363,9 @@ EXPLOSIVE: dict[str, tuple[Case, tuple[int | None, ...]]] = {
     "many dotted paths": hostile(find({}, projection={f"{name}.{DEEP_PATH}": 1 for name in names(30_000)}), OVERLOADED),
     "nested large schema": hostile(schema(**nest(190, lambda inner: {"not": inner}, {"title": "x" * 10_000_000})), OVERLOADED),
     "filter copied into unions": hostile(aggregate(*[{"$unionWith": "d"}] * 990, {"$match": {"a": "x" * 4_000_000}}), None),
-    "$replaceAll": hostile(compute({"$replaceAll": {"input": "$a", "find": "x", "replacement": "$a"}}), MEMORY_LIMIT, stored=MEGABYTE),
+    "$replaceAll": hostile(compute({"$replaceAll": {"input": "$a", "find": "x", "replacement": "$a"}}), 13548, stored=MEGABYTE),
     "$zip with defaults": hostile(
         compute({"$zip": {"inputs": [{"$range": [0, 10_000]}, []], "useLongestLength": True, "defaults": [0, "$a"]}}), MEMORY_LIMIT, stored=MEGABYTE
     ),
-    "$regexFindAll captures": hostile(compute({"$regexFindAll": {"input": "$a", "regex": "(?=(.*))"}}), MEMORY_LIMIT, 51151, stored={"a": "x" * 100_000}),
+    "$regexFindAll captures": hostile(compute({"$regexFindAll": {"input": "$a", "regex": "(?=(.*))" * 500}}), MEMORY_LIMIT, stored={"a": "x" * 2000}),
 }

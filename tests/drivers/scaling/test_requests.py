@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import bson
 import pytest
-from observed import IS_LONG, MIB, Cost, ObservedServer
+from observed import IS_LONG, MIB, Cost, Document, ObservedServer
 from requests_table import EXPLOSIVE, INTERRUPTIBLE, LINEAR, Case
 
 GROWTH = 8
@@ -30,6 +30,7 @@ def run(server: ObservedServer, case: Case, n: int, **options: int) -> Cost:
         server.db.c.create_index(list(case.index.items()))
     server.db.c.insert_one(dict(case.stored(n)))
     cost = server.run({**case.command(n), **options}, case.database)
+    print(n, cost)  # Shown by `-rA`.
     # The server's limit is 256 MiB. One expression may use as much again, and freed memory is returned late.
     assert cost.added_bytes < 900 * MIB, cost
     assert cost.stall_seconds < 1, cost
@@ -82,3 +83,14 @@ def test_views_that_read_views_do_not_overflow_the_stack(server: ObservedServer)
         pipeline = [{"$unionWith": f"v{n}"}] + [{"$set": {"a": 1}}] * 990
         server.run({"create": f"v{n + 1}", "viewOn": "c", "pipeline": pipeline})
     assert server.run({"find": "v18"}).code == 7749501
+
+
+@pytest.mark.parametrize(
+    "validator",
+    [{"$or": [{"a": 1}] * 10_000}, {"$jsonSchema": {"properties": {"a": {"anyOf": [{"type": "null"}] * 10_000}}}}],
+    ids=["query", "schema"],
+)
+def test_explanation_of_a_validation_failure_is_bounded(server: ObservedServer, validator: Document) -> None:
+    server.client.drop_database(server.db)
+    server.db.create_collection("c", validator=validator)
+    assert server.run({"insert": "c", "documents": [{"a": "x" * MIB}]}).code == 121

@@ -7,6 +7,7 @@ use super::by_keys::NUMBER;
 use super::rejected::PlannedQuestion;
 use super::{COLLECTION_SCAN, ChosenPlan, UsableIndexes, entry_use};
 use crate::EntryUse;
+use quire_bson::validate::USER_BYTES_MAX;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::{FieldOrder, Index, IndexKind};
 use quire_query::TextSearch;
@@ -334,7 +335,10 @@ fn node(
             fetch(PlanNode { stage, role, details, inputs }, filter)
         }
         Planned::Union(branches) => {
-            either(branches.iter().map(|part| node(part, indexes, filter, entry_use)), filter)
+            // Each branch repeats the whole filter, which is omitted where that would not fit into a reply.
+            let fits = branches.len().saturating_mul(filter.as_bytes().len()) <= USER_BYTES_MAX;
+            let repeated = if fits { filter } else { RawDoc::EMPTY };
+            either(branches.iter().map(|part| node(part, indexes, repeated, entry_use)), filter)
         }
     }
 }

@@ -4,6 +4,8 @@
 //! a number is a field name here, never an array position, and an array in the middle gives the array
 //! of what its documents hold.
 
+use crate::working_memory::WorkingMemory;
+use quire_bson::validate::BYTES_MAX;
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue};
 use quire_errors::Result;
 
@@ -49,9 +51,13 @@ impl ExpressionPath {
     }
 
     /// What the path leads to in what an expression sees.
-    pub(super) fn found_in(&self, env: Env<'_>) -> Value {
+    pub(super) fn found_in(&self, env: Env<'_>) -> Result<Value> {
         let (doc, parts) = self.begin(env);
-        in_raw(RawValue::Document(doc), parts)
+        let _memory = match doc.as_bytes().len() > BYTES_MAX {
+            true => Some(charge_decoding(doc, parts)?),
+            false => None,
+        };
+        Ok(in_raw(RawValue::Document(doc), parts))
     }
 
     /// The same where it stands in the document; `None` where nothing is, and where there is an array
@@ -77,6 +83,17 @@ impl ExpressionPath {
     /// What the path leads to in a computed value.
     pub(crate) fn in_value(&self, value: &Bson) -> Value {
         in_bson(value, &self.parts)
+    }
+}
+
+/// Charges for decoding the top-level field in which a path begins.
+#[cold]
+fn charge_decoding(doc: RawDoc<'_>, path: &[Box<str>]) -> Result<WorkingMemory> {
+    match path.first().map_or(Some(RawValue::Document(doc)), |first| doc.get(first)) {
+        Some(RawValue::Document(nested) | RawValue::Array(nested)) => {
+            WorkingMemory::for_decoding(nested)
+        }
+        _ => Ok(WorkingMemory::default()),
     }
 }
 

@@ -42,6 +42,22 @@ pub(crate) fn measure(value: &Bson) -> Result<usize> {
     })
 }
 
+/// Collects the values of a list of expressions, with their total size. Fails as soon as they exceed
+/// the limit of one evaluation.
+pub fn collect_values(
+    values: impl Iterator<Item = Result<Option<Bson>>>,
+    what: &str,
+) -> Result<(Vec<Option<Bson>>, usize)> {
+    let (mut all, mut bytes) = (Vec::with_capacity(values.size_hint().0), 0_usize);
+    for value in values {
+        let value = value?;
+        bytes = bytes.saturating_add(value.as_ref().map_or(0, size_of_value));
+        check(bytes, what)?;
+        all.push(value);
+    }
+    Ok((all, bytes))
+}
+
 /// About what a value takes in memory.
 pub(crate) fn size_of_value(value: &Bson) -> usize {
     size_within(value, usize::MAX).unwrap_or(usize::MAX)

@@ -71,6 +71,7 @@ pub(crate) use environment::FieldBeside;
 pub use environment::{Env, Variables};
 pub use evaluated::Evaluated;
 pub use hashed::hashed_index_key;
+pub use memory::collect_values;
 pub(crate) use memory::size_of_value;
 pub(crate) use object::merge_into;
 pub(crate) use percentile::PercentileOperands as WrittenPercentile;

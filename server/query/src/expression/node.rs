@@ -136,7 +136,7 @@ impl ExpressionNode {
     fn compute(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
         match self {
             ExpressionNode::Constant(value) => Ok(value.clone()),
-            ExpressionNode::Field(path) => Ok(path.found_in(scope.env)),
+            ExpressionNode::Field(path) => path.found_in(scope.env),
             ExpressionNode::Variable(slot, path) => {
                 let value = scope.slots.get(*slot).and_then(Option::as_ref);
                 Ok(value.and_then(|value| path.in_value(value)))

@@ -4,6 +4,7 @@
 //! reason, and the values that were considered, nested as the filter is.
 
 use super::array::ElemMatch;
+use super::detail_budget::DetailBudget;
 use super::node::{Conjunction, FieldPredicate, FilterNode};
 use super::predicate::{Predicate, PredicatePlace};
 use super::show;
@@ -16,18 +17,22 @@ use quire_errors::Result;
 const VALUES_MAX: usize = 10;
 
 /// The explanation of a document that `node` does not match.
-pub(super) fn of_node(node: &FilterNode, doc: RawDoc<'_>) -> Result<Document> {
+pub(super) fn of_node(
+    node: &FilterNode,
+    doc: RawDoc<'_>,
+    budget: &DetailBudget,
+) -> Result<Document> {
     Ok(match node {
-        FilterNode::And(conjunction) => of_conjunction(conjunction, doc)?,
+        FilterNode::And(conjunction) => of_conjunction(conjunction, doc, budget)?,
         FilterNode::Or(branches) => doc! {
             "operatorName": "$or",
-            "clausesNotSatisfied": of_clauses(branches, doc)?,
+            "clausesNotSatisfied": of_clauses(branches, doc, budget)?,
         },
         FilterNode::Nor(branches) => {
             let mut satisfied = Vec::new();
             for (n, branch) in branches.iter().enumerate() {
                 if branch.matches(&Env::of(doc))? {
-                    satisfied.push(clause(n, inverted(branch)));
+                    satisfied.push(budget.spend(clause(n, inverted(branch)))?);
                 }
             }
             doc! { "operatorName": "$nor", "clausesSatisfied": satisfied }
@@ -39,7 +44,7 @@ pub(super) fn of_node(node: &FilterNode, doc: RawDoc<'_>) -> Result<Document> {
             "reason": "expression did not match",
             "expressionResult": expr.expression.evaluate(Env::of(doc))?.unwrap_or(Bson::Null),
         },
-        FilterNode::Schema(schema) => schema.details(doc)?,
+        FilterNode::Schema(schema) => schema.details(doc, budget)?,
         FilterNode::Sample(sample) => doc! {
             "operatorName": "$sampleRate",
             "specifiedAs": { "$sampleRate": sample.rate },
@@ -59,30 +64,41 @@ pub(super) fn of_node(node: &FilterNode, doc: RawDoc<'_>) -> Result<Document> {
     })
 }
 
-fn of_conjunction(conjunction: &Conjunction, doc: RawDoc<'_>) -> Result<Document> {
+fn of_conjunction(
+    conjunction: &Conjunction,
+    doc: RawDoc<'_>,
+    budget: &DetailBudget,
+) -> Result<Document> {
     match (conjunction.fields(), conjunction.others()) {
         ([field], []) => return of_field(field, doc),
-        ([], [node]) => return of_node(node, doc),
+        ([], [node]) => return of_node(node, doc, budget),
         _ => {}
     }
     let mut clauses = Vec::new();
     for (n, field) in conjunction.fields().iter().enumerate() {
         if !field.predicate.matches(PredicatePlace::Document(doc, &field.path))? {
-            clauses.push(clause(n, of_field(field, doc)?));
+            clauses.push(budget.spend(clause(n, of_field(field, doc)?))?);
         }
     }
     for (n, node) in conjunction.others().iter().enumerate() {
         if !node.matches(&Env::of(doc))? {
-            clauses.push(clause(conjunction.fields().len() + n, of_node(node, doc)?));
+            clauses.push(
+                budget
+                    .spend(clause(conjunction.fields().len() + n, of_node(node, doc, budget)?))?,
+            );
         }
     }
     Ok(doc! { "operatorName": "$and", "clausesNotSatisfied": clauses })
 }
 
-fn of_clauses(branches: &[FilterNode], doc: RawDoc<'_>) -> Result<Vec<Document>> {
+fn of_clauses(
+    branches: &[FilterNode],
+    doc: RawDoc<'_>,
+    budget: &DetailBudget,
+) -> Result<Vec<Bson>> {
     let mut clauses = Vec::new();
     for (n, branch) in branches.iter().enumerate() {
-        clauses.push(clause(n, of_node(branch, doc)?));
+        clauses.push(budget.spend(clause(n, of_node(branch, doc, budget)?))?);
     }
     Ok(clauses)
 }

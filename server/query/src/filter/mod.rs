@@ -10,6 +10,7 @@ mod bits;
 mod comparison;
 mod context;
 mod db_ref;
+mod detail_budget;
 mod details;
 mod element;
 mod evaluation;
@@ -151,7 +152,11 @@ impl Filter {
     /// `failingDocumentId` and `details`.
     pub fn failed_details(&self, doc: RawDoc<'_>) -> Result<DocBuf> {
         let id = doc.get("_id").map_or(Bson::Null, RawValue::to_bson);
-        let details = details::of_node(&self.root, doc)?;
+        let budget = detail_budget::DetailBudget::default();
+        let details = match details::of_node(&self.root, doc, &budget) {
+            Err(_) if budget.is_exhausted() => doc! { "note": "detailed error was truncated" },
+            details => details?,
+        };
         Ok(DocBuf::from(&doc! { "failingDocumentId": id, "details": details }))
     }
 

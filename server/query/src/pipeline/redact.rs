@@ -6,6 +6,7 @@ use crate::Constants;
 use crate::expression::{Env, Expression, Variables, show};
 use crate::field_set::FieldSet;
 use crate::row::PipelineRow;
+use crate::working_memory::WorkingMemory;
 use quire_bson::{Bson, DocBuf, Document, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -36,6 +37,7 @@ impl Definition for Redact {
 
 impl Stage for Redact {
     fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+        let _memory = WorkingMemory::for_decoding(row.doc)?;
         let kept = self.level(Env::new(row, &self.variables), row.doc.to_document())?;
         // The decoded document is much larger, and is dropped before later stages run.
         match kept.map(|kept| DocBuf::from(&kept)) {

@@ -2,7 +2,7 @@
 
 use super::elements;
 use crate::expression::arguments::named;
-use crate::expression::memory::check_elements;
+use crate::expression::memory::{check, check_elements, size_of_value};
 use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator, evaluate_all};
 use crate::expression::parser::Parser;
 use crate::expression::syntax::{Family, Syntax};
@@ -39,6 +39,11 @@ impl LazyOperator for Zip {
         let lengths = columns.iter().map(Vec::len);
         let rows = if self.longest { lengths.max() } else { lengths.min() }.unwrap_or(0);
         check_elements(rows.saturating_mul(columns.len()), "$zip")?;
+        let padding = columns.iter().zip(&defaults).map(|(column, default)| {
+            rows.saturating_sub(column.len())
+                .saturating_mul(default.as_ref().map_or(0, size_of_value))
+        });
+        check(padding.fold(0, usize::saturating_add), "$zip")?;
         let mut columns: Vec<_> = columns.into_iter().map(Vec::into_iter).collect();
         let mut result = Vec::with_capacity(rows);
         for _ in 0..rows {

@@ -1,12 +1,13 @@
 //! `$regexMatch`, `$regexFind`, `$regexFindAll`.
 
 use crate::expression::arguments::named;
-use crate::expression::memory::check_elements;
+use crate::expression::memory;
 use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use crate::expression::parser::Parser;
 use crate::expression::syntax::{Family, Syntax};
 use crate::expression::value::{NULL, Value, boolean, int, present};
 use crate::filter::RegexPattern;
+use crate::interruption::checkpoint;
 use quire_bson::{Bson, Document, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::ops::Range;
@@ -125,18 +126,22 @@ impl Find {
     fn find(&self, input: &str, pattern: &RegexPattern) -> Result<Value> {
         match self.wanted {
             Wanted::Whether => Ok(boolean(pattern.is_match(input)?)),
-            Wanted::First => {
-                Ok(Hit::find(pattern, input, 0)?.map_or(NULL, |hit| hit.describe(input)))
-            }
+            Wanted::First => match Hit::find(pattern, input, 0)? {
+                Some(hit) => {
+                    memory::check(hit.bytes(), self.name)?;
+                    Ok(hit.describe(input, &mut CharacterCount::default()))
+                }
+                None => Ok(NULL),
+            },
             Wanted::All => {
-                let mut all = Vec::new();
-                let mut from = 0;
+                let (mut all, mut bytes) = (Vec::new(), 0_usize);
+                let (mut from, mut count) = (0, CharacterCount::default());
                 while let Some(hit) = Hit::find(pattern, input, from)? {
+                    checkpoint()?;
                     from = hit.next_start(input);
-                    all.extend(hit.describe(input));
-                    // Each hit is a document of three and the list of its groups.
-                    let parts = 8_usize.saturating_add(hit.groups.len());
-                    check_elements(all.len().saturating_mul(parts), self.name)?;
+                    bytes = bytes.saturating_add(hit.bytes());
+                    memory::check(bytes, self.name)?;
+                    all.extend(hit.describe(input, &mut count));
                     // Behind the last character nothing is looked for, not even the empty match.
                     if from >= input.len() {
                         break;
@@ -166,8 +171,26 @@ fn compile(pattern: &str, options: &str, name: &str) -> Result<RegexPattern> {
         Code::Location(51108) => {
             CommandError::location(51108, format!("{name}: {}", error.message()))
         }
-        _ => CommandError::location(51111, format!("Invalid Regex in {name}: {}", error.message())),
+        Code::Location(51091) | Code::BadValue => {
+            CommandError::location(51111, format!("Invalid Regex in {name}: {}", error.message()))
+        }
+        _ => error,
     })
+}
+
+/// Converts ascending byte offsets to character offsets in one pass over the input.
+#[derive(Default)]
+struct CharacterCount {
+    bytes: usize,
+    characters: usize,
+}
+
+impl CharacterCount {
+    fn advance(&mut self, input: &str, to: usize) -> usize {
+        self.characters += input.get(self.bytes..to).map_or(0, |passed| passed.chars().count());
+        self.bytes = to;
+        self.characters
+    }
 }
 
 /// Where one match and its groups lie, in bytes.
@@ -184,8 +207,14 @@ impl Hit {
         Ok(Some(Hit { whole, groups: groups.collect() }))
     }
 
-    fn describe(&self, input: &str) -> Value {
-        let before = input.get(..self.whole.start).unwrap_or_default().chars().count();
+    /// The size of its description: a document of three fields, and a copy of each group.
+    fn bytes(&self) -> usize {
+        let text: usize = self.groups.iter().flatten().map(Range::len).sum();
+        (8 + self.groups.len()) * size_of::<Bson>() + self.whole.len() + text
+    }
+
+    fn describe(&self, input: &str, count: &mut CharacterCount) -> Value {
+        let before = count.advance(input, self.whole.start);
         let part = |range: &Range<usize>| {
             Bson::String(input.get(range.clone()).unwrap_or_default().to_owned())
         };

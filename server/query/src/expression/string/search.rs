@@ -97,11 +97,10 @@ fn index_of_code_points(operands: Vec<Value>) -> Result<Value> {
         return Ok(Some(Bson::Int32(0)));
     }
     // The bounds are those of where the text begins, which may end behind them.
-    let starts = value.char_indices().enumerate().take(end.unwrap_or(usize::MAX)).skip(start);
-    let at = starts
-        .filter(|(_, (byte, _))| value.get(*byte..).is_some_and(|rest| rest.starts_with(&wanted)))
-        .map(|(at, _)| at)
-        .next();
+    let rest = value.char_indices().nth(start).and_then(|(byte, _)| value.get(byte..));
+    let before = rest.and_then(|rest| rest.split_once(wanted.as_str())).map(|(before, _)| before);
+    let at = before.map(|before| start + before.chars().count());
+    let at = at.filter(|at| end.is_none_or(|end| *at < end));
     Ok(found(at, 0))
 }
 

@@ -74,7 +74,9 @@ fn split(value: Value, separator: Value) -> Result<Value> {
     if separator.is_empty() {
         return Err(CommandError::location(40087, "$split requires a non-empty separator"));
     }
-    check_elements(value.len() / separator.len(), "$split")?;
+    if check_elements(value.len() / separator.len(), "$split").is_err() {
+        check_elements(value.matches(separator.as_str()).count(), "$split")?;
+    }
     let parts = value.split(separator.as_str()).map(|part| Bson::String(part.to_owned()));
     Ok(Some(Bson::Array(parts.collect())))
 }

@@ -1,15 +1,20 @@
 //! Which rules of a schema a document breaks, in the shape of a validation error's `errInfo`.
 
 use super::{Dependency, Rest, Rule, Rules, Schema, Test, duplicate, encryption, is_additional};
+use crate::filter::detail_budget::DetailBudget;
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue, doc};
 use quire_errors::Result;
+use std::collections::HashSet;
 
 impl Schema {
     /// The `details` of a document that fails.
-    pub(crate) fn details(&self, doc: RawDoc<'_>) -> Result<Document> {
+    pub(crate) fn details(&self, doc: RawDoc<'_>, budget: &DetailBudget) -> Result<Document> {
         let mut details = doc! { "operatorName": "$jsonSchema" };
         self.rules.annotate(&mut details);
-        details.insert("schemaRulesNotSatisfied", self.rules.failures(RawValue::Document(doc))?);
+        details.insert(
+            "schemaRulesNotSatisfied",
+            self.rules.failures(RawValue::Document(doc), budget)?,
+        );
         Ok(details)
     }
 }
@@ -24,23 +29,29 @@ impl Rules {
         }
     }
 
-    fn failures(&self, value: RawValue<'_>) -> Result<Vec<Bson>> {
+    fn failures(&self, value: RawValue<'_>, budget: &DetailBudget) -> Result<Vec<Bson>> {
         let mut failures = Vec::new();
         for rule in &self.rules {
             if !rule.test.holds(value)? {
-                failures.push(Bson::Document(rule.failure(value)?));
+                failures.push(budget.spend(rule.failure(value, budget)?)?);
             }
         }
         Ok(failures)
     }
 
     /// A failure told under a name or an index: `{propertyName: "a", details: [...]}`.
-    fn failed_part(&self, key: &str, name: Bson, value: RawValue<'_>) -> Result<Bson> {
+    fn failed_part(
+        &self,
+        key: &str,
+        name: Bson,
+        value: RawValue<'_>,
+        budget: &DetailBudget,
+    ) -> Result<Bson> {
         let mut part = Document::new();
         part.insert(key, name);
         self.annotate(&mut part);
-        part.insert("details", self.failures(value)?);
-        Ok(Bson::Document(part))
+        part.insert("details", self.failures(value, budget)?);
+        budget.spend(part)
     }
 }
 
@@ -49,21 +60,21 @@ fn index(n: usize) -> Bson {
 }
 
 impl Rule {
-    fn failure(&self, value: RawValue<'_>) -> Result<Document> {
+    fn failure(&self, value: RawValue<'_>, budget: &DetailBudget) -> Result<Document> {
         let mut told = doc! { "operatorName": self.keyword };
         match (&self.test, value) {
             (Test::AllOf(schemas) | Test::AnyOf(schemas), _) => {
-                told.insert("schemasNotSatisfied", unsatisfied(schemas, value)?);
+                told.insert("schemasNotSatisfied", unsatisfied(schemas, value, budget)?);
             }
-            (Test::OneOf(schemas), _) => tell_one_of(schemas, value, &mut told)?,
+            (Test::OneOf(schemas), _) => tell_one_of(schemas, value, &mut told, budget)?,
             (Test::Encrypted(types), _) => {
                 told.insert("reason", encryption::violation(*types, value));
             }
             (Test::Not(_), _) => {
                 told.insert("reason", "child expression matched");
             }
-            (_, RawValue::Document(doc)) if self.tell_document(doc, &mut told)? => {}
-            (_, RawValue::Array(items)) if self.tell_array(items, &mut told)? => {}
+            (_, RawValue::Document(doc)) if self.tell_document(doc, &mut told, budget)? => {}
+            (_, RawValue::Array(items)) if self.tell_array(items, &mut told, budget)? => {}
             _ => self.tell_scalar(value, &mut told),
         }
         Ok(told)
@@ -93,7 +104,12 @@ impl Rule {
     }
 
     /// Tells what a rule about documents missed; false when the rule is about something else.
-    fn tell_document(&self, doc: RawDoc<'_>, told: &mut Document) -> Result<bool> {
+    fn tell_document(
+        &self,
+        doc: RawDoc<'_>,
+        told: &mut Document,
+        budget: &DetailBudget,
+    ) -> Result<bool> {
         match &self.test {
             Test::Required(names) => {
                 self.specified_as(told);
@@ -105,7 +121,7 @@ impl Rule {
                     let Some(value) = doc.get(name) else { continue };
                     if !rules.hold(value)? {
                         let name = Bson::String(name.clone());
-                        parts.push(rules.failed_part("propertyName", name, value)?);
+                        parts.push(rules.failed_part("propertyName", name, value, budget)?);
                     }
                 }
                 told.insert("propertiesNotSatisfied", parts);
@@ -120,8 +136,8 @@ impl Rule {
                                 "regexMatched": pattern.source(),
                             };
                             rules.annotate(&mut part);
-                            part.insert("details", rules.failures(element.value())?);
-                            parts.push(Bson::Document(part));
+                            part.insert("details", rules.failures(element.value(), budget)?);
+                            parts.push(budget.spend(part)?);
                         }
                     }
                 }
@@ -134,7 +150,7 @@ impl Rule {
                         additional.push(element);
                     }
                 }
-                self.tell_additional(rules, &additional, told)?;
+                self.tell_additional(rules, &additional, told, budget)?;
             }
             Test::PropertyCount(_) => {
                 self.specified_as(told);
@@ -142,7 +158,7 @@ impl Rule {
                 told.insert("numberOfProperties", index(doc.count()));
             }
             Test::Dependencies(list) => {
-                told.insert("failingDependencies", failing_dependencies(list, doc)?);
+                told.insert("failingDependencies", failing_dependencies(list, doc, budget)?);
             }
             _ => return Ok(false),
         }
@@ -154,6 +170,7 @@ impl Rule {
         rules: &Rest,
         failing: &[RawElement<'_>],
         told: &mut Document,
+        budget: &DetailBudget,
     ) -> Result<()> {
         match rules {
             Rest::Forbidden => {
@@ -168,7 +185,7 @@ impl Rule {
                 );
                 if let Some(first) = failing.first() {
                     told.insert("failingProperty", first.key());
-                    told.insert("details", rules.failures(first.value())?);
+                    told.insert("details", rules.failures(first.value(), budget)?);
                 }
             }
         }
@@ -176,7 +193,12 @@ impl Rule {
     }
 
     /// Tells what a rule about arrays missed; false when the rule is about something else.
-    fn tell_array(&self, items: RawDoc<'_>, told: &mut Document) -> Result<bool> {
+    fn tell_array(
+        &self,
+        items: RawDoc<'_>,
+        told: &mut Document,
+        budget: &DetailBudget,
+    ) -> Result<bool> {
         match &self.test {
             Test::ItemCount(_) => {
                 self.specified_as(told);
@@ -192,9 +214,11 @@ impl Rule {
             }
             Test::Items(rules) => {
                 let rules = std::iter::repeat(rules);
-                tell_items(items.iter().zip(rules).enumerate(), told)?;
+                tell_items(items.iter().zip(rules).enumerate(), told, budget)?;
             }
-            Test::ItemsByPosition(list) => tell_items(items.iter().zip(list).enumerate(), told)?,
+            Test::ItemsByPosition(list) => {
+                tell_items(items.iter().zip(list).enumerate(), told, budget)?
+            }
             Test::AdditionalItems { from, rules: Rest::Forbidden } => {
                 self.specified_as(told);
                 let more = items.iter().skip(*from).map(|item| item.value().to_bson());
@@ -202,7 +226,7 @@ impl Rule {
             }
             Test::AdditionalItems { from, rules: Rest::Rules(rules) } => {
                 let rules = std::iter::repeat(rules);
-                tell_items(items.iter().zip(rules).enumerate().skip(*from), told)?;
+                tell_items(items.iter().zip(rules).enumerate().skip(*from), told, budget)?;
             }
             _ => return Ok(false),
         }
@@ -213,29 +237,35 @@ impl Rule {
 fn tell_items<'a, 'r>(
     items: impl Iterator<Item = (usize, (RawElement<'a>, &'r Rules))>,
     told: &mut Document,
+    budget: &DetailBudget,
 ) -> Result<()> {
     told.insert("reason", "At least one item did not match the sub-schema");
     for (position, (item, rules)) in items {
         if !rules.hold(item.value())? {
             told.insert("itemIndex", index(position));
-            told.insert("details", rules.failures(item.value())?);
+            told.insert("details", rules.failures(item.value(), budget)?);
             break;
         }
     }
     Ok(())
 }
 
-fn unsatisfied(schemas: &[Rules], value: RawValue<'_>) -> Result<Vec<Bson>> {
+fn unsatisfied(schemas: &[Rules], value: RawValue<'_>, budget: &DetailBudget) -> Result<Vec<Bson>> {
     let mut parts = Vec::new();
     for (n, rules) in schemas.iter().enumerate() {
         if !rules.hold(value)? {
-            parts.push(rules.failed_part("index", index(n), value)?);
+            parts.push(rules.failed_part("index", index(n), value, budget)?);
         }
     }
     Ok(parts)
 }
 
-fn tell_one_of(schemas: &[Rules], value: RawValue<'_>, told: &mut Document) -> Result<()> {
+fn tell_one_of(
+    schemas: &[Rules],
+    value: RawValue<'_>,
+    told: &mut Document,
+    budget: &DetailBudget,
+) -> Result<()> {
     let mut matching = Vec::new();
     for (n, rules) in schemas.iter().enumerate() {
         if rules.hold(value)? {
@@ -243,7 +273,7 @@ fn tell_one_of(schemas: &[Rules], value: RawValue<'_>, told: &mut Document) -> R
         }
     }
     if matching.is_empty() {
-        told.insert("schemasNotSatisfied", unsatisfied(schemas, value)?);
+        told.insert("schemasNotSatisfied", unsatisfied(schemas, value, budget)?);
     } else {
         told.insert("reason", "more than one subschema matched");
         told.insert("matchingSchemaIndexes", matching);
@@ -252,10 +282,15 @@ fn tell_one_of(schemas: &[Rules], value: RawValue<'_>, told: &mut Document) -> R
 }
 
 fn missing(names: &[String], doc: RawDoc<'_>) -> Vec<String> {
-    names.iter().filter(|name| doc.get(name).is_none()).cloned().collect()
+    let present: HashSet<&str> = doc.iter().map(RawElement::key).collect();
+    names.iter().filter(|name| !present.contains(name.as_str())).cloned().collect()
 }
 
-fn failing_dependencies(list: &[(String, Dependency)], doc: RawDoc<'_>) -> Result<Vec<Bson>> {
+fn failing_dependencies(
+    list: &[(String, Dependency)],
+    doc: RawDoc<'_>,
+    budget: &DetailBudget,
+) -> Result<Vec<Bson>> {
     let mut parts = Vec::new();
     for (name, dependency) in list {
         if doc.get(name).is_none() || dependency.holds(doc)? {
@@ -268,10 +303,10 @@ fn failing_dependencies(list: &[(String, Dependency)], doc: RawDoc<'_>) -> Resul
             }
             Dependency::Rules(rules) => {
                 rules.annotate(&mut part);
-                part.insert("details", rules.failures(RawValue::Document(doc))?);
+                part.insert("details", rules.failures(RawValue::Document(doc), budget)?);
             }
         }
-        parts.push(Bson::Document(part));
+        parts.push(budget.spend(part)?);
     }
     Ok(parts)
 }

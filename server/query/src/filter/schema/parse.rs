@@ -315,8 +315,10 @@ fn pattern_properties(element: RawElement<'_>, _: RawDoc<'_>) -> Result<Test> {
 
 /// A pattern for the names of properties.
 fn name_pattern(source: &str) -> Result<RegexPattern> {
-    RegexPattern::new(source, "")
-        .map_err(|error| CommandError::bad_value(error.message().to_owned()))
+    RegexPattern::new(source, "").map_err(|error| match error.code().number() {
+        51091 => CommandError::bad_value(error.message().to_owned()),
+        _ => error,
+    })
 }
 
 fn additional_properties(element: RawElement<'_>, schema: RawDoc<'_>) -> Result<Test> {

@@ -8,9 +8,10 @@ use super::GroupSpec;
 use super::state::{AccumulatorState, Kept};
 use crate::expression::Evaluated;
 use crate::row::PipelineRow;
+use crate::row::check_row_size;
 use crate::spill::{PartitionWriter, SpillStore, SpilledPartitions};
 use quire_bson::{Bson, DocBuilder, RawDoc, RawElement, ScratchBuffer};
-use quire_errors::{CommandError, Result};
+use quire_errors::Result;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
 
@@ -59,7 +60,7 @@ impl GroupSpill {
                 let argument = argument?;
                 let name = if matches!(argument, Evaluated::Missing) { MISSING } else { THERE };
                 argument.look(|argument| _ = values.append(name, argument));
-                Ok::<_, CommandError>(())
+                check_row_size(values.len())
             })
         })?;
         let ranked_by = &self.ranked_by;

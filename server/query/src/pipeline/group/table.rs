@@ -13,7 +13,7 @@ use super::state::bytes_beside;
 use super::state::{AccumulatorState, Growth, Kept};
 use crate::expression::{Env, Evaluated, Variables};
 use crate::interruption::checkpoint;
-use crate::pipeline::memory::{Full, StageMemory};
+use crate::pipeline::memory::{Full, STAGE_BYTES_MAX, StageMemory};
 use crate::row::PipelineRow;
 use crate::spill::{PartitionWriter, SpilledPartitions};
 use crate::value_key::append_evaluated_key;
@@ -100,6 +100,9 @@ impl GroupTable {
             }
             let Growth(bytes) = state.add(env.root, field.argument.look_up(env)?)?;
             held = held.saturating_add(bytes);
+            if held > STAGE_BYTES_MAX {
+                return Err(self.refusal(spec, Full::Stage));
+            }
         }
         if held == 0 { Ok(()) } else { self.hold(spec, held) }
     }
@@ -133,6 +136,10 @@ impl GroupTable {
         for (argument, state) in arguments.zip(states) {
             let Growth(bytes) = state.add(doc, argument?)?;
             held = held.saturating_add(bytes);
+            // One group must fit into memory, and one document can feed any number of accumulators.
+            if held > STAGE_BYTES_MAX {
+                return Err(self.refusal(spec, Full::Stage));
+            }
         }
         if held == 0 { Ok(()) } else { self.hold(spec, held) }
     }

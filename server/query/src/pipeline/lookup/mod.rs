@@ -42,7 +42,7 @@ use super::gathered_rows::GatheredRows;
 use super::memory::{Full, StageMemory};
 use super::nested_field::set;
 use super::parsed::Pipeline;
-use crate::expression::{Env, Variables, size_of_value};
+use crate::expression::{Env, Variables, collect_values};
 use crate::field_set::{FieldPicker, FieldSet};
 use crate::row::PipelineRow;
 use join::{Join, KeySearch};
@@ -161,8 +161,7 @@ impl Running {
         }
         let env = Env::new(row, &self.outer);
         let values = self.spec.variables.iter().map(|expression| expression.evaluate(env));
-        let values = values.collect::<Result<Vec<_>>>()?;
-        let bytes = values.iter().flatten().map(size_of_value).fold(0, usize::saturating_add);
+        let (values, bytes) = collect_values(values, "$lookup")?;
         Ok(Some((self.outer.with(values), bytes)))
     }
 

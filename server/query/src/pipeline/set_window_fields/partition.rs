@@ -2,7 +2,7 @@
 
 use super::Spec;
 use super::function::WindowFunction;
-use crate::expression::{Env, Value, Variables};
+use crate::expression::{Env, Value, Variables, collect_values};
 use crate::pipeline::flow::{Flow, Output};
 use crate::pipeline::memory::{Full, STAGE_BYTES_MAX, StageMemory};
 use crate::pipeline::partition_sorter::PartitionKeys;
@@ -136,7 +136,7 @@ impl WindowPartition {
             return Ok(None);
         }
         let results = self.functions.iter_mut().map(|function| function.next_result());
-        let results = results.collect::<Result<_>>()?;
+        let (results, _) = collect_values(results, "$setWindowFields")?;
         Ok(self.rows.pop()?.map(|row| (row, results)))
     }
 

@@ -17,6 +17,7 @@ use quire_execution::writes::{
     ends_command,
 };
 use quire_query::Constants;
+use quire_query::expression::collect_values;
 use quire_query::expression::{Env, Variables};
 use quire_query::update::{Update, UpdateOptions};
 use quire_service::command::PrivilegeAction;
@@ -196,13 +197,10 @@ impl Merge {
 
     /// The stages with the values that `doc` gives their variables.
     fn stages_with(&self, doc: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Update> {
-        let (mut names, mut values) = (Vec::new(), Vec::new());
-        for (name, expression) in &self.spec.variables {
-            if let Some(value) = expression.evaluate(Env::of(doc))? {
-                names.push(name);
-                values.push(Some(value));
-            }
-        }
+        let values = self.spec.variables.iter().map(|(_, value)| value.evaluate(Env::of(doc)));
+        let (values, _) = collect_values(values, "$merge")?;
+        let named = self.spec.variables.iter().map(|(name, _)| name).zip(values);
+        let (names, values): (Vec<_>, Vec<_>) = named.filter(|(_, value)| value.is_some()).unzip();
         let variables = Variables::new(values);
         match &self.stages {
             Some(stages) if names.len() == self.spec.variables.len() => {

@@ -1,0 +1,31 @@
+//! The memory limit for explaining a validation failure.
+//!
+//! Each failed clause quotes the value that it examined, so an explanation can be as large as the number
+//! of clauses times the size of the document.
+
+use crate::expression::size_of_value;
+use quire_bson::{Bson, Document};
+use quire_errors::{CommandError, Result};
+use std::cell::Cell;
+
+/// The limit on the decoded parts. A part counts once for each level at which it is nested.
+const BYTES_MAX: usize = 128 << 20;
+
+#[derive(Default)]
+pub(crate) struct DetailBudget(Cell<usize>);
+
+impl DetailBudget {
+    /// Counts a part of the explanation and returns it; fails once the budget is exhausted.
+    pub(super) fn spend(&self, part: Document) -> Result<Bson> {
+        let part = Bson::Document(part);
+        self.0.set(self.0.get().saturating_add(size_of_value(&part)));
+        match self.is_exhausted() {
+            true => Err(CommandError::internal("the explanation is too large")),
+            false => Ok(part),
+        }
+    }
+
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.0.get() > BYTES_MAX
+    }
+}
