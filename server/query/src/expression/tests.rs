@@ -25,7 +25,7 @@ fn constants_of(vocabulary: Vocabulary) -> Arc<Constants> {
         now_millis: 1_700_000_000_000,
         cluster_time: Some((7, 8)),
         variables: [("given", Some(Bson::Int32(42)))].into(),
-        unbound: Vec::new(),
+        unbound: Default::default(),
         nesting: 0,
         inner_stages: 0,
         random: crate::RandomStream::new(1),

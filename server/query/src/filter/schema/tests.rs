@@ -240,7 +240,7 @@ fn failures_name_the_broken_rules() {
         "additionalProperties": false,
     };
     let doc = DocBuf::from(&doc! {"age": 7, "tags": ["x", 1], "zip": 1});
-    let details = parse(&schema).unwrap().details(doc.as_raw()).unwrap();
+    let details = parse(&schema).unwrap().details(doc.as_raw(), &Default::default()).unwrap();
     let expected = doc! {
         "operatorName": "$jsonSchema",
         "title": "person",
