@@ -4,8 +4,8 @@
 //! All of these can be far larger than the request, so they are charged to the server's memory limit.
 
 use crate::interruption::request_charge;
-use quire_bson::RawDoc;
 use quire_bson::validate::BYTES_MAX;
+use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
 use quire_memory::MemoryCharge;
 use std::sync::Arc;
@@ -20,6 +20,9 @@ const SHORT_SPEC_BYTES: usize = 16 << 10;
 const ITEM_BYTES: usize = 48;
 const FIELD_BYTES: usize = 192;
 const COMPONENT_BYTES: usize = 384;
+
+/// The peak for one condition of a filter while its conjunction is sorted, as measured.
+const CONDITION_BYTES: usize = 768;
 
 /// A charge on the budget of the current request, released when the last clone is dropped.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +42,16 @@ impl WorkingMemory {
             true => Ok(WorkingMemory::default()),
             false => WorkingMemory::of(tree_bytes(spec, FIELD_BYTES, levels)),
         }
+    }
+
+    /// Like [`WorkingMemory::for_parsing`] for a filter, whose conditions are much larger than other nodes.
+    #[inline]
+    pub(crate) fn for_filter(filter: RawDoc<'_>) -> Result<WorkingMemory> {
+        if filter.as_bytes().len() <= SHORT_SPEC_BYTES {
+            return Ok(WorkingMemory::default());
+        }
+        let operands = tree_bytes(filter, FIELD_BYTES, usize::MAX);
+        WorkingMemory::of(conditions(filter) * CONDITION_BYTES + operands)
     }
 
     /// Charges the estimated size of a decoded document or array, if it is larger than a stored one can be.
@@ -67,6 +80,16 @@ impl WorkingMemory {
             None => Ok(()),
         }
     }
+}
+
+fn conditions(filter: RawDoc<'_>) -> usize {
+    let counts = filter.iter().map(|element| match (element.key(), element.value()) {
+        ("$and" | "$or" | "$nor", RawValue::Array(branches)) => {
+            branches.iter().filter_map(|branch| branch.value().as_document()).map(conditions).sum()
+        }
+        _ => 1,
+    });
+    counts.sum()
 }
 
 fn tree_bytes(spec: RawDoc<'_>, element_bytes: usize, levels: usize) -> usize {

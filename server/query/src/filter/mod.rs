@@ -197,7 +197,7 @@ fn has_encryption_schema(node: &FilterNode) -> bool {
 }
 
 fn parse_root(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Result<FilterNode> {
-    let _memory = WorkingMemory::for_parsing(filter, usize::MAX)?;
+    let _memory = WorkingMemory::for_filter(filter)?;
     parse::document(filter, context)
 }
 
