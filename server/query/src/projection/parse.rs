@@ -14,9 +14,6 @@ use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// How deep the logical operators of a filter are searched.
-const DEPTH_MAX: usize = 200;
-
 pub(super) fn projection(
     spec: RawDoc<'_>,
     filter: Option<RawDoc<'_>>,
