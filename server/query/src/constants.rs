@@ -86,9 +86,9 @@ impl Constants {
     pub(crate) fn for_view_definition(&self) -> Constants {
         Constants {
             origin: StageOrigin { is_view_definition: true },
-            variables: Vec::new(),
+            variables: VariableScope::default(),
             // The slots remain, because the view's own variables are numbered after them.
-            unbound: vec![String::new(); self.unbound.len()],
+            unbound: self.unbound.without_names(),
             ..self.clone()
         }
     }

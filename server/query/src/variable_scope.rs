@@ -40,6 +40,12 @@ impl<T> VariableScope<T> {
 }
 
 impl VariableScope<usize> {
+    /// Returns a scope in which no name is visible, and whose next slot follows the slots of this one.
+    pub(crate) fn without_names(&self) -> Self {
+        let (values, outer) = (HashMap::new(), VariableScope::default());
+        VariableScope(Some(Arc::new(Bindings { values, count: self.count(), outer })))
+    }
+
     /// Returns this scope with each name bound to the next slot number.
     #[must_use]
     pub fn with_slots(&self, names: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
