@@ -69,8 +69,9 @@ class ObservedServer:
 
     def restart(self) -> None:
         """Kills the process, so that the next start replays the log."""
-        self.process.kill()
+        # Closing the client of a dead server would wait for the server selection timeout.
         self.client.close()
+        self.process.kill()
         self._start()
 
     def ensure_running(self) -> None:
