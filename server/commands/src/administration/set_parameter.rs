@@ -73,7 +73,12 @@ fn set(context: &Context<'_>, name: &str, value: Bson) -> Result<Option<Bson>> {
     }
     let (was, warning) = server.parameters.set(name, value);
     if let Some(levels) = levels {
-        levels.apply(server.host.as_ref());
+        for (path, level) in levels.iter() {
+            match level {
+                Some(level) if path.is_empty() => server.host.set_log_verbosity(level),
+                _ => server.host.set_component_verbosity(path, level),
+            }
+        }
     }
     let old = was.as_ref().map(Bson::to_string);
     tracing::info!(

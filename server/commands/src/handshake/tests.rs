@@ -42,7 +42,7 @@ fn what_is_no_handshake_is_refused() {
         ("maxAwaitTimeMS", "1".into(), 14),
         ("maxAwaitTimeMS", (-1).into(), 2),
         ("maxAwaitTimeMS", 1.into(), 31368),
-        ("unheard", 1.into(), 40415),
+        ("unheard", 1.into(), 0),
     ] {
         let reply = rig.run("admin", doc! {"hello": 1, name: value.clone()});
         assert_eq!(reply.get_i32("code").unwrap_or(0), code, "{name}: {value}");

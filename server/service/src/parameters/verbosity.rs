@@ -4,7 +4,6 @@
 //! value with two names.
 
 use super::table::{SettingRefused, whole_number};
-use crate::host::Host;
 use quire_bson::{Bson, Document, doc};
 use std::collections::BTreeMap;
 
@@ -155,15 +154,9 @@ impl Levels {
         Some(Levels(levels))
     }
 
-    /// Tells the log.
-    pub fn apply(&self, host: &dyn Host) {
-        for (path, level) in &self.0 {
-            let level = u8::try_from(*level).ok();
-            match level {
-                Some(level) if path.is_empty() => host.set_log_verbosity(level),
-                _ => host.set_component_verbosity(path, level),
-            }
-        }
+    /// Each component's path, empty for the whole log, and its level, `None` for that of its parent.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, Option<u8>)> {
+        self.0.iter().map(|(path, level)| (path.as_str(), u8::try_from(*level).ok()))
     }
 }
 
