@@ -5,6 +5,7 @@
 
 mod capped_copy;
 mod clone_as_capped;
+mod cluster_catalog;
 mod coll_mod;
 mod coll_stats;
 mod collection_usage;
@@ -34,6 +35,7 @@ mod validate;
 mod validate_metadata;
 mod view_definition;
 
+pub use cluster_catalog::stage as cluster_catalog_stage;
 pub use coll_stats::{append_oplog_stats, stage as coll_stats_stage};
 pub(crate) use compact::free_space_target;
 pub use create::create_as;

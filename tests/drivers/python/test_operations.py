@@ -259,3 +259,11 @@ def test_diagnostic_commands_accept_what_mongod_accepts(client: Client, collecti
     client.admin.command("hello", fieldOfANewerDriver=1)
     assert collection.name in collection.database.command("dbhash")["collections"]
     assert len(list(collection.aggregate([{"$collStats": {"storageStats": {"unknown": 1}}}]))) == 1
+
+
+def test_cluster_catalog_lists_one_database_or_all(client: Client, collection: Things) -> None:
+    collection.insert_one({})
+    pipeline = [{"$listClusterCatalog": {}}, {"$match": {"db": collection.database.name}}]
+    for database in collection.database, client.admin:
+        (entry,) = database.aggregate(pipeline)
+        assert (entry["ns"], entry["type"], entry["sharded"]) == (collection.full_name, "collection", False)

@@ -2,6 +2,7 @@
 
 use super::listed;
 use quire_bson::{DocBuf, RawValue};
+use quire_documents::Catalog;
 use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_service::access::limits_of;
@@ -48,12 +49,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         None => Filter::everything(),
     };
     let catalog = context.group().documents.catalog();
-    let persona = context.server.facts.persona;
-    let collections = catalog.collections_of(context.database());
-    let stored = collections.flat_map(|collection| {
-        let shown = listed::collection(persona, collection, name_only);
-        std::iter::once(shown).chain(listed::buckets(collection, name_only))
-    });
     let mut documents: Vec<DocBuf> = Vec::new();
     let limits = limits_of(context)?.filter(|_| only_authorized);
     let is_reached = |shown: &DocBuf| {
@@ -61,11 +56,32 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         let target = AccessTarget::collection(context.database(), name);
         limits.as_ref().is_none_or(|limits| limits.privileges.reach(&target))
     };
-    for shown in stored.chain(computed::listed(context, name_only)).filter(is_reached) {
+    for shown in
+        entries(context, &catalog, context.database(), name_only).into_iter().filter(is_reached)
+    {
         if filter.matches(shown.as_raw())? {
             documents.push(shown);
         }
     }
     let namespace = format!("{}.$cmd.listCollections", context.database());
     first_batch::answer(context, namespace, documents, batch_size)
+}
+
+/// The entries of a database. Computed collections are included for the request's own database only.
+pub(super) fn entries(
+    context: &Context<'_>,
+    catalog: &Catalog,
+    database: &str,
+    name_only: bool,
+) -> Vec<DocBuf> {
+    let persona = context.server.facts.persona;
+    let mut entries = Vec::new();
+    for collection in catalog.collections_of(database) {
+        entries.push(listed::collection(persona, collection, name_only));
+        entries.extend(listed::buckets(collection, name_only));
+    }
+    if database == context.database() {
+        entries.extend(computed::listed(context, name_only));
+    }
+    entries
 }

@@ -139,7 +139,7 @@ const STAGES: &[StageEntry] = &[
     },
     sink("$merge"),
     sink("$out"),
-    unstable(absent("$listClusterCatalog", StagePosition::First)),
+    unstable(source("$listClusterCatalog")),
     unstable(absent("$listSampledQueries", StagePosition::First)),
     searching("$listSearchIndexes"),
     searching("$search"),

@@ -54,6 +54,7 @@ const SOURCES: &[(&str, About, Documents)] = &[
     ("$currentOp", About::Database, current_operations),
     ("$documents", About::Database, documents),
     ("$indexStats", About::Collection(PrivilegeAction::IndexStats), index_stats),
+    ("$listClusterCatalog", About::Database, cluster_catalog),
     ("$listLocalSessions", About::Database, sessions),
     ("$planCacheStats", About::Collection(PrivilegeAction::PlanCacheRead), plan_cache_stats),
     ("$querySettings", About::Database, query_settings),
@@ -252,6 +253,10 @@ fn current_operations(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     }
     let shown = current_op::CurrentOpFilter::parse(reading.source.options())?;
     current_op::documents(reading.context, shown)
+}
+
+fn cluster_catalog(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
+    crate::catalog::cluster_catalog_stage(reading.context, reading.source.options())
 }
 
 fn sessions(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {

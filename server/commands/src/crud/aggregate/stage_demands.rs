@@ -113,6 +113,8 @@ fn demand_stage(
         if fields.get("allUsers").is_some_and(is_true) || fields.get("users").is_some() {
             demands.add(AccessTarget::Cluster, &[action]);
         }
+    } else if name == "$listClusterCatalog" && asked.database() != "admin" {
+        demands.add(AccessTarget::database(asked.database()), &[PrivilegeAction::ListCollections]);
     } else if let Some(action) = find(OF_OPERATORS) {
         // Who may only know how queries look does not hear the names of what is kept here.
         let disguise = fields.get("transformIdentifiers").and_then(RawValue::as_document);

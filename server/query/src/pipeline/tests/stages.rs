@@ -15,9 +15,9 @@ fn a_pipeline_is_an_array_of_known_stages() {
             "A pipeline stage specification object must contain exactly one field.",
         ),
         (
-            doc! { "$listClusterCatalog": {} },
+            doc! { "$listSampledQueries": {} },
             115,
-            "The aggregation stage $listClusterCatalog is not supported by this server yet",
+            "The aggregation stage $listSampledQueries is not supported by this server yet",
         ),
     ]);
     let holder = DocBuf::from(&doc! { "p": [1] });
