@@ -47,6 +47,8 @@ ANSWERS ?= $(wildcard ../shared/conformance/answers)
 SUITES := python older_python node unified unified_timeouts mongosh django django_atomic beanie parse socketio \
 	anywhere packages harnesses projects readme security scaling recovery differential
 FUZZ_SECONDS ?= 60
+# For each time-limited part of `make test-long`.
+LONG_SECONDS ?= 600
 # For `make sim`: how long, or a seed to run again with a line for everything that happens.
 SIM_SECONDS ?= 60
 SEED ?=
@@ -70,12 +72,13 @@ BENCH_ARGS ?=
 
 .PHONY: help try run build install uninstall test test-rust test-drivers bench bench-compare chaos failover sim \
 	lint fmt fuzz kill-loop idle-connections prepare prepare-test test-deploy image image-mongosh packages \
-	hot-functions pgo test-secured-node test-answers
+	hot-functions pgo test-long test-secured-node test-answers
 
 help:
 	@echo "make try     build in minutes, and start the server on 127.0.0.1:27017 with its data in memory"
 	@echo "make run     build, and start the server on 127.0.0.1:27017 with its data in $(DATA)"
 	@echo "make test    build, and run every test, stock drivers included"
+	@echo "make test-long    fresh seeds, requests at the size limit, and chaos with users and TLS"
 	@echo "make build   build the server as it ships"
 	@echo "make install    put it on the path, as $(PREFIX)/bin/quired; make uninstall takes it away"
 	@echo "make bench   measure the server beside its yardsticks; WORKLOAD=find-by-id for one workload"
@@ -149,6 +152,13 @@ idle-connections: build
 
 test-drivers: build prepare-test
 	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(SUITES:%=suite-%) test-secured-node test-answers
+
+# Fresh seeds for the comparison with mongod and the search for secrets, requests at full size, and secured chaos.
+test-long: build prepare-test
+	QUIRE_FUZZ_SECONDS=$(LONG_SECONDS) tests/drivers/run differential
+	SECURITY_SEED=$$RANDOM tests/drivers/run security
+	QUIRE_LONG=1 tests/drivers/run scaling
+	$(MAKE) chaos SECURED=yes CHAOS_SECONDS=$(LONG_SECONDS)
 
 suite-%:
 	tests/drivers/run $*
