@@ -12,6 +12,9 @@ use std::collections::BTreeSet;
 /// No index covers more fields, and each costs a pass over the filter and the projection.
 const FIELDS_MAX: usize = 64;
 
+/// Each path below a field repeats the field's name. Above this total, the whole field counts as needed.
+const REPEATED_BYTES_MAX: usize = 64 << 10;
+
 /// Paths with all that is looked at: fields at the top of documents, or of those only what is in them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NeededFields {
@@ -38,7 +41,9 @@ impl NeededFields {
             let mut inner = if shown.contains(&name) { below(&name) } else { FieldSet::NONE };
             inner.extend(&filter.reads_below(&name));
             match inner {
-                FieldSet::Of(inner) if !inner.is_empty() => {
+                FieldSet::Of(inner)
+                    if !inner.is_empty() && name.len() <= REPEATED_BYTES_MAX / inner.len() =>
+                {
                     paths.extend(
                         inner.iter().map(|inner| format!("{name}.{inner}").into_boxed_str()),
                     );

@@ -104,8 +104,9 @@ pub fn candidates(
 /// The `$or`s of a conjunction that are planned as unions.
 const UNIONS_MAX: usize = 16;
 
-/// Each branch of a union repeats the bounds of the enclosing conjunction. A larger union is not planned.
-const UNION_INTERVALS_MAX: usize = 1_000_000;
+/// Each branch of a union repeats the bounds of the enclosing conjunction, and each merged scan repeats those of
+/// the other fields. A plan whose bounds would take more memory is not considered.
+const BOUNDS_BYTES_MAX: usize = 96 << 20;
 
 impl<'q> Question<'q> {
     fn new(
@@ -256,7 +257,11 @@ impl<'q> Question<'q> {
         let ends_in_id = self.natural_by_id;
         let manners =
             (0..=scan.equal_fields).map(|apart| Manner { ends_in_id, apart, among_others });
-        let mut few = manners.take_while(|manner| scan.points_of(manner.apart) <= SCANS_MAX);
+        let bytes = || scan.bounds.iter().map(|bounds| bounds.bytes()).sum::<usize>();
+        let mut few = manners.take_while(|manner| {
+            let scans = scan.points_of(manner.apart);
+            scans <= 1 || scans <= SCANS_MAX && bytes() <= BOUNDS_BYTES_MAX / scans
+        });
         few.find_map(|manner| Some((manner.apart, self.direction(scan, index, manner)?)))
     }
 
@@ -343,15 +348,15 @@ impl<'q> Question<'q> {
         let numbers = self.numbers.filter(|_| branches.len() <= MEASURED_BRANCHES_MAX);
         // What several scans find is told apart by its rows.
         let unsorted = Question { sort: &[], wanted: None, needed: None, numbers, ..self };
-        let (mut ways, mut intervals) = (Vec::with_capacity(branches.len()), 0);
+        let (mut ways, mut bytes) = (Vec::with_capacity(branches.len()), 0);
         for branch in branches {
             checkpoint()?;
             let way = unsorted.best(&conditions.with_branch(branch))?;
             if !way.rank.is_bounded() {
                 return Ok(None);
             }
-            intervals += way.intervals();
-            if intervals > UNION_INTERVALS_MAX {
+            bytes += way.bounds_bytes();
+            if bytes > BOUNDS_BYTES_MAX {
                 return Ok(None);
             }
             match way.target {
@@ -384,12 +389,16 @@ impl<'q> Question<'q> {
             return Ok(None);
         }
         let mut ways: Vec<QueryWay<'q>> = Vec::with_capacity(branches.len());
-        let mut scans = 0_usize;
+        let (mut scans, mut bytes) = (0_usize, 0_usize);
         for branch in branches {
             checkpoint()?;
             let found = self.sorted_branch(&conditions.with_branch(branch), ways.first());
             let Some((way, points)) = found else { return Ok(None) };
             scans = scans.saturating_add(points);
+            bytes = bytes.saturating_add(way.bounds_bytes().saturating_mul(points));
+            if bytes > BOUNDS_BYTES_MAX {
+                return Ok(None);
+            }
             ways.push(way);
         }
         let backwards = ways.first().is_some_and(|way| way.backwards);

@@ -107,6 +107,12 @@ impl Intervals {
         self.list.len()
     }
 
+    /// The approximate memory that a copy takes.
+    pub(crate) fn bytes(&self) -> usize {
+        let values = self.list.iter().map(|one| one.low.bytes().len() + one.high.bytes().len());
+        values.sum::<usize>() + self.list.len() * size_of::<Interval>()
+    }
+
     pub(crate) fn is_all(&self) -> bool {
         let is_all = |one: &Interval| {
             matches!(one.low.value(), RawValue::MinKey)

@@ -12,6 +12,10 @@ use std::ops::Bound;
 /// left to the filter. One list alone may be longer.
 const COMBINATIONS_MAX: usize = 4096;
 
+/// Each range repeats the values of the fields before its last one. A field that would add more repeated bytes
+/// than this is left to the filter.
+const REPEATED_BYTES_MAX: usize = 64 << 20;
+
 /// The ranges of an index scan, in key order, that visit every key within the bounds of all fields.
 pub(crate) fn of_fields<'a>(
     fields: impl IntoIterator<Item = (FieldOrder, &'a Intervals)>,
@@ -36,12 +40,19 @@ pub(crate) fn of_fields<'a>(
 
 /// How many of the fields bound the ranges. The others are left to the filter.
 pub(crate) fn fields_kept<'a>(bounds: impl IntoIterator<Item = &'a Intervals>) -> usize {
-    let (mut kept, mut prefixes) = (0, 1_usize);
+    let (mut kept, mut prefixes, mut prefix_bytes) = (0, 1_usize, 0_usize);
     for intervals in bounds {
         let combined = prefixes.saturating_mul(intervals.len());
         if intervals.is_all() || prefixes > 1 && combined > COMBINATIONS_MAX {
             break;
         }
+        let bytes = intervals.bytes();
+        let repeated = prefix_bytes.saturating_mul(intervals.len().saturating_sub(1));
+        let repeated = repeated.saturating_add(bytes.saturating_mul(prefixes.saturating_sub(1)));
+        if repeated > REPEATED_BYTES_MAX {
+            break;
+        }
+        prefix_bytes += repeated + bytes;
         kept += 1;
         if !intervals.is_points() {
             break;

@@ -93,15 +93,15 @@ pub(super) static ROWS: LazyLock<IndexDescription> = LazyLock::new(|| IndexDescr
 });
 
 impl<'i> QueryWay<'i> {
-    /// The number of intervals in the bounds of all its scans.
-    pub(super) fn intervals(&self) -> usize {
+    /// The approximate memory that the bounds of all its scans take.
+    pub(super) fn bounds_bytes(&self) -> usize {
         match &self.target {
             Target::Nothing => 0,
             Target::Rows { scan, .. } | Target::Index { scan, .. } => {
-                scan.bounds.iter().map(|bounds| bounds.len()).sum()
+                scan.bounds.iter().map(|bounds| bounds.bytes()).sum()
             }
             Target::Union(ways) | Target::SortedUnion(ways) | Target::Intersection(ways) => {
-                ways.iter().map(QueryWay::intervals).sum()
+                ways.iter().map(QueryWay::bounds_bytes).sum()
             }
         }
     }

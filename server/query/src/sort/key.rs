@@ -5,6 +5,7 @@
 
 use super::{SortPattern, SortSource};
 use crate::field_path::array_index;
+use crate::interruption::checkpoint;
 use crate::row::PipelineRow;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
@@ -135,6 +136,7 @@ fn expand<'a>(cursors: &[Cursor<'a, '_>], best: &mut Best<'_, 'a>) -> Result<()>
     }
     let mut chosen = Vec::with_capacity(cursors.len());
     for element in array {
+        checkpoint()?;
         chosen.clear();
         let value = Some(element.value());
         chosen.extend(cursors.iter().map(|cursor| choose(*cursor, value)));

@@ -177,6 +177,7 @@ impl UpdateRun<'_> {
         let Some(at) = fields.position(name) else {
             return Ok(match self.made(plan)? {
                 Some(value) => {
+                    self.note_given(|| name.len())?;
                     fields.push(TreeField { name: Cow::Owned(name.to_owned()), value });
                     OperatorChange::Changed
                 }
@@ -248,6 +249,7 @@ impl UpdateRun<'_> {
                 let mut made = Vec::new();
                 for (name, child) in self.children(fields)? {
                     if let Some(value) = self.at(&name, |run| run.made(&child))? {
+                        self.note_given(|| name.len())?;
                         made.push(TreeField { name: Cow::Owned(name.into_owned()), value });
                     }
                 }
