@@ -6,6 +6,8 @@
 
 mod code;
 mod command_error;
+mod detail_budget;
 
 pub use code::Code;
 pub use command_error::{CommandError, Result};
+pub use detail_budget::ErrorDetailBudget;

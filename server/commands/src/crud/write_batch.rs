@@ -7,7 +7,7 @@
 use super::write_reply::append_write_errors;
 use quire_bson::DocBuilder;
 use quire_documents::StatementResult;
-use quire_errors::{CommandError, Result};
+use quire_errors::{CommandError, ErrorDetailBudget, Result};
 use quire_execution::writes::{CommitBacklog, Show, WriteContext, ends_command};
 use quire_service::labels::ends_transaction;
 use quire_service::retrying::{self, Retryable, SettledCommand};
@@ -20,6 +20,7 @@ pub struct StatementBatch<'a, 'c> {
     backlog: CommitBacklog,
     ordered: bool,
     errors: Vec<(usize, CommandError)>,
+    details: ErrorDetailBudget,
     /// The positions of statements that an earlier attempt has carried out.
     retried: Vec<usize>,
 }
@@ -39,7 +40,8 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
     ) -> Result<StatementBatch<'a, 'c>> {
         let retryable = retrying::check_out(context, statements).await?;
         let (backlog, errors, retried) = (CommitBacklog::default(), Vec::new(), Vec::new());
-        Ok(StatementBatch { context, retryable, backlog, ordered, errors, retried })
+        let details = ErrorDetailBudget::default();
+        Ok(StatementBatch { context, retryable, backlog, ordered, errors, details, retried })
     }
 
     /// Comes to the statement at a position. Gives what an earlier attempt of the command did there, as
@@ -78,7 +80,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
     /// Notes that a statement failed; fails itself when that is no statement's fault.
     pub fn failed(&mut self, position: usize, error: CommandError) -> Result<()> {
         let error = self.own_failure(error)?;
-        self.errors.push((position, error));
+        self.errors.push((position, self.details.limit(error)));
         Ok(())
     }
 

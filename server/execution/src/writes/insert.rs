@@ -11,7 +11,7 @@ use crate::{ChangeVerdict, DocumentRules, RowChange, rules_of};
 use quire_bson::validate::{STORED_LEVELS_MAX, USER_BYTES_MAX, is_nested_deeper_than};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_documents::Collection;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{Code, CommandError, ErrorDetailBudget, Result};
 use quire_query::interruption::checkpoint;
 use quire_query::update::{check_id, fill_timestamps};
 use std::sync::Arc;
@@ -68,7 +68,8 @@ async fn insert_all(
     options: InsertOptions,
 ) -> Result<InsertOutcome> {
     let (batch, done) = (Batch::default(), InsertOutcome::default());
-    let mut inserting = Inserting { writer, options, batch, goes_on: false, done };
+    let details = ErrorDetailBudget::default();
+    let mut inserting = Inserting { writer, options, batch, goes_on: false, done, details };
     for (position, doc) in documents.iter().enumerate() {
         checkpoint()?;
         if inserting.was_inserted(position)? {
@@ -129,6 +130,7 @@ struct Inserting<'a, 'w> {
     /// The batch belongs to the commit of the one before it.
     goes_on: bool,
     done: InsertOutcome,
+    details: ErrorDetailBudget,
 }
 
 impl Inserting<'_, '_> {
@@ -158,8 +160,9 @@ impl Inserting<'_, '_> {
             Err(error) => {
                 // It would be the same for each of them.
                 let failed = if self.options.ordered { 1 } else { rest.len() };
-                let errors = rest.iter().take(failed);
-                self.done.errors.extend(errors.map(|(position, _)| (*position, error.clone())));
+                for (position, _) in rest.iter().take(failed) {
+                    self.done.errors.push((*position, self.details.limit(error.clone())));
+                }
                 Ok(())
             }
         }
@@ -183,7 +186,7 @@ impl Inserting<'_, '_> {
                     }
                     Err(error) if ends_command(&error) => return Err(error),
                     Err(error) => {
-                        errors.push((*position, error));
+                        errors.push((*position, self.details.limit(error)));
                         if self.options.ordered {
                             break;
                         }
@@ -236,7 +239,7 @@ impl Inserting<'_, '_> {
             match verdict {
                 ChangeVerdict::Accepted => self.done.count += 1,
                 ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
-                    self.done.errors.push((position, error));
+                    self.done.errors.push((position, self.details.limit(error)));
                 }
                 // An insert saw no row that could be stale; what is skipped follows an error.
                 ChangeVerdict::Stale | ChangeVerdict::Skipped => {}
