@@ -16,6 +16,7 @@ pub use cutting::EntrySizes;
 use super::claims::TransactionId;
 use super::unique::{self, PreparedChange};
 use super::{ChangeVerdict, ConcurrencyControl, Lookup, RowChange, arrivals};
+use crate::creation::check_catalog_change;
 use crate::known::rules_of;
 use crate::local_failure;
 use quire_documents::{
@@ -205,6 +206,7 @@ impl Transaction {
 
     /// Makes collections and indexes, with ids from [`ConcurrencyControl::reserve_ids`].
     pub fn make(&mut self, effects: Vec<Effect>) -> Result<()> {
+        check_catalog_change(self.catalog(), &effects)?;
         self.make_rows()?;
         self.state.apply(&effects).map_err(local_failure)?;
         self.note_bytes(&effects);

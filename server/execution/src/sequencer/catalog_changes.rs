@@ -7,9 +7,10 @@ use super::refusal::lost;
 use super::{ProposalPace, Sequencer};
 use crate::commit_deadline::CommitDeadline;
 use crate::concurrency::BatchRefusal;
+use crate::creation::check_catalog_change;
 use quire_consensus::{Membership, Submitted, Ticket};
 use quire_documents::{Catalog, CollectionId, Effect, IndexId};
-use quire_errors::{CommandError, Result};
+use quire_errors::Result;
 use quire_log::Timestamp;
 use quire_query::interruption::supervised;
 
@@ -82,10 +83,7 @@ impl Sequencer {
         if effects.is_empty() {
             return Ok((None, value));
         }
-        // A committed effect that does not fit would stop every member.
-        catalog.check(&effects).map_err(|error| {
-            CommandError::internal(format!("the planned catalogue change is invalid: {error}"))
-        })?;
+        check_catalog_change(&catalog, &effects)?;
         state.control.check_unclaimed_by_rows(&effects)?;
         let mut entry = state.control.plan(&catalog, effects, self.clock.now_millis());
         let submitted = self.propose(&mut state.control, &mut entry, None, ProposalPace::AtOnce)?;

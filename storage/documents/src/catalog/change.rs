@@ -11,6 +11,7 @@ use super::{
 use crate::effect::Effect;
 use crate::layers::{KeyLayer, Layers};
 use crate::{CollectionCounts, CollectionId, IndexId};
+use quire_bson::validate::BYTES_MAX;
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::{IndexKind, IndexSpec};
 use std::collections::BTreeSet;
@@ -32,6 +33,11 @@ pub enum CatalogError {
     Arrivals,
     #[error("no state was saved under this name")]
     NoState,
+    /// Only [`Catalog::check`] reports this.
+    #[error(
+        "the options and index specifications of a collection may take at most 16 MiB together"
+    )]
+    TooLarge,
 }
 
 impl Catalog {
@@ -47,8 +53,23 @@ impl Catalog {
             }
             Effect::ForkCollection(forked) => copy.fork(forked).map(drop),
             Effect::ForgetState { name } => copy.forget_state(name),
+            Effect::CreateIndex { collection: id, .. }
+            | Effect::ModifyIndex { collection: id, .. }
+            | Effect::ModifyCollection { id, .. } => {
+                copy.change(effect)?;
+                copy.check_record_size(*id)
+            }
             effect => copy.change(effect),
         })
+    }
+
+    /// Bounds the cost of applying an entry: each change to a collection, even a new multikey flag, rewrites its
+    /// whole catalogue record.
+    fn check_record_size(&self, id: CollectionId) -> Result<(), CatalogError> {
+        let collection = self.collection(id).ok_or(CatalogError::NoCollection)?;
+        let specs = collection.indexes.iter().map(|index| index.spec.document.as_bytes().len());
+        let bytes = specs.sum::<usize>() + collection.options.as_bytes().len();
+        if bytes <= BYTES_MAX { Ok(()) } else { Err(CatalogError::TooLarge) }
     }
 
     /// Makes the change of an effect; effects on rows and sessions change nothing.

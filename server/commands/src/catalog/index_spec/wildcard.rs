@@ -5,11 +5,16 @@ use super::options::is_true;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_query::Constants;
+use quire_query::interruption::checkpoint;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_service::arguments::{integer, number};
 use std::sync::Arc;
 
 const EVERYTHING: &str = "$**";
+
+/// Every member keeps the full path of each field of a projection in memory. This bounds the bytes that nested
+/// fields repeat from the names above them.
+const REPEATED_BYTES_MAX: usize = 1 << 20;
 
 /// The field of a key pattern that means many, unless it is of another kind of index.
 pub fn wildcard(key: RawDoc<'_>) -> Option<&str> {
@@ -67,6 +72,11 @@ fn unsupported(option: &str) -> CommandError {
 fn check_projection(projection: RawDoc<'_>, constants: &Arc<Constants>) -> Result<()> {
     Projection::parse(projection, None, constants, ProjectionMode::Aggregate)
         .map_err(|error| error.context("Failed to parse projection: wildcardProjection"))?;
+    if repeated_bytes(projection, 0) > REPEATED_BYTES_MAX {
+        return Err(cannot_create(
+            "the nested paths of the wildcardProjection take more than 1 MiB when written in full",
+        ));
+    }
     match has_flags_only(projection) {
         true => Ok(()),
         false => Err(CommandError::location(
@@ -74,6 +84,14 @@ fn check_projection(projection: RawDoc<'_>, constants: &Arc<Constants>) -> Resul
             "a wildcardProjection tells which fields are in the index, and computes none",
         )),
     }
+}
+
+fn repeated_bytes(projection: RawDoc<'_>, prefix: usize) -> usize {
+    let sizes = projection.iter().map(|field| match field.value() {
+        RawValue::Document(below) => repeated_bytes(below, prefix + field.key().len() + 1),
+        _ => prefix,
+    });
+    sizes.fold(0, usize::saturating_add)
 }
 
 fn has_flags_only(projection: RawDoc<'_>) -> bool {
@@ -123,6 +141,7 @@ fn check_apart(projection: RawDoc<'_>, others: &[&str]) -> Result<()> {
 fn sides(projection: RawDoc<'_>) -> Result<(Vec<&str>, Vec<&str>)> {
     let (mut shown, mut hidden): (Vec<&str>, Vec<&str>) = (Vec::new(), Vec::new());
     for field in projection {
+        checkpoint()?;
         let side = if is_shown(field.value()) { &mut shown } else { &mut hidden };
         if let Some(other) = side.iter().find(|other| overlap(field.key(), other)) {
             return Err(CommandError::location(
