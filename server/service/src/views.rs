@@ -254,7 +254,18 @@ impl Resolved {
         let mut definition = ArrayBuilder::detached();
         self.view_stages().for_each(|stage| _ = definition.push(stage));
         let definition = definition.finish();
-        Pipeline::parse_behind_view(definition.as_raw(), self.hides_source, stages, constants)
+        let (mut starts, mut next) = (Vec::new(), 0_usize);
+        for pipeline in self.pipelines() {
+            starts.push(next);
+            next = next.saturating_add(pipeline.iter().count());
+        }
+        Pipeline::parse_behind_view(
+            definition.as_raw(),
+            &starts,
+            self.hides_source,
+            stages,
+            constants,
+        )
     }
 }
 

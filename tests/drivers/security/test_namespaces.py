@@ -90,6 +90,21 @@ def test_a_filter_is_not_evaluated_on_documents_that_a_view_hides(deployment: De
                 assert not deployment.secrets_in(run(app, command)), command
 
 
+@pytest.mark.parametrize(
+    ("view", "stages"),
+    [
+        ("filtered_late", [{"$match": {"$expr": {"$toInt": "$value"}}}]),
+        ("sorted", [{"$set": {"key": {"$meta": "sortKey"}}}]),
+        ("projected", [{"$match": {"n": {"$gte": 0}}}, {"$set": {"key": {"$meta": "indexKey"}}}]),
+    ],
+)
+def test_a_view_on_a_view_does_not_reveal_its_source(deployment: Deployment, view: str, stages: list[Document]) -> None:
+    app = deployment.client("tenant").app
+    app.command("create", "own_view", viewOn=view, pipeline=stages)
+    for command in ({"find": "own_view"}, aggregate(1, ONE, through("$lookup", "own_view"))):
+        assert not deployment.secrets_in(run(app, command)), command
+
+
 def test_other_conditions_on_a_view_still_use_an_index(deployment: Deployment) -> None:
     app, query = deployment.client("tenant").app, {"n": 3, "$expr": {"$eq": ["$value", "shown"]}}
     assert [row["_id"] for row in app.filtered_late.find(query)] == [3]

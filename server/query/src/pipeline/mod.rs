@@ -101,9 +101,10 @@ impl Pipeline {
 
     /// Parses a view's `definition`, followed by the client's `stages`. With `hides_source`, the client's stages get
     /// neither index keys nor the view's sort keys, which may hold fields that the view removes, and they run behind a
-    /// security barrier.
+    /// security barrier. The same holds between stacked views, which begin at the positions `starts` of `definition`.
     pub fn parse_behind_view(
         definition: RawDoc<'_>,
+        starts: &[usize],
         hides_source: bool,
         stages: RawDoc<'_>,
         constants: &Arc<Constants>,
@@ -113,7 +114,8 @@ impl Pipeline {
             view.details.remove(RowDetail::IndexKey);
             view.details.remove(RowDetail::SortKey);
         }
-        let prefix = parse::ViewPrefix { stages: definition, constants: &view, hides_source };
+        let prefix =
+            parse::ViewPrefix { stages: definition, starts, constants: &view, hides_source };
         parse::behind_view(Some(prefix), stages, constants)
     }
 

@@ -24,6 +24,8 @@ pub(super) const STAGES_MAX: usize = 1000;
 #[derive(Clone, Copy)]
 pub(super) struct ViewPrefix<'a> {
     pub(super) stages: RawDoc<'a>,
+    /// The positions in `stages` at which each of several stacked views starts.
+    pub(super) starts: &'a [usize],
     pub(super) constants: &'a Arc<Constants>,
     pub(super) hides_source: bool,
 }
@@ -43,6 +45,8 @@ pub(super) fn behind_view(
     let count = view_count.saturating_add(stages.count());
     // How many of the parsed stages belong to the view.
     let mut view_end = 0;
+    // For each stacked view: where its parsed stages end, and the constants with the details that they ask for.
+    let mut layers: Vec<(usize, Constants)> = Vec::new();
     if count > STAGES_MAX {
         return Err(CommandError::location(
             7_749_501,
@@ -55,6 +59,14 @@ pub(super) fn behind_view(
     // Told only where each stage makes sense by itself.
     let mut misplaced: Option<CommandError> = None;
     for (at, element) in view_stages.iter().chain(stages.iter()).enumerate() {
+        if let Some(view) = view.filter(|view| view.hides_source)
+            && (1..view_count).contains(&at)
+            && view.starts.contains(&at)
+        {
+            layers.push((view_end, Constants::clone(view.constants)));
+            view.constants.details.remove(RowDetail::IndexKey);
+            view.constants.details.remove(RowDetail::SortKey);
+        }
         let (name, spec) = single_field(element.value())?;
         let entry = table::find_in(constants.vocabulary, name).ok_or_else(|| unrecognized(name))?;
         let follows_no_op = at == 1 && name == "$geoNear" && is_no_op(&pipeline);
@@ -99,15 +111,31 @@ pub(super) fn behind_view(
         tell_sort_keys(&mut pipeline.stages, constants);
         return Ok(pipeline);
     };
-    let mut own = pipeline.stages.split_off(view_end.min(pipeline.stages.len()));
-    tell_sort_keys(&mut pipeline.stages, view.constants);
-    tell_sort_keys(&mut own, constants);
-    let own = Pipeline { stages: own, ..Pipeline::default() }.behind_security_barrier()?;
-    pipeline.stages.extend(own.stages);
-    if !view.constants.details.has(RowDetail::IndexKey) {
+    layers.push((view_end, Constants::clone(view.constants)));
+    if !layers.first().is_some_and(|(_, lowest)| lowest.details.has(RowDetail::IndexKey)) {
         constants.details.remove(RowDetail::IndexKey);
     }
+    layers.push((pipeline.stages.len(), Constants::clone(constants)));
+    pipeline.stages = isolate(std::mem::take(&mut pipeline.stages), &layers)?;
     Ok(pipeline)
+}
+
+/// Keeps each layer from the sort keys and the filtered documents of the layers below it. A view on another view is
+/// trusted no more than the client's stages, because the client may have defined it.
+fn isolate(stages: Vec<StageSpec>, layers: &[(usize, Constants)]) -> Result<Vec<StageSpec>> {
+    let mut remaining = stages.into_iter();
+    let mut isolated: Vec<StageSpec> = Vec::new();
+    let mut start: usize = 0;
+    for (at, (end, constants)) in layers.iter().enumerate() {
+        let mut stages: Vec<StageSpec> =
+            remaining.by_ref().take(end.saturating_sub(start)).collect();
+        start = start.max(*end);
+        tell_sort_keys(&mut stages, constants);
+        let layer = Pipeline { stages, ..Pipeline::default() };
+        let layer = if at == 0 { layer } else { layer.behind_security_barrier()? };
+        isolated.extend(layer.stages);
+    }
+    Ok(isolated)
 }
 
 /// Whether a pipeline is only `{$match: {}}` or `{$skip: 0}`, which MongoDB removes in front of `$geoNear`.
