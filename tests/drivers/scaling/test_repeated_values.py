@@ -21,6 +21,7 @@ CASES = {
     "index suffix": case(find({"a": {"$in": numbers(4000)}, "b": LONG * 4}), index=COMPOUND),
     "union bounds": case(find({"a": LONG * 4, "$or": [{"b": i, "c": i} for i in range(2000)]}), index=COMPOUND),
     "merged scans": case(find({"a": {"$in": numbers(200)}, "b": {"$gt": LONG * 8}}, sort={"b": 1}), index=COMPOUND),
+    "path of each $all value": case({"explain": find({LONG: {"$all": numbers(700)}})}, code=TOO_LARGE),
     "projection prefix": case(find({}, projection={LONG: fields(10_000)}), index=COMPOUND),
     "wildcardProjection prefix": case(index({"$**": 1}, wildcardProjection={LONG: fields(5000)}), code=CANNOT_CREATE_INDEX),
     "new name in each element": case(update({"$inc": {f"a.$[].{LONG}": 1}}), {"a": [{}] * 10_000}, code=TOO_LARGE),

@@ -20,7 +20,7 @@ use crate::interruption::checkpoint;
 use crate::path::FieldPath;
 use crate::vocabulary::Vocabulary;
 use quire_bson::{RawDoc, RawElement, RawValue};
-use quire_errors::{CommandError, Result};
+use quire_errors::{Code, CommandError, Result};
 
 /// A field operator's predicate; none when another operator covers it (`$options`).
 pub(super) type Parsed = Result<Option<Predicate>>;
@@ -154,7 +154,9 @@ fn field(
                 nodes.push(FilterNode::Near(Box::new(near)));
                 return Ok(());
             }
-            operators(path.as_str(), inner, context)?
+            let predicates = operators(path.as_str(), inner, context)?;
+            check_repetition(path.as_str(), predicates.len(), inner)?;
+            predicates
         }
         RawValue::Regex { pattern, options } => {
             vec![Predicate::Regex(RegexPattern::new(pattern, options)?)]
@@ -169,6 +171,19 @@ fn field(
         FilterNode::Field(FieldPredicate { path: path.clone(), predicate })
     }));
     Ok(())
+}
+
+/// Each predicate repeats its path, here and wherever the filter is serialised. This rejects a long path with a long
+/// `$all` list, which would take far more memory than the request.
+fn check_repetition(path: &str, predicates: usize, operators: RawDoc<'_>) -> Result<()> {
+    const GROWTH_MAX: usize = 32;
+    let written = path.len() + operators.as_bytes().len();
+    if path.len().saturating_mul(predicates) <= written.saturating_mul(GROWTH_MAX) {
+        return Ok(());
+    }
+    let message =
+        format!("a field path of {} bytes is too long for {predicates} conditions", path.len());
+    Err(CommandError::new(Code::BSONObjectTooLarge, message))
 }
 
 fn equal(element: RawElement<'_>, context: &FilterContext<'_>) -> Result<Predicate> {
