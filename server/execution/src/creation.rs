@@ -7,7 +7,7 @@
 use crate::{CommitDeadline, Sequencer};
 use quire_bson::{DocBuf, ObjectId};
 use quire_documents::{
-    Catalog, CatalogError, Collection, Effect, IndexId, Layout, Namespace, NextIds, TimeSeries,
+    Catalog, Collection, Effect, IndexId, Layout, Namespace, NextIds, TimeSeries,
 };
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
@@ -228,15 +228,6 @@ pub fn check_case(catalog: &Catalog, database: &str) -> Result<()> {
             ),
         )),
     }
-}
-
-/// Must pass before effects on the catalogue are proposed: a committed effect that does not fit would stop every
-/// member.
-pub(crate) fn check_catalog_change(catalog: &Catalog, effects: &[Effect]) -> Result<()> {
-    catalog.check(effects).map_err(|error| match error {
-        CatalogError::TooLarge => CommandError::new(Code::BSONObjectTooLarge, error.to_string()),
-        _ => CommandError::internal(format!("the planned catalogue change is invalid: {error}")),
-    })
 }
 
 /// A version 4 UUID.

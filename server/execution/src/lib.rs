@@ -5,6 +5,7 @@
 //! applied; writes leave here only as effects in the log.
 
 mod announcing;
+mod catalog_check;
 mod commit_deadline;
 pub mod concurrency;
 mod creation;

@@ -16,7 +16,7 @@ pub use cutting::EntrySizes;
 use super::claims::TransactionId;
 use super::unique::{self, PreparedChange};
 use super::{ChangeVerdict, ConcurrencyControl, Lookup, RowChange, arrivals};
-use crate::creation::check_catalog_change;
+use crate::catalog_check::check_catalog_change;
 use crate::known::rules_of;
 use crate::local_failure;
 use quire_documents::{

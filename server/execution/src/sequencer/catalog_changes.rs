@@ -5,9 +5,9 @@
 
 use super::refusal::lost;
 use super::{ProposalPace, Sequencer};
+use crate::catalog_check::check_catalog_change;
 use crate::commit_deadline::CommitDeadline;
 use crate::concurrency::BatchRefusal;
-use crate::creation::check_catalog_change;
 use quire_consensus::{Membership, Submitted, Ticket};
 use quire_documents::{Catalog, CollectionId, Effect, IndexId};
 use quire_errors::Result;
