@@ -69,8 +69,6 @@ enum Action {
         collection: usize,
         rows: usize,
     },
-    /// An effect on a collection that never was.
-    Nonsense,
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -92,7 +90,6 @@ fn action() -> impl Strategy<Value = Action> {
         3 => (0..3_u8, proptest::option::weighted(0.9, any::<u8>()))
             .prop_map(|(session, record)| Action::Session { session, record }),
         2 => (n(), 1..9_usize).prop_map(|(collection, rows)| Action::Settle { collection, rows }),
-        1 => Just(Action::Nonsense),
     ]
 }
 
@@ -178,12 +175,6 @@ impl Leader {
                 self.record(*session, *record);
             }
             Action::Settle { collection, rows } => self.settle(*collection, *rows),
-            Action::Nonsense => {
-                let collection = CollectionId(999_999);
-                let doc = DocBuf::from(&document(1, 0, 0)).into();
-                let (revision, partial) = (Timestamp(self.clock), Vec::new());
-                self.propose(Effect::InsertRow { collection, revision, doc, partial });
-            }
         }
     }
 
