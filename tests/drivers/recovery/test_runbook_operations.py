@@ -223,7 +223,11 @@ def test_full_primary_steps_down_and_catches_up(cluster: Cluster, tmp_path: Path
         )
         cluster.wait_until_healthy()
         with (tmp_path / "ballast").open("wb") as ballast:
-            os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(tmp_path).free - (30 << 20))
+            # In small steps, because the server allocates and frees space at the same time.
+            size, step = 0, 1 << 20
+            while shutil.disk_usage(tmp_path).free > 30 << 20:
+                os.posix_fallocate(ballast.fileno(), size, step)
+                size += step
 
         def rejects_writes() -> bool:
             try:
