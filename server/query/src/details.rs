@@ -48,7 +48,7 @@ impl AskedDetails {
         self.0.load(Ordering::Relaxed) & detail as u8 != 0
     }
 
-    pub(crate) fn add(&self, detail: RowDetail) {
+    pub fn add(&self, detail: RowDetail) {
         self.0.fetch_or(detail as u8, Ordering::Relaxed);
     }
 

@@ -236,6 +236,7 @@ CASES: dict[str, list[Command]] = {
     "findAndModify projects the text score": [
         insert({"t": "cat cat"}, {"t": "cat dog"}),
         index({"t": "text"}),
+        find_and_modify({"_id": 0}, fields=SCORE, update=SET),
         find_and_modify(CAT, fields=SCORE, sort=SCORE, update=SET),
         find_and_modify(
             CAT, fields=SCORE, sort=SCORE, update={"$set": {"t": "cat x y z"}}, new=True

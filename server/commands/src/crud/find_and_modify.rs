@@ -13,7 +13,7 @@ use quire_query::expression::Env;
 use quire_query::filter::Filter;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
-use quire_query::{Constants, PipelineRow, ValueOrder};
+use quire_query::{Constants, PipelineRow, RowDetail, ValueOrder};
 use quire_service::command::{
     AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
 };
@@ -261,6 +261,8 @@ impl Shown<'_> {
 
 fn projection(request: &Request<'_>, constants: &Arc<Constants>) -> Result<Option<Projection>> {
     let Some(fields) = request.fields.filter(|fields| !fields.is_empty()) else { return Ok(None) };
+    // Unlike `find`, MongoDB accepts a projected text score without `$text` here, and omits it.
+    constants.details.add(RowDetail::TextScore);
     Projection::parse(fields, Some(request.filter), constants, ProjectionMode::Find).map(Some)
 }
 
