@@ -1,7 +1,7 @@
 //! The state machine against a plain map, with crashes and with batches cut anywhere.
 //!
-//! A generated history plays the leader: it looks at the model, so that its effects hold, and now and
-//! then proposes one that does not. Whatever the history, three things must hold: the rows are those
+//! A generated history plays the leader: it looks at the model, so that its effects are valid.
+//! Whatever the history, three things must hold: the rows are those
 //! of the model, in the order in which they arrived, every collection validates, and the bytes of all spaces depend on the entries alone,
 //! not on how they were grouped nor on how often the process lost its unsynced batches.
 
@@ -179,8 +179,7 @@ impl Leader {
     }
 
     fn propose(&mut self, effect: Effect) {
-        // refused is fine: the machine must refuse the same
-        let _ = self.catalog.change(&effect);
+        self.catalog.change(&effect).unwrap();
         self.effects.push(effect);
     }
 
@@ -356,11 +355,12 @@ impl Leader {
         self.propose(Effect::DropIndex { collection, index: indexes[n].0 });
     }
 
-    /// The ids of a collection's indexes, and whether each has a filter.
+    /// The ids of a collection's secondary indexes, and whether each is partial.
     fn indexes(&self, collection: CollectionId) -> impl Iterator<Item = (IndexId, bool)> + use<> {
         let found = self.catalog.collection(collection).map(|c| c.indexes.clone());
         let plain = |index: &Arc<Index>| (index.id, index.spec.partial_filter.is_some());
-        found.unwrap_or_default().into_iter().map(move |index| plain(&index))
+        let secondary = found.unwrap_or_default().into_iter().filter(|index| !index.is_on_id());
+        secondary.map(move |index| plain(&index))
     }
 
     /// Proposes the chunk of the oldest scan for every index. Only when it is asked to be complete
@@ -394,16 +394,16 @@ fn wants(index: &Index, doc: &Document) -> bool {
     index.spec.partial_filter.is_some() && doc.contains_key("p")
 }
 
-/// Documents that meet every way of being indexed: scalars, arrays, arrays of documents, missing
-/// fields, and arrays side by side, which apply has to take in its stride.
+/// Scalars, arrays, arrays of documents and missing fields. There are no parallel arrays, because the
+/// leader rejects a document that an index cannot hold.
 fn document(id: i32, shape: u8, value: i32) -> Document {
     let mut doc = match shape % 7 {
         0 => doc! { "_id": id, "a": value },
         1 => doc! { "_id": id, "a": [value, value + 1, value], "b": 1 },
         2 => doc! { "_id": id, "b": [{ "c": value }, { "c": [1, value] }, 3] },
         3 => doc! { "_id": id, "a": f64::from(value), "b": { "c": "x".repeat(value as usize) } },
-        4 => doc! { "_id": id, "a": [], "b": [] },
-        5 => doc! { "_id": id, "a": [1, 2], "b": [3, 4] },
+        4 => doc! { "_id": id, "a": [], "b": null },
+        5 => doc! { "_id": id, "a": value, "b": [3, 4] },
         _ => doc! { "_id": id },
     };
     if shape > 127 {
@@ -479,8 +479,7 @@ fn agrees(leader: &Leader, documents: &Documents) {
         assert_eq!(as_they_arrived(&view, collection), order);
         let member = |_: &Index, doc: quire_bson::RawDoc<'_>| doc.get("p").is_some();
         let report = view.validate(collection, Some(&member)).unwrap();
-        let indexable = |(_, text): &&(_, String)| !text.contains("cannot be indexed");
-        assert!(!report.findings.iter().any(|finding| indexable(&finding)), "{report:?}");
+        assert!(report.findings.is_empty(), "{report:?}");
     }
     for (session, (number, results)) in &leader.sessions {
         let header = view.session_header(&session_key(*session)).unwrap().unwrap();

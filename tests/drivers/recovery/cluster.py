@@ -186,7 +186,7 @@ class Cluster:
                     except PyMongoError:
                         continue
 
-            writer = threading.Thread(target=write)
+            writer = threading.Thread(target=write, daemon=True)
             writer.start()
             try:
                 yield

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cluster import LONG_LOG_MEGABYTES, ROOT, SYSTEM, Cluster, eventually, quire
+from cluster import KEY, LONG_LOG_MEGABYTES, ROOT, SYSTEM, Cluster, eventually, quire
 from pymongo import MongoClient
 from pymongo.errors import OperationFailure
 from quired import Quired
@@ -264,14 +264,30 @@ def test_lost_password_is_reset_with_the_key(cluster: Cluster) -> None:
 
 
 @executes("Access control")
+def test_key_is_rotated_without_an_outage(tmp_path: Path) -> None:
+    new = "YW5vdGhlciBrZXk="
+    with Cluster(tmp_path) as cluster:
+        cluster.start(3).write_long_log()
+        with cluster.application():
+            for keys in ((KEY, new), (new, KEY), (new,)):
+                cluster.key_file.write_text("".join(f"- {key}\n" for key in keys))
+                for member in cluster.members:
+                    restart(cluster, member)
+            cluster.add(cluster.server())
+        cluster.assert_replicated()
+        with cluster.client(**SYSTEM) as with_old_key, pytest.raises(OperationFailure):
+            with_old_key.shop.bulk.find_one()
+
+
+@executes("Access control")
 def test_lost_password_of_a_standalone_is_reset_without_authentication() -> None:
     server = quire()
     try:
         with server.start("--auth").client() as first:
             first.admin.command("createUser", "root", pwd="forgotten", roles=["root"])
         server.stop()
-        with server.start("--noauth").client() as anybody:
-            anybody.admin.command("updateUser", "root", pwd=ROOT["password"])
+        with server.start("--noauth").client() as anonymous:
+            anonymous.admin.command("updateUser", "root", pwd=ROOT["password"])
         server.stop()
         with server.start("--auth").client(**ROOT) as root:
             root.shop.marks.insert_one({})
