@@ -62,6 +62,13 @@ pub fn checkpoint() -> Result<()> {
     if ASKED.get() == epoch { Ok(()) } else { ask(epoch) }
 }
 
+/// A [`checkpoint`] for a loop that cannot fail: it only lets other clients run. If the computation has to
+/// stop, the next checkpoint reports it.
+#[inline]
+pub(crate) fn yield_point() {
+    let _ = checkpoint();
+}
+
 #[cold]
 fn ask(epoch: u32) -> Result<()> {
     let Some(supervisor) = SUPERVISOR.with_borrow(Option::clone) else {

@@ -5,7 +5,7 @@
 
 use crate::interruption::request_charge;
 use quire_bson::validate::BYTES_MAX;
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::Result;
 use quire_memory::MemoryCharge;
 use std::sync::Arc;
@@ -83,13 +83,20 @@ impl WorkingMemory {
 }
 
 fn conditions(filter: RawDoc<'_>) -> usize {
-    let counts = filter.iter().map(|element| match (element.key(), element.value()) {
-        ("$and" | "$or" | "$nor", RawValue::Array(branches)) => {
+    filter.iter().map(|element| 1 + nested_conditions(element)).sum()
+}
+
+fn nested_conditions(element: RawElement<'_>) -> usize {
+    match (element.key(), element.value()) {
+        ("$and" | "$or" | "$nor" | "$all", RawValue::Array(branches)) => {
             branches.iter().filter_map(|branch| branch.value().as_document()).map(conditions).sum()
         }
-        _ => 1,
-    });
-    counts.sum()
+        ("$elemMatch" | "$not", RawValue::Document(inner)) => conditions(inner),
+        (key, RawValue::Document(operators)) if !key.starts_with('$') => {
+            operators.iter().filter(|it| it.key().starts_with('$')).map(nested_conditions).sum()
+        }
+        _ => 0,
+    }
 }
 
 fn tree_bytes(spec: RawDoc<'_>, element_bytes: usize, levels: usize) -> usize {

@@ -1,5 +1,6 @@
 //! Values that lead to documents of another collection, and one search for many of them.
 
+use crate::interruption::yield_point;
 use crate::path::{FieldPath, LeafArrays};
 use crate::value_key::append_key;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
@@ -44,7 +45,10 @@ pub(super) fn show_items(
 /// Shows a value, or of an array its items.
 pub(super) fn show_each(value: RawValue<'_>, show: &mut dyn FnMut(RawValue<'_>)) {
     match value {
-        RawValue::Array(items) => items.iter().for_each(|item| show(present(item.value()))),
+        RawValue::Array(items) => items.iter().for_each(|item| {
+            yield_point();
+            show(present(item.value()));
+        }),
         value => show(present(value)),
     }
 }

@@ -8,6 +8,7 @@ use super::keys_in_order::KeysInOrder;
 use super::places::{DocumentsByKey, PlacesByKey};
 use super::range_kind::{RangeKind, RangePlace};
 use crate::expression::Variables;
+use crate::interruption::yield_point;
 use crate::path::{FieldPath, LeafArrays};
 use crate::row::PipelineRow;
 use crate::value_key::append_key;
@@ -263,6 +264,7 @@ impl Join {
             return show(bytes);
         }
         let mut visit = |value: Option<RawValue<'_>>, _| {
+            yield_point();
             bytes.clear();
             append_key(bytes, value.unwrap_or(RawValue::Null), order);
             show(bytes);
