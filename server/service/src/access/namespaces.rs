@@ -12,7 +12,7 @@
 //! | change the catalogue | [`Context::catalog_writer`], [`Context::database_writer`] |
 //! | read anything else, such as change events or other users' operations | [`Context::require`] |
 //!
-//! `tests/house/storage_access.rs` rejects commands that reach storage in another way.
+//! `tests/architecture/storage_access.rs` rejects commands that reach storage in another way.
 
 use super::authorizing::refusal;
 use crate::server::Context;

@@ -3,7 +3,7 @@
 //!
 //! Reads the sources and `cargo metadata`; builds nothing but itself.
 
-mod circles;
+mod cycles;
 mod defaults;
 mod documents;
 mod imports;

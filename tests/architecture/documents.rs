@@ -24,7 +24,7 @@ fn the_page_of_settings_lists_every_one_as_it_is() {
     }
     assert!(
         table == wanted,
-        "config/README.md is out of date; run QUIRE_UPDATE=1 cargo test house"
+        "config/README.md is out of date; run QUIRE_UPDATE=1 cargo test --test architecture"
     );
 }
 
