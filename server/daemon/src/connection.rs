@@ -31,7 +31,6 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
@@ -50,9 +49,6 @@ const REPLY_BYTES_KEPT: usize = 64 << 10;
 
 /// Longer bodies are sent from where they were written, instead of being copied behind their header.
 const BODY_BYTES_COPIED_MAX: usize = 8 << 10;
-
-/// From so many open transactions on, their statements are answered in bursts.
-const BURST_TRANSACTIONS_MIN: u64 = 16;
 
 /// How long a client may read nothing of a long reply while memory is short.
 const UNREAD_MAX: Duration = Duration::from_secs(20);
@@ -432,9 +428,6 @@ impl<S: Socket> ServedConnection<S> {
             if let Some(kept) = kept {
                 self.out.truncate(kept);
             }
-            if self.is_answered_in_burst(request) {
-                tokio::task::yield_now().await;
-            }
             self.send(body.filter(|_| kept.is_none()).unwrap_or_default()).await?;
             if kept.is_some() {
                 return Err(Ended::HungUp);
@@ -444,14 +437,6 @@ impl<S: Socket> ServedConnection<S> {
             }
             reply_to = reply_to.following(id);
         }
-    }
-
-    /// Whether a reply lets the requests go first that wait for this worker. A reply wakes its client, who may take
-    /// the worker's processor or have to wake another one; replies that leave together share that. It pays for
-    /// the short statements of many transactions, and costs finds of a few clients.
-    fn is_answered_in_burst(&self, request: &Request) -> bool {
-        let open = self.server.checkouts.transactions.open.load(Ordering::Relaxed);
-        open >= BURST_TRANSACTIONS_MIN && request.body().get("autocommit").is_some()
     }
 
     /// Runs a request while watching for the client's end, unless a version is shown that did not.
