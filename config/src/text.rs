@@ -46,7 +46,7 @@ pub fn help() -> String {
     text
 }
 
-/// The table of `config/README.md`.
+/// The table of `docs/src/reference/settings.md`.
 #[must_use]
 pub fn markdown_table() -> String {
     let mut text =

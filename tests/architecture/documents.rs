@@ -13,8 +13,8 @@ const END: &str = "<!-- settings: end -->";
 
 #[test]
 fn the_page_of_settings_lists_every_one_as_it_is() {
-    let path = root().join("config/README.md");
-    let readme = fs::read_to_string(&path).expect("config/README.md");
+    let path = root().join("docs/src/reference/settings.md");
+    let readme = fs::read_to_string(&path).expect("docs/src/reference/settings.md");
     let (before, rest) = readme.split_once(BEGIN).expect("the table's beginning");
     let (table, after) = rest.split_once(END).expect("the table's end");
     let wanted = quire_config::markdown_table();
@@ -24,13 +24,13 @@ fn the_page_of_settings_lists_every_one_as_it_is() {
     }
     assert!(
         table == wanted,
-        "config/README.md is out of date; run QUIRE_UPDATE=1 cargo test --test architecture"
+        "docs/src/reference/settings.md is out of date; run QUIRE_UPDATE=1 cargo test --test architecture"
     );
 }
 
 #[test]
 fn their_page_shows_how_to_switch_every_fail_point() {
-    let page = fs::read_to_string(root().join("server/failpoints/README.md")).expect("a page");
+    let page = fs::read_to_string(root().join("docs/src/testing/fail-points.md")).expect("a page");
     for known in quire_failpoints::known() {
         let example = format!("point(\"{}\",", known.name);
         assert!(page.contains(&example), "{} has no example", known.name);
@@ -94,4 +94,37 @@ fn the_top_level_holds_what_was_agreed_and_nothing_else() {
         })
         .collect();
     assert!(strangers.is_empty(), "{strangers:?}");
+}
+
+#[test]
+fn relative_links_and_source_paths_in_documents_exist() {
+    const TOP_LEVEL: [&str; 7] =
+        ["config/", "deploy/", "docs/", "server/", "storage/", "tests/", "wire/"];
+    let mut broken = Vec::new();
+    for (page, text) in files("md") {
+        let directory = root().join(&page).with_file_name("");
+        let targets = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for target in targets.filter(|target| !target.contains("://")) {
+            let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+            let file = if file.is_empty() { root().join(&page) } else { directory.join(file) };
+            if !file.exists() || !anchor.is_empty() && !has_anchor(&file, anchor) {
+                broken.push(format!("{page}: {target}"));
+            }
+        }
+        let is_path = |code: &&str| {
+            TOP_LEVEL.iter().any(|top| code.starts_with(top))
+                && code.chars().all(|c| c.is_ascii_alphanumeric() || "/_-.".contains(c))
+        };
+        let missing = text.split('`').filter(is_path).filter(|path| !root().join(path).exists());
+        broken.extend(missing.map(|path| format!("{page}: {path}")));
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+fn has_anchor(page: &std::path::Path, anchor: &str) -> bool {
+    let text = fs::read_to_string(page).expect("a page");
+    text.lines().filter(|line| line.starts_with('#')).any(|heading| {
+        let title = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+        title.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).eq(anchor.chars())
+    })
 }

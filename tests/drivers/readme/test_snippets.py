@@ -1,5 +1,4 @@
-"""Every snippet of the README runs as it stands: it is taken from there, saved as a file in an empty
-directory and run as a reader would run it."""
+"""Runs the snippets of the README and of the introductory documentation, each in an empty directory."""
 
 from __future__ import annotations
 
@@ -14,8 +13,11 @@ from pathlib import Path
 import pytest
 from quired import Quired
 
-README = Path(__file__).parents[3] / "README.md"
-SNIPPETS = re.findall(r"^```(\w*)\n(.*?)^```$", README.read_text(), re.MULTILINE | re.DOTALL)
+ROOT = Path(__file__).parents[3]
+PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/src/getting-started/*.md")), *sorted(ROOT.glob("docs/src/testing/*.md"))]
+# `console` blocks are transcripts, and `javascript` blocks are catalogues of alternatives.
+SNIPPET = re.compile(r"^```(sh|python|js)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+SNIPPETS = [snippet for page in PAGES for snippet in SNIPPET.findall(page.read_text())]
 PORTS = re.compile(r"\b270\d\d\b")
 
 # What a reader types where a snippet leaves him in a shell.
@@ -37,7 +39,7 @@ def named(language: str, snippet: str) -> object:
     return pytest.param(language, snippet, id=f"{language}: {snippet.splitlines()[0][:40]}")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def server() -> Iterator[Quired]:
     with Quired("--setParameter", "enableTestCommands=1") as server:
         yield server

@@ -1,4 +1,4 @@
-"""Links the sections of deploy/RUNBOOK.md to the tests that execute them."""
+"""Links the sections of the operations and security chapters to the tests that execute them."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from runbook import executes
 pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
 
 
-@executes("Encryption", "Users that are known elsewhere")
+@executes("Enable TLS", "Rotate certificates", "Authenticate with X.509 certificates")
 def test_authority_is_replaced_and_a_client_logs_in_by_certificate(
     tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

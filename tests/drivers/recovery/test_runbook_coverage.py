@@ -1,4 +1,4 @@
-"""Every section of the runbook is executed by a test."""
+"""Every section of the runbook (the operations and security chapters) is executed by a test."""
 
 from __future__ import annotations
 
@@ -8,16 +8,15 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 TESTS = HERE.parent.parent
-
-WITHOUT_PROCEDURE = {"Differences"}
+DOCS = TESTS.parent / "docs/src"
 
 # Procedures that other suites execute, as `file::test`. Tests in this suite use `@executes`.
 ELSEWHERE = {
-    "Four rules": [
+    "Safety rules": [
         "system/operators/damaged.rs::an_older_copy_of_a_whole_directory_elects_nobody_who_lacks_what_it_had_acknowledged"
     ],
     "Upgrade": ["system/newer.rs::data_of_a_newer_format_is_left_to_the_version_that_wrote_it"],
-    "Damaged files": [
+    "Corrupt files": [
         "system/corruption.rs::a_damaged_table_file_is_named_and_never_gives_wrong_data"
     ],
     "A log entry cannot be applied": [
@@ -28,15 +27,19 @@ ELSEWHERE = {
         "drivers/python/test_scripts.py::test_killed_workers_are_replaced",
         "drivers/python/test_scripts.py::test_worker_is_confined_and_dies_with_the_server",
     ],
-    "Access control": [
+    "Enable authentication": [
         "system/rolling.rs::a_running_set_goes_over_to_authentication_and_then_to_tls",
+    ],
+    "Rotate the key": [
         "system/rolling.rs::a_running_set_is_given_another_key",
     ],
-    "Encryption": [
+    "Enable TLS": [
         "system/rolling.rs::a_running_set_goes_over_to_authentication_and_then_to_tls",
+    ],
+    "Authenticate members with certificates": [
         "system/rolling.rs::the_members_of_a_running_set_go_over_from_a_key_to_certificates",
     ],
-    "Users that are known elsewhere": ["drivers/python/test_single_sign_on.py::test_a_token_opens"],
+    "Authenticate with OpenID Connect": ["drivers/python/test_single_sign_on.py::test_a_token_opens"],
 }
 
 
@@ -53,10 +56,11 @@ def declared_sections() -> set[str]:
 
 
 def test_every_section_has_a_test() -> None:
-    text = (TESTS.parent / "deploy/RUNBOOK.md").read_text()
+    pages = [*DOCS.glob("operations/*.md"), *DOCS.glob("security/*.md")]
+    text = "".join(page.read_text() for page in pages)
     prose = re.sub(r"```.*?```", "", text, flags=re.DOTALL)
     sections = set(re.findall(r"^##+ (.+)$", prose, flags=re.MULTILINE))
-    assert sections == declared_sections() | set(ELSEWHERE) | WITHOUT_PROCEDURE
+    assert sections == declared_sections() | set(ELSEWHERE)
 
 
 def test_referenced_tests_exist() -> None:

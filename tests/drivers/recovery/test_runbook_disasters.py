@@ -95,7 +95,7 @@ def test_set_of_one_is_restored_at_a_new_address(tmp_path: Path) -> None:
         rebuild_from(cluster, cluster.primary(), member_id=10)
 
 
-@executes("Restore", "Look into a member's data")
+@executes("Restore", "Inspect a member's data")
 def test_one_collection_is_restored_from_a_backup(
     cluster: Cluster, backup: str, tmp_path: Path
 ) -> None:

@@ -65,7 +65,7 @@ def step_down(cluster: Cluster) -> Quired:
     return former
 
 
-@executes("Start a set")
+@executes("Initiate a replica set")
 def test_set_is_initiated_on_the_member_that_has_data(tmp_path: Path) -> None:
     with quire() as standalone, Cluster(tmp_path) as cluster:
         with standalone.client() as client:
@@ -78,7 +78,7 @@ def test_set_is_initiated_on_the_member_that_has_data(tmp_path: Path) -> None:
             assert cluster.direct(member).shop.before.find_one() == {"_id": 1}
 
 
-@executes("See how it is", "Access control")
+@executes("Monitor a replica set", "Enable authentication")
 def test_status_and_metrics(cluster: Cluster) -> None:
     member, port = cluster.secondaries()[0], unused_port()
     restart(cluster, member, "--httpPort", str(port))
@@ -111,7 +111,7 @@ def test_status_and_metrics(cluster: Cluster) -> None:
     assert not [line for line in member.lines if '"s":"E"' in line or '"s":"F"' in line]
 
 
-@executes("Restart or stop a member", "Four rules")
+@executes("Restart or stop a member", "Safety rules")
 def test_primary_is_stopped_and_killed(cluster: Cluster) -> None:
     restart(cluster, cluster.primary())
     primary = cluster.primary()
@@ -126,7 +126,7 @@ def test_rolling_restart(cluster: Cluster) -> None:
     restart(cluster, step_down(cluster))
 
 
-@executes("Replace a node")
+@executes("Replace a member")
 def test_every_member_is_replaced_at_a_new_address(cluster: Cluster) -> None:
     for old in list(cluster.members):
         if old is cluster.primary():
@@ -171,7 +171,7 @@ def test_member_that_missed_a_move_catches_up(tmp_path: Path) -> None:
         )
 
 
-@executes("A wiped node", "Replace a node")
+@executes("Recover a member that lost its disk", "Replace a member")
 def test_wiped_member_returns_at_its_address(cluster: Cluster) -> None:
     member = cluster.primary()
     member.kill()
@@ -180,7 +180,7 @@ def test_wiped_member_returns_at_its_address(cluster: Cluster) -> None:
     member.start()
 
 
-@executes("Damaged files")
+@executes("Corrupt files")
 def test_member_with_a_damaged_log_heals(cluster: Cluster) -> None:
     member = cluster.secondaries()[0]
     member.stop()
@@ -191,7 +191,7 @@ def test_member_with_a_damaged_log_heals(cluster: Cluster) -> None:
     member.start()
 
 
-@executes("Look into a member's data")
+@executes("Inspect a member's data")
 def test_member_is_opened_without_its_set(cluster: Cluster) -> None:
     member = cluster.secondaries()[0]
     member.stop()
@@ -249,7 +249,7 @@ def test_full_primary_steps_down_and_catches_up(cluster: Cluster, tmp_path: Path
         subprocess.run(["umount", "--lazy", tmp_path], check=True)
 
 
-@executes("Access control")
+@executes("Change or reset a password")
 def test_lost_password_is_reset_with_the_key(cluster: Cluster) -> None:
     cluster.admin("createUser", "owner", pwd="forgotten", roles=["root"])
     with cluster.client(**SYSTEM) as system:
@@ -263,7 +263,7 @@ def test_lost_password_is_reset_with_the_key(cluster: Cluster) -> None:
         owner.shop.bulk.find_one()
 
 
-@executes("Access control")
+@executes("Rotate the key")
 def test_key_is_rotated_without_an_outage(tmp_path: Path) -> None:
     new = "YW5vdGhlciBrZXk="
     with Cluster(tmp_path) as cluster:
@@ -279,7 +279,7 @@ def test_key_is_rotated_without_an_outage(tmp_path: Path) -> None:
             with_old_key.shop.bulk.find_one()
 
 
-@executes("Access control")
+@executes("Change or reset a password")
 def test_lost_password_of_a_standalone_is_reset_without_authentication() -> None:
     server = quire()
     try:
@@ -295,7 +295,7 @@ def test_lost_password_of_a_standalone_is_reset_without_authentication() -> None
         server.destroy()
 
 
-@executes("Who did what")
+@executes("Enable the audit log")
 def test_audit_log_is_filtered_and_rotated(cluster: Cluster, tmp_path: Path) -> None:
     member, path = cluster.secondaries()[0], tmp_path / "audit.json"
     kinds = '{ atype: { $in: ["authenticate", "authCheck", "createUser", "dropCollection"] } }'

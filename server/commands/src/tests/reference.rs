@@ -42,7 +42,7 @@ type Names = BTreeSet<&'static str>;
 
 #[test]
 fn the_page_of_all_names_lists_what_there_is() {
-    let path = directory().join("REFERENCE.md");
+    let path = directory().join("../../docs/src/reference/commands.md");
     let page = fs::read_to_string(&path).unwrap();
     let (before, rest) = page.split_once(BEGIN).unwrap();
     let (listed, after) = rest.split_once(END).unwrap();
@@ -54,7 +54,7 @@ fn the_page_of_all_names_lists_what_there_is() {
     }
     assert!(
         listed == wanted,
-        "REFERENCE.md is out of date; run QUIRE_UPDATE=1 cargo test -p quire-commands reference"
+        "commands.md is out of date; run QUIRE_UPDATE=1 cargo test -p quire-commands reference"
     );
 }
 
@@ -64,7 +64,7 @@ fn pages_written_by_hand_name_no_operator_that_is_not_there() {
     const OTHERS: &[&str] = &["$clusterTime", "$natural"];
     let rig = Rig::new();
     let known: Names = lists(&rig).into_iter().flat_map(|(_, names)| names).collect();
-    for page in ["README.md", "../../README.md"] {
+    for page in ["../../docs/src/compatibility/differences.md", "../../README.md"] {
         let text = fs::read_to_string(directory().join(page)).unwrap();
         let is_name = |name: &&str| {
             name.strip_prefix('$').is_some_and(|rest| rest.chars().all(char::is_alphanumeric))
