@@ -295,9 +295,11 @@ fn crates_import_only_what_the_matrix_allows() {
             let Some(target) = packages.iter().find(|other| other.name == *import) else {
                 continue;
             };
-            // Tests may set up whatever lies in their own layer or below it.
-            let allowed = allowed.contains(&import.as_str())
-                || *for_tests && (target.layer == *layer || below(layer).contains(&&*target.layer));
+            // Tests may use their own layer and those below it; the server's may also use test support.
+            let allowed_in_tests = target.layer == *layer
+                || below(layer).contains(&&*target.layer)
+                || *layer == "server" && target.layer == "tests";
+            let allowed = allowed.contains(&import.as_str()) || *for_tests && allowed_in_tests;
             if !allowed {
                 forbidden.push(format!("{} may not import {import}", package.name));
             }
@@ -329,12 +331,12 @@ fn the_matrix_itself_keeps_to_the_layers_and_has_no_cycle() {
 }
 
 #[test]
-fn nothing_imports_the_tests() {
+fn production_code_does_not_import_test_crates() {
     let packages = packages();
     let (tests, others): (Vec<_>, Vec<_>) =
         packages.iter().partition(|package| package.layer == "tests");
     for package in others {
-        for (import, _) in &package.imports {
+        for (import, _) in package.imports.iter().filter(|(_, for_tests)| !for_tests) {
             let is_test = tests.iter().any(|test| test.name == *import);
             assert!(!is_test, "{} imports {import}", package.name);
         }

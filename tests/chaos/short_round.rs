@@ -1,4 +1,4 @@
-//! Short rounds of chaos, as everyday tests run them: every kind of fault once, on the binary that ships.
+//! Short chaos rounds for `cargo test`: each kind of fault is injected once.
 
 use quire_chaos::{Chaos, block_on};
 use quire_tests::{binary, figure};
@@ -11,8 +11,7 @@ const TIME: Duration = Duration::from_secs(40);
 /// The same where little is done beside it.
 const FORGETFUL_TIME: Duration = Duration::from_secs(20);
 
-/// Which faults come when: always the same, so that a verdict on a change does not depend on the day.
-/// `make chaos` draws others, and so does CI behind its verdict.
+/// A fixed fault schedule keeps the test reproducible. `make chaos` uses fresh seeds.
 const SEED: u64 = 1;
 
 /// What a round must have done to have shown anything, on a machine that is busy with other tests.

@@ -19,29 +19,13 @@ const WAITING_FOR_CONNECTIONS: i64 = 23016;
 /// What a line about a defect looks like.
 const PANIC: &str = "\"id\":7100050,";
 
-/// The server to test: `QUIRE_BIN`, or what `cargo build --profile dist -p quired` left.
+/// The server to test: `QUIRE_BIN` if it is set, otherwise the binary that Cargo built for this test.
 ///
 /// # Panics
-/// When there is none: a suite that tests nothing must not pass.
+/// If neither is available. Cargo provides the binary only to test targets of the `quired` package.
 pub fn binary() -> PathBuf {
-    let path = match std::env::var_os("QUIRE_BIN") {
-        Some(path) => PathBuf::from(path),
-        None => target_directory().join("dist").join("quired"),
-    };
-    assert!(
-        path.is_file(),
-        "there is no server to test at {}: run `cargo build --profile dist -p quired` first, or name \
-         another one in QUIRE_BIN",
-        path.display()
-    );
-    path
-}
-
-fn target_directory() -> PathBuf {
-    match std::env::var_os("CARGO_TARGET_DIR") {
-        Some(path) => path.into(),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join("target"),
-    }
+    let path = std::env::var_os("QUIRE_BIN").or_else(|| std::env::var_os("CARGO_BIN_EXE_quired"));
+    path.expect("no server to test: run `cargo test -p quired`, or set QUIRE_BIN").into()
 }
 
 /// A command line under construction.

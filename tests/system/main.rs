@@ -1,9 +1,8 @@
-//! Whole servers as their users meet them: the binary that ships, real sockets, real disks, real
-//! crashes.
+//! System tests: the `quired` process with real sockets, disks and crashes.
 //!
-//! Every server has a directory and a port of its own, so that the tests run side by side. Nothing
-//! asserts how long anything takes. `QUIRE_BIN` names the binary; the crash test runs
-//! `QUIRE_KILL_ROUNDS` times.
+//! Run them with `cargo test -p quired --test system`. Each server has its own directory and port, so the
+//! tests run in parallel, and none asserts a duration. `QUIRE_BIN` selects another binary than the one
+//! Cargo built; `QUIRE_KILL_ROUNDS` sets the number of rounds of the crash test.
 
 // Figures and skipped tests are told to whoever runs the suite.
 #![allow(clippy::print_stderr)]

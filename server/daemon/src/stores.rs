@@ -9,7 +9,7 @@ use crate::exit::FatalError;
 use crate::failing_disk::FailingDisk;
 use crate::failing_files::FailingFiles;
 use crate::random;
-use quire_config::exit::{BAD_OPTIONS, NEED_DOWNGRADE, UNCAUGHT};
+use quire_config::exit::{NEED_DOWNGRADE, UNCAUGHT};
 use quire_config::{Storage, StorageEngine};
 use quire_consensus::{RecoveryError, Replica, Start};
 use quire_documents::{Documents, OpenError};
@@ -43,10 +43,7 @@ impl Stores {
         start: impl FnOnce(Arc<dyn LogStore>, Arc<dyn StateMachine>) -> Result<Replica, RecoveryError>,
     ) -> Result<Stores, FatalError> {
         let directory = match storage.engine {
-            StorageEngine::WiredTiger => {
-                data_store::check_disk().map_err(|why| refused(BAD_OPTIONS, why))?;
-                Some(DataDirectory::take(&storage.db_path)?)
-            }
+            StorageEngine::WiredTiger => Some(DataDirectory::take(&storage.db_path)?),
             StorageEngine::InMemory | StorageEngine::EphemeralForTest => None,
         };
         let path = directory.as_ref().map(DataDirectory::path);

@@ -1,8 +1,7 @@
-//! Does one thing a number of times and ends, for counting the processor's instructions from outside.
+//! Repeats one operation in memory, so that valgrind can count its instructions.
 //!
-//! Owns the list of things. Everything runs in memory and in one process, so that a count says what
-//! our own code does: no socket, no disk, no RocksDB. `counted.rs` takes the difference of two runs,
-//! which leaves out what a start costs.
+//! No socket, disk or RocksDB is involved, so a count reflects only this repository's code.
+//! `tests/bench/compare --instructions` compares the counts of two revisions.
 
 mod apply;
 mod host;
@@ -22,7 +21,6 @@ const CASES: &[(&str, Case)] = &[
     ("update", requests::update),
     ("update-16k", requests::update_long),
     ("scan-10000", requests::scan),
-    // Counted by hand: `valgrind --tool=callgrind quire-counts transaction 500`.
     ("transaction", transactions::transaction),
     ("apply-1000", apply::apply),
     ("apply-update-16k", apply::apply_update),
