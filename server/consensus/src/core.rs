@@ -39,7 +39,7 @@ const APPEND_BYTES_MAX: usize = 1 << 20;
 const COMMITTED_BYTES_MAX: u64 = 16 << 20;
 
 /// Append messages on their way to one member. Those of the usual size fit into what may wait for a
-/// link (`daemon/peers/outbox`), so that a member that was away gets them in order and each once.
+/// link (`daemon/cluster/peers/outbox`), so that a member that was away gets them in order and each once.
 const INFLIGHT_MAX: usize = 24;
 
 /// Whether and how eagerly a member stands for election.

@@ -2,70 +2,27 @@
 //!
 //! Owns the process: its settings, log, threads, sockets and end. Everything else is in the crates
 //! below, which name neither the runtime nor the operating system; this crate wires them together.
+//!
+//! Each module depends only on those listed after it: `startup`, `tools`, `monitoring`, `network`,
+//! `cluster`, `storage`, `transport`, `runtime`, `logging`, `process`.
 
-mod admin;
-mod asking;
-mod audit_file;
-mod background;
-mod check_health;
-mod compute_threads;
-mod connection;
-mod connections;
-mod corruption;
-mod data_directory;
-mod data_store;
-mod discarded;
-mod exit;
-mod failing_disk;
-mod failing_files;
-mod file_modes;
-mod first_start;
-mod fork;
-mod history;
-mod host;
-mod intake;
-mod key_file;
-mod listener;
+mod cluster;
 mod logging;
-mod lone;
-mod machine;
-mod metrics;
-mod oplog_size;
-mod oplog_window;
-mod own_group;
-mod peers;
-mod random;
-mod recorder;
-mod repair;
-mod replication;
-mod reply_pace;
-mod request_memory;
-mod script_threads;
-mod serve;
-mod shutdown;
-mod socket;
-mod spill_files;
-mod standalone;
-mod starting_log;
-mod status_page;
-mod stop_other;
-mod stores;
-mod system_metrics;
-mod tls;
+mod monitoring;
+mod network;
+mod process;
+mod runtime;
+mod startup;
+mod storage;
 mod tools;
-mod traffic;
-mod wall_clock;
-mod web;
+mod transport;
 
-use exit::FatalError;
+use process::exit::{self, FatalError};
+use process::{GIT_REVISION, fork};
 use quire_config::{Launch, ProcessInputs};
+use startup::serve;
 use std::process::ExitCode;
-
-/// The revision this was built from, where the build knows it: the Makefile tells it.
-const GIT_REVISION: &str = match option_env!("QUIRE_REVISION") {
-    Some(revision) if !revision.is_empty() => revision,
-    _ => "unknown",
-};
+use tools::{check_health, stop_other};
 
 /// Does what the arguments of this process ask for.
 pub fn main() -> ExitCode {

@@ -26,6 +26,7 @@
 //! Everything that comes from a client goes through a field, never into the message: fields are
 //! escaped and cut at [`line::ATTRIBUTE_BYTES_MAX`] together.
 
+pub(crate) mod audit_file;
 mod component;
 mod context;
 mod file;
@@ -34,6 +35,7 @@ mod layer;
 mod line;
 mod queue;
 mod recent;
+pub(crate) mod starting_log;
 pub(crate) mod timestamp;
 mod writer;
 

@@ -3,7 +3,7 @@
 //! Owns that a directory stands for all recordings in it, in the order in which they began, and what is said about
 //! files that cannot be read to their end.
 
-use crate::exit::{self, FatalError};
+use crate::process::exit::{self, FatalError};
 use quire_config::exit::FAILURE;
 use quire_recordings::RecordingReader;
 use std::fs::File;

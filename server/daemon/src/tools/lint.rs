@@ -5,7 +5,7 @@
 
 use super::own_server::OwnServer;
 use super::{files, versions};
-use crate::exit::{self, FatalError};
+use crate::process::exit::{self, FatalError};
 use quire_config::exit::FAILURE;
 use quire_recordings::compare_servers;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@
 //! need not be told: whatever starts this program with the suite's environment gets the version, and is recorded.
 
 use super::{files, lint, own_server::OwnServer, versions};
-use crate::exit::{self, FatalError};
+use crate::process::exit::{self, FatalError};
 use quire_config::exit::{ABRUPT, FAILURE};
 use quire_config::{MatrixSetting, TestServer};
 use std::fs::{self, File};

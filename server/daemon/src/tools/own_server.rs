@@ -3,8 +3,8 @@
 //! Owns the process. It shows one version, keeps what it has in memory, and ends with the tool, however that ends. A
 //! process takes a tenth of a second and answers exactly as clients are answered; connections, too, differ by version.
 
-use crate::exit::FatalError;
-use crate::random;
+use crate::process::exit::FatalError;
+use crate::process::random;
 use quire_bson::doc;
 use quire_config::TestServer;
 use quire_config::exit::FAILURE;

@@ -2,8 +2,8 @@
 
 use super::files;
 use super::own_server::OwnServer;
-use crate::exit::{self, FatalError};
-use crate::random;
+use crate::process::exit::{self, FatalError};
+use crate::process::random;
 use quire_config::ReplayedAgainst;
 use quire_config::exit::FAILURE;
 use quire_recordings::{Findings, Player, SocketServer, replay};

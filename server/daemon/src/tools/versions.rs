@@ -1,6 +1,6 @@
 //! Versions as people name them to a tool.
 
-use crate::exit::FatalError;
+use crate::process::exit::FatalError;
 use quire_config::exit::BAD_OPTIONS;
 use quire_service::Persona;
 

@@ -1,0 +1,227 @@
+//! A member for tests: links behind a listener, and a list of what arrived.
+
+use crate::cluster::key_file::SecretKey;
+use crate::cluster::peers::{
+    Identity, Keys, LocalMember, PeerLinks, PeerStatus, Timing, opens_link,
+};
+use crate::transport::socket::SharedSocket;
+use crate::transport::tls::{FirstBytes, MaybeTlsStream, TlsContext};
+use parking_lot::Mutex;
+use quire_bson::ObjectId;
+use quire_consensus::{Message, Transport};
+use quire_failpoints::FailPoints;
+use quire_protocol::{DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, decode};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+
+/// Far longer than anything here takes.
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+
+/// What a member heard.
+#[derive(Default)]
+pub(super) struct HeardMessages {
+    pub(super) messages: Mutex<Vec<(u64, Message)>>,
+    pub(super) deaths: Mutex<Vec<(u64, Instant)>>,
+    pub(super) status: Mutex<PeerStatus>,
+}
+
+impl LocalMember for HeardMessages {
+    fn receive(&self, from: u64, message: Message) {
+        self.messages.lock().push((from, message));
+    }
+
+    fn attend(&self) {}
+
+    fn attend_soon(&self) {}
+
+    fn peer_is_dead(&self, node: u64) {
+        self.deaths.lock().push((node, Instant::now()));
+    }
+
+    fn status(&self) -> PeerStatus {
+        *self.status.lock()
+    }
+}
+
+pub(super) struct HarnessNode {
+    pub(super) links: Arc<PeerLinks>,
+    pub(super) heard: Arc<HeardMessages>,
+    pub(super) host: String,
+    pub(super) id: u64,
+    dying: Arc<Notify>,
+    accepting: tokio::task::JoinHandle<()>,
+}
+
+/// How a member differs from the usual one.
+pub(super) struct Setup {
+    pub(super) id: u64,
+    pub(super) set_name: &'static str,
+    pub(super) keys: &'static [&'static str],
+    /// Others need none yet.
+    pub(super) keys_are_optional: bool,
+    pub(super) timing: Timing,
+    pub(super) port: u16,
+    pub(super) points: Option<Arc<FailPoints>>,
+    pub(super) tls: Option<Arc<TlsContext>>,
+}
+
+/// Everything sooner than in earnest.
+pub(super) fn quick() -> Timing {
+    Timing {
+        connect_max: Duration::from_millis(500),
+        answer_max: Duration::from_millis(1000),
+        welcome_max: Duration::from_millis(3000),
+        backoff_min: Duration::from_millis(5),
+        backoff_max: Duration::from_millis(40),
+        idle_max: Duration::from_millis(100),
+        silence_max: Duration::from_millis(600),
+        unneeded_max: Duration::from_millis(400),
+        drain_max: Duration::from_millis(500),
+    }
+}
+
+impl Setup {
+    pub(super) fn of(id: u64) -> Setup {
+        let (timing, points, tls) = (quick(), None, None);
+        let keys_are_optional = false;
+        Setup { id, set_name: "rs", keys: &[], keys_are_optional, timing, port: 0, points, tls }
+    }
+
+    pub(super) async fn start(self) -> HarnessNode {
+        let listener = TcpListener::bind(("127.0.0.1", self.port)).await.expect("a port");
+        let host = listener.local_addr().expect("an address").to_string();
+        let keys = self.keys.iter().map(|key| (*key).to_owned().into());
+        let keys: Vec<SecretKey> = keys.collect();
+        let identity = Identity {
+            node: self.id,
+            set_name: self.set_name.to_owned(),
+            process: ObjectId::new(),
+            keys: if self.keys_are_optional { Keys::optional(&keys) } else { Keys::new(&keys) },
+            tls: self.tls,
+        };
+        let tls = identity.tls.clone();
+        let runtime = tokio::runtime::Handle::current();
+        let links =
+            PeerLinks::with_timing(identity, host.clone(), runtime, self.points, self.timing);
+        let links = Arc::new(links);
+        let heard = Arc::new(HeardMessages::default());
+        links.attach(heard.clone());
+        let dying = Arc::new(Notify::new());
+        let accepting = tokio::spawn(accept(listener, links.clone(), tls, dying.clone()));
+        HarnessNode { links, heard, host, id: self.id, dying, accepting }
+    }
+}
+
+/// As the daemon's listener and connections do it.
+async fn accept(
+    listener: TcpListener,
+    links: Arc<PeerLinks>,
+    tls: Option<Arc<TlsContext>>,
+    dying: Arc<Notify>,
+) {
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            () = dying.notified() => break,
+            accepted = listener.accept() => {
+                let stream = accepted.expect("a connection").0;
+                connections.spawn(serve(stream, links.clone(), tls.clone()));
+            }
+        }
+    }
+    // As Linux does it when a process is killed: the port closes last.
+    connections.shutdown().await;
+    tokio::time::sleep(Duration::from_millis(3)).await;
+}
+
+async fn serve(stream: TcpStream, links: Arc<PeerLinks>, tls: Option<Arc<TlsContext>>) {
+    let caller = stream.peer_addr().ok().map(|remote| remote.ip());
+    let socket = SharedSocket::from(stream);
+    let (mut stream, first) = match &tls {
+        None => (MaybeTlsStream::Plain(socket), FirstBytes::default()),
+        Some(tls) => match tls.greet(socket, caller).await {
+            Ok(greeted) => (greeted.stream, greeted.first),
+            Err(_) => return,
+        },
+    };
+    let mut frames = FrameBuffer::new();
+    frames.room().extend_from_slice(first.bytes());
+    let message = loop {
+        match frames.next_message(MESSAGE_BYTES_MAX) {
+            Ok(Some(message)) => break message,
+            Ok(None) => {}
+            Err(_) => return,
+        }
+        match stream.read_buf(frames.room()).await {
+            Ok(0) | Err(_) => return,
+            Ok(_) => {}
+        }
+    };
+    let Ok(request) = decode(message, DecodeLimits::default()) else { return };
+    if opens_link(&request) {
+        links.accept(stream, frames, &request, ("test", caller)).await;
+    }
+}
+
+impl HarnessNode {
+    pub(super) async fn start(id: u64) -> HarnessNode {
+        Setup::of(id).start().await
+    }
+
+    pub(super) fn knows(&self, other: &HarnessNode) {
+        self.links.set_peers(vec![(other.id, other.host.clone())]);
+    }
+
+    pub(super) fn says(&self, to: &HarnessNode, word: &str) {
+        self.links.send(to.id, Message::Gossip(word.as_bytes().to_vec()));
+    }
+
+    pub(super) fn port(&self) -> u16 {
+        self.host.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port")
+    }
+
+    /// The gossip it heard from a member, in order.
+    pub(super) fn words_from(&self, node: u64) -> Vec<String> {
+        let messages = self.heard.messages.lock();
+        let words = messages.iter().filter_map(|(from, message)| match message {
+            Message::Gossip(word) if *from == node => Some(String::from_utf8_lossy(word).into()),
+            _ => None,
+        });
+        words.collect()
+    }
+
+    /// Says something until it is heard: the first words may be lost while a link is made.
+    pub(super) async fn reaches(&self, other: &HarnessNode) {
+        let before = other.words_from(self.id).len();
+        eventually("a word arrives", || {
+            self.says(other, "hello");
+            other.words_from(self.id).len() > before
+        })
+        .await;
+    }
+
+    /// Ends like a process that is killed: every socket closes, nothing is said.
+    pub(super) async fn die(self) -> String {
+        self.links.shared.registry.close();
+        self.dying.notify_one();
+        self.accepting.await.expect("it ends");
+        self.host
+    }
+}
+
+pub(super) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+    let since = Instant::now();
+    while !holds() {
+        assert!(since.elapsed() < PATIENCE, "waited in vain until {what}");
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+}
+
+/// For what must not happen: long enough that it would have.
+pub(super) async fn a_while() {
+    tokio::time::sleep(Duration::from_millis(250)).await;
+}

@@ -1,0 +1,126 @@
+//! The file of the audit log, or standard output.
+//!
+//! Owns that a record is with the system before its client is answered: there is no queue, as the log has
+//! one, that could lose it. A disk that takes no more is told of in the log, and stops nobody.
+
+use crate::logging::{FileOptions, LogFile, Rotation};
+use crate::process::exit::FatalError;
+use parking_lot::Mutex;
+use quire_config::exit::BAD_OPTIONS;
+use quire_config::{AuditDestination, LogDestination, LogRotation, Settings};
+use quire_service::{AuditFormat, AuditLog, AuditSink};
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::task::block_in_place;
+
+/// The audit log that is asked for.
+pub(crate) fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> {
+    let Some(wanted) = &settings.audit else { return Ok(None) };
+    let refused = |what: String| FatalError::new(BAD_OPTIONS, what);
+    let (output, format) = match &wanted.destination {
+        AuditDestination::Console => {
+            (AuditOutput::Console(Mutex::new(Box::new(io::stdout()))), AuditFormat::Json)
+        }
+        AuditDestination::File { path, bson } => {
+            let rotation = match settings.log.destination {
+                LogDestination::File { rotation: LogRotation::Reopen, .. } => Rotation::Reopen,
+                _ => Rotation::Rename,
+            };
+            let options = FileOptions { path: path.clone(), append: true, rotation };
+            let file = LogFile::open(options).map_err(|error| {
+                refused(format!("Can't initialize the audit log at {}: {error}", path.display()))
+            })?;
+            let format = if *bson { AuditFormat::Bson } else { AuditFormat::Json };
+            (AuditOutput::File(Mutex::new(file)), format)
+        }
+    };
+    let sink = Arc::new(AuditFile { output, is_failing: AtomicBool::new(false) });
+    AuditLog::new(sink, format, wanted.filter.as_deref())
+        .map(Some)
+        .map_err(|error| refused(format!("Bad value for auditLog.filter: {}", error.message())))
+}
+
+enum AuditOutput {
+    Console(Mutex<Box<dyn Write + Send>>),
+    File(Mutex<LogFile>),
+}
+
+struct AuditFile {
+    output: AuditOutput,
+    /// The last record could not be written.
+    is_failing: AtomicBool,
+}
+
+impl AuditSink for AuditFile {
+    fn write(&self, record: &[u8]) {
+        let written = match &self.output {
+            // Whoever reads it may take his time, and only those wait for him whose records they are.
+            AuditOutput::Console(console) => block_in_place(|| console.lock().write_all(record)),
+            AuditOutput::File(file) => file.lock().write(record),
+        };
+        let was_failing = self.is_failing.swap(written.is_err(), Ordering::Relaxed);
+        match written {
+            Err(error) if !was_failing => tracing::error!(
+                target: "CONTROL",
+                id = 7_100_243,
+                error = %error,
+                "The audit log cannot be written: what happens from now on is missing in it"
+            ),
+            Ok(()) if was_failing => tracing::warn!(
+                target: "CONTROL",
+                id = 7_100_244,
+                "The audit log is written again"
+            ),
+            _ => {}
+        }
+    }
+
+    fn rotate(&self) -> Result<(), String> {
+        match &self.output {
+            AuditOutput::Console(_) => Ok(()),
+            AuditOutput::File(file) => file.lock().rotate().map_err(|error| error.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{AuditFile, AuditOutput};
+    use parking_lot::Mutex;
+    use quire_service::AuditSink;
+    use std::io::{self, Write};
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::sync::mpsc::{Receiver, channel};
+    use std::time::Duration;
+    use tokio::runtime::Builder;
+
+    /// Takes nothing before somebody reads.
+    struct FullPipe(Receiver<()>);
+
+    impl Write for FullPipe {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            let read = self.0.recv_timeout(Duration::from_secs(30));
+            read.map(|()| bytes.len()).map_err(io::Error::other)
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_console_that_nobody_reads_keeps_those_from_nothing_who_are_not_told_of() {
+        let runtime = Builder::new_multi_thread().worker_threads(1).build().unwrap();
+        let (reader, pipe) = channel();
+        let output = AuditOutput::Console(Mutex::new(Box::new(FullPipe(pipe))));
+        let log = Arc::new(AuditFile { output, is_failing: AtomicBool::new(false) });
+        let own = log.clone();
+        let told = runtime.spawn(async move { own.write(b"{}") });
+        let other = runtime.spawn(async move { reader.send(()) });
+        runtime.block_on(told).unwrap();
+        runtime.block_on(other).unwrap().unwrap();
+        assert!(!log.is_failing.load(Ordering::Relaxed), "the other one could not run");
+    }
+}

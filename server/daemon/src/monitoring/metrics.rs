@@ -1,0 +1,248 @@
+//! What the admin port shows: readiness, the status page, and metrics in Prometheus's text format.
+
+mod process;
+mod replica_set;
+mod text;
+
+use crate::logging::Logging;
+use crate::monitoring::admin::AdminSource;
+use crate::monitoring::history::{SampleHistory, ServerSample};
+use crate::monitoring::oplog_window::OplogWindow;
+use crate::monitoring::status_page::StatusPage;
+use crate::process::shutdown::Shutdown;
+use quire_replset::MemberState;
+use quire_service::access::admit_reader;
+use quire_service::{Server, TlsStatus};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use text::Page;
+
+/// The server as the admin port sees it.
+pub(crate) struct Metrics {
+    pub(crate) server: Arc<Server>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) logging: Arc<Logging>,
+    pub(crate) history: Arc<SampleHistory>,
+}
+
+impl AdminSource for Metrics {
+    fn ready(&self) -> Result<(), String> {
+        if self.shutdown.has_begun() {
+            return Err("shutting down".to_owned());
+        }
+        let Some(set) = &self.server.replica_set else { return Ok(()) };
+        match set.local_status().state {
+            MemberState::Primary | MemberState::Secondary => Ok(()),
+            other => Err(format!("neither primary nor secondary, but {}", other.name())),
+        }
+    }
+
+    /// Called where one may wait.
+    fn admit(
+        &self,
+        remote: Option<SocketAddr>,
+        authorization: Option<&str>,
+    ) -> Result<(), Duration> {
+        admit_reader(&self.server, remote, authorization)
+    }
+
+    fn page(&self) -> String {
+        let figures = self.server.replica_set.as_ref().map(|set| set.figures());
+        let own = figures.iter().flat_map(|set| &set.members).find(|member| member.is_self);
+        let facts = &self.server.facts;
+        let trouble = self.ready().err();
+        let data = self.server.group.documents.engine_stats().disk_bytes;
+        let log = self.server.group.replica().stats().log.disk_bytes;
+        let mut samples = self.history.samples();
+        samples.push(ServerSample::of(&self.server));
+        let page = StatusPage {
+            // The name that the others know it by, where there are others.
+            address: &own.map_or_else(|| facts.address(), |own| own.host.to_string()),
+            version: &format!("{} (Quire {})", facts.persona.version(), env!("CARGO_PKG_VERSION")),
+            uptime: facts.started.elapsed(),
+            connections: self.server.host.connections().current,
+            operations: self.server.operations.count(),
+            trouble: trouble.as_deref(),
+            data_bytes: data.saturating_add(log),
+            disk: self.server.host.disk(),
+            samples: &samples,
+            oplog: self.oplog_window(),
+            set: figures.as_ref(),
+        };
+        page.to_string()
+    }
+
+    fn metrics(&self, out: &mut String) {
+        let mut page = Page { out };
+        process::show(&mut page, &self.server);
+        self.operations(&mut page);
+        self.connections(&mut page);
+        self.storage(&mut page);
+        self.log(&mut page);
+        if let Some(set) = &self.server.replica_set {
+            replica_set::show(&mut page, &set.figures(), self.oplog_window());
+        }
+    }
+}
+
+fn encryption(page: &mut Page<'_>, status: &TlsStatus) {
+    let name = "quire_tls_connections_total";
+    page.describe(name, "counter", "Encrypted connections by version of TLS.");
+    for (version, count) in ["1.2", "1.3"].into_iter().zip(status.connections) {
+        page.labelled(name, "version", version, count);
+    }
+    page.gauge(
+        "quire_tls_certificate_expiry_seconds",
+        "When the server's certificate expires, in seconds since 1970.",
+        status.expires_millis / 1000,
+    );
+}
+
+fn read(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}
+
+impl Metrics {
+    /// `None` for a standalone, whose log is nobody's to catch up from.
+    fn oplog_window(&self) -> Option<OplogWindow> {
+        self.server.replica_set.as_ref()?;
+        let replica = self.server.group.replica();
+        OplogWindow::of(replica.log().as_ref(), replica.applied().timestamp)
+    }
+
+    fn operations(&self, page: &mut Page<'_>) {
+        let counters = &self.server.counters;
+        let name = "quire_operations_total";
+        page.describe(name, "counter", "Operations by class.");
+        for (class, counter) in [
+            ("insert", &counters.insert),
+            ("query", &counters.query),
+            ("update", &counters.update),
+            ("delete", &counters.delete),
+            ("getmore", &counters.getmore),
+            ("command", &counters.command),
+        ] {
+            page.labelled(name, "class", class, read(counter));
+        }
+        let name = "quire_operation_seconds";
+        page.describe(name, "histogram", "How long operations took.");
+        page.histogram(name, "reads", &counters.reads);
+        page.histogram(name, "writes", &counters.writes);
+        page.histogram(name, "commands", &counters.commands);
+        let name = "quire_commands_total";
+        page.describe(name, "counter", "Calls by command.");
+        let by_command = counters.by_command.lock().clone();
+        for (command, (calls, _)) in &by_command {
+            page.labelled(name, "command", command, *calls);
+        }
+        let name = "quire_commands_failed_total";
+        page.describe(name, "counter", "Failed calls by command.");
+        for (command, (_, failed)) in &by_command {
+            page.labelled(name, "command", command, *failed);
+        }
+        let slow = counters.slow_operations();
+        page.counter("quire_slow_operations_total", "Operations slower than `slowms`.", slow);
+        let cursors = self.server.cursors.counts();
+        page.gauge("quire_cursors_open", "Open cursors.", cursors.open);
+        page.counter("quire_cursors_timed_out_total", "Forgotten cursors.", cursors.timed_out);
+    }
+
+    fn connections(&self, page: &mut Page<'_>) {
+        let counts = self.server.host.connections();
+        page.gauge("quire_connections_current", "Open connections.", counts.current);
+        page.gauge("quire_connections_active", "Connections at work.", counts.active);
+        page.counter("quire_connections_created_total", "Accepted.", counts.total_created);
+        page.counter("quire_connections_rejected_total", "Refused.", counts.rejected);
+        let ingress = &self.server.ingress;
+        page.counter(
+            "quire_connections_rate_refused_total",
+            "Connections refused because too many came at once.",
+            ingress.connections_refused(),
+        );
+        let name = "quire_requests_refused_total";
+        page.describe(name, "counter", "Requests refused before any work, by the limit.");
+        page.labelled(name, "limit", "rate", ingress.requests_refused());
+        page.labelled(name, "limit", "in_flight", ingress.requests_crowded_out());
+        let network = self.server.host.network();
+        page.counter(
+            "quire_network_received_bytes_total",
+            "Bytes read.",
+            network.physical_bytes_in,
+        );
+        page.counter(
+            "quire_network_sent_bytes_total",
+            "Bytes written.",
+            network.physical_bytes_out,
+        );
+        page.counter("quire_network_requests_total", "Requests.", network.requests);
+        if let Some(tls) = self.server.host.tls() {
+            encryption(page, &tls.status());
+        }
+        page.counter(
+            "quire_log_lines_dropped_total",
+            "Lines of the server's log that a slow disk lost.",
+            self.logging.dropped(),
+        );
+        self.request_memory(page);
+    }
+
+    fn request_memory(&self, page: &mut Page<'_>) {
+        let budget = &self.server.workspace.memory;
+        let name = "quire_request_memory_max_bytes";
+        page.gauge(name, "Memory that requests may take together.", budget.bytes_max());
+        let name = "quire_request_memory_bytes";
+        page.describe(name, "gauge", "Memory that requests take, by what takes it.");
+        for share in budget.shares() {
+            page.labelled(name, "user", share.user.name(), share.bytes as u64);
+        }
+        let name = "quire_request_memory_refused_total";
+        page.describe(name, "counter", "Refusals because there was no more.");
+        for share in budget.shares() {
+            page.labelled(name, "user", share.user.name(), share.refused);
+        }
+    }
+
+    fn storage(&self, page: &mut Page<'_>) {
+        let stats = self.server.group.documents.engine_stats();
+        page.gauge("quire_storage_disk_bytes", "Bytes of live files.", stats.disk_bytes);
+        page.gauge("quire_storage_memtable_bytes", "Bytes not yet flushed.", stats.memtable_bytes);
+        page.gauge(
+            "quire_storage_cache_bytes",
+            "Bytes of cached blocks, and of what is not yet flushed.",
+            stats.cache_bytes,
+        );
+        page.gauge(
+            "quire_storage_pending_compaction_bytes",
+            "Bytes that wait to be compacted.",
+            stats.pending_compaction_bytes,
+        );
+        page.gauge(
+            "quire_storage_write_stalled",
+            "1 while the store slows writes down.",
+            u8::from(stats.write_stalled),
+        );
+        if let Some(disk) = self.server.host.disk() {
+            page.gauge("quire_disk_free_bytes", "Free bytes under the data.", disk.free);
+            page.gauge("quire_disk_total_bytes", "The size of that disk.", disk.total);
+        }
+    }
+
+    fn log(&self, page: &mut Page<'_>) {
+        let stats = self.server.group.replica().stats();
+        page.gauge("quire_log_term", "The term.", stats.term);
+        page.gauge("quire_log_first_index", "The oldest kept entry.", stats.log.first);
+        page.gauge("quire_log_last_index", "The newest entry.", stats.log.last);
+        page.gauge(
+            "quire_log_applied_index",
+            "The newest applied entry.",
+            self.server.group.replica().applied().index,
+        );
+        page.gauge("quire_log_queued", "Proposals that wait.", stats.queued);
+        page.counter("quire_log_syncs_total", "Synced writes.", stats.log.syncs);
+        page.counter("quire_log_appended_bytes_total", "Bytes.", stats.log.appended_bytes);
+        page.counter("quire_log_groups_total", "Commits.", stats.groups);
+        page.counter("quire_log_entries_total", "Committed entries.", stats.committed_entries);
+    }
+}

@@ -1,0 +1,34 @@
+//! What this process is and uses, under the names that Prometheus's own clients give it.
+
+use super::text::Page;
+use crate::process::machine;
+use quire_service::Server;
+use std::time::UNIX_EPOCH;
+
+pub(super) fn show(page: &mut Page<'_>, server: &Server) {
+    let facts = &server.facts;
+    page.info(
+        "quire_build_info",
+        "What runs here, and which MongoDB clients take it for.",
+        &[
+            ("version", env!("CARGO_PKG_VERSION")),
+            ("revision", facts.git_revision),
+            ("mongodb_version", &facts.persona.version()),
+        ],
+    );
+    let since = facts.started_at.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let help = "When the process started, in seconds since 1970.";
+    page.gauge("process_start_time_seconds", help, since.as_secs_f64());
+    let used = server.host.process_use();
+    let seconds = used.user_micros.saturating_add(used.system_micros) as f64 / 1e6;
+    page.counter("process_cpu_seconds_total", "Time of processors it used.", seconds);
+    page.gauge("process_threads", "Threads.", used.threads);
+    let memory = server.host.memory();
+    page.gauge("process_resident_memory_bytes", "Resident memory.", memory.resident);
+    page.gauge("process_virtual_memory_bytes", "Virtual memory.", memory.virtual_size);
+    let (open, most) = machine::descriptors();
+    page.gauge("process_open_fds", "Open file descriptors.", open);
+    if let Some(most) = most {
+        page.gauge("process_max_fds", "The most it may have open.", most);
+    }
+}

@@ -1,0 +1,59 @@
+//! The plots of the last minutes, drawn in the page itself: nothing is loaded from anywhere.
+
+use super::words::Bytes;
+use crate::monitoring::history::{self, ServerSample};
+use std::fmt::{self, Display, Formatter};
+
+const WIDTH: f64 = 260.0;
+const HEIGHT: f64 = 48.0;
+
+/// All plots; a server that was just started has none.
+pub(super) fn show(out: &mut Formatter<'_>, samples: &[ServerSample]) -> fmt::Result {
+    let count = |n: f64| format!("{n:.1}");
+    let operations = history::rates(samples, |sample| sample.operations);
+    plot(out, "Operations a second", &operations, count)?;
+    let slow = history::rates(samples, |sample| sample.slow);
+    plot(out, "Slow operations a second", &slow, count)?;
+    let resident: Vec<f64> = samples.iter().map(|sample| sample.resident_bytes as f64).collect();
+    plot(out, "Memory", &resident, |bytes| Bytes(bytes as u64).to_string())?;
+    let lag: Vec<f64> = samples.iter().filter_map(|s| s.lag_seconds).map(f64::from).collect();
+    plot(out, "Lag of the last member", &lag, |seconds| format!("{seconds} s"))
+}
+
+fn plot(
+    out: &mut Formatter<'_>,
+    name: &str,
+    values: &[f64],
+    tell: impl Fn(f64) -> String,
+) -> fmt::Result {
+    let (Some(now), 2..) = (values.last(), values.len()) else { return Ok(()) };
+    let most = values.iter().copied().fold(0.0, f64::max);
+    let (now, at_most) = (tell(*now), tell(most));
+    writeln!(
+        out,
+        "<figure><figcaption>{name}: <b>{now}</b>, at most {at_most}</figcaption>\
+         <svg width=\"{WIDTH}\" height=\"{HEIGHT}\" role=\"img\" aria-label=\"{name}\">\
+         <polyline points=\"{}\"/></svg></figure>",
+        Line { values, most }
+    )
+}
+
+/// The points of a line, from the left edge to the right one.
+struct Line<'a> {
+    values: &'a [f64],
+    most: f64,
+}
+
+impl Display for Line<'_> {
+    fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
+        let steps = self.values.len().saturating_sub(1).max(1) as f64;
+        // The line is two wide, and all of it is to be seen.
+        let (top, height) = (1.0, HEIGHT - 2.0);
+        let scale = if self.most > 0.0 { height / self.most } else { 0.0 };
+        for (n, value) in self.values.iter().enumerate() {
+            let (x, y) = (n as f64 * WIDTH / steps, top + height - value * scale);
+            write!(out, "{x:.1},{y:.1} ")?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,629 @@
+//! One connection, from its first byte to its last.
+//!
+//! Owns the order of things on a socket: read a message, run it, write its reply, and again. While a
+//! command runs the socket is watched, so that a client that went away stops it. Buffers are given
+//! back after a moment of silence: an idle connection costs little more than its task.
+
+mod unknown;
+
+use crate::cluster::peers::{self, PeerLinks};
+use crate::network::intake::{Intake, SHORT_BYTES};
+use crate::network::listener::Undecided;
+use crate::network::recorder::Recorder;
+use crate::network::reply_pace::{self, ReplyPace};
+use crate::network::traffic::Traffic;
+use crate::runtime::compute_threads::work_on;
+use crate::runtime::script_threads::ScriptThreads;
+use crate::transport::socket::Socket;
+use crate::transport::tls::{FirstBytes, TlsRefusal};
+use bytes::{Buf, BufMut};
+use quire_auth::Zeroize;
+use quire_dispatch::Response;
+use quire_failpoints::{ClientMessage, TrafficDirection};
+use quire_memory::MemoryRefused;
+use quire_protocol::{
+    Compression, DecodeLimits, FrameBuffer, HTTP_ANSWER, MESSAGE_BYTES_MAX, MessageRefusal,
+    OpenReply, Rejected, ReplyTo, ReplyTooLarge, Request, Violation, announced_bytes, decode,
+};
+use quire_service::redaction::has_secrets;
+use quire_service::{Answer, Behaviour, Client, QueueTurn, Server};
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::time::{Instant, Sleep};
+
+/// Silence after which buffers are given back, at the latest after twice as long.
+const IDLE: Duration = Duration::from_secs(1);
+
+/// Bytes of later requests taken in while a command runs; the rest waits in the socket.
+const READ_AHEAD_MAX: usize = 64 << 10;
+
+/// The most that is read at once of a long message.
+const READ_STEP_MAX: usize = 1 << 20;
+
+/// The reply buffer that is kept between requests.
+const REPLY_BYTES_KEPT: usize = 64 << 10;
+
+/// Longer bodies are sent from where they were written, instead of being copied behind their header.
+const BODY_BYTES_COPIED_MAX: usize = 8 << 10;
+
+/// How long a client may read nothing of a long reply while memory is short.
+const UNREAD_MAX: Duration = Duration::from_secs(20);
+
+/// How long it may take until it is known whether a connection beyond a limit is a member's.
+pub(crate) const DECISION: Duration = Duration::from_secs(1);
+
+/// The bytes of a first message of a member, at most.
+const FIRST_BYTES_MAX: usize = 64 << 10;
+
+/// Why a connection ended.
+#[derive(Debug)]
+pub(crate) enum Ended {
+    PeerLeft,
+    /// A command said so, by way of a fail point.
+    HungUp,
+    /// It left its reply unread, and others need the memory.
+    ReadsNothing,
+    /// Nobody knows who it is, and it says nothing.
+    SaysNothing,
+    Failed(io::Error),
+    ProtocolBroken(Violation),
+    /// It had to encrypt, and did not or could not.
+    NotEncrypted(TlsRefusal),
+}
+
+impl From<io::Error> for Ended {
+    fn from(error: io::Error) -> Ended {
+        Ended::Failed(error)
+    }
+}
+
+/// The first message of another member, and what goes on with it.
+type MemberOpening = (Arc<PeerLinks>, Box<Request>);
+
+pub(crate) struct ServedConnection<S> {
+    stream: S,
+    server: Arc<Server>,
+    client: Arc<Client>,
+    traffic: Arc<Traffic>,
+    /// Takes the connection over when it is a member's; `None` outside of a replica set.
+    links: Option<Arc<PeerLinks>>,
+    script_threads: Arc<ScriptThreads>,
+    recorder: Option<Arc<Recorder>>,
+    frames: FrameBuffer,
+    intake: Intake,
+    out: Vec<u8>,
+    next_response: i32,
+    /// Rings now and then while requests come, so that not each of them needs a timer.
+    silence: Option<Pin<Box<Sleep>>>,
+    /// A request that was read before its turn.
+    held: Option<Request>,
+    /// How the next reply is to be sent, where a test has said so.
+    pace: Option<Box<ReplyPace>>,
+}
+
+impl<S: Socket> ServedConnection<S> {
+    pub(crate) fn new(
+        stream: S,
+        server: Arc<Server>,
+        client: Arc<Client>,
+        traffic: Arc<Traffic>,
+        links: Option<Arc<PeerLinks>>,
+        script_threads: Arc<ScriptThreads>,
+        recorder: Option<Arc<Recorder>>,
+    ) -> ServedConnection<S> {
+        let frames = FrameBuffer::new();
+        let intake = Intake::new(&server.workspace.memory);
+        ServedConnection {
+            stream,
+            server,
+            client,
+            traffic,
+            links,
+            script_threads,
+            recorder,
+            frames,
+            intake,
+            out: Vec::new(),
+            next_response: 1,
+            silence: None,
+            held: None,
+            pace: None,
+        }
+    }
+
+    /// Takes in what was read already, to see how the client speaks.
+    pub(crate) fn begin_with(&mut self, first: &FirstBytes) {
+        if !first.bytes().is_empty() {
+            self.frames.room().extend_from_slice(first.bytes());
+        }
+    }
+
+    /// Serves until one side ends it.
+    pub(crate) async fn serve(mut self) -> Ended {
+        loop {
+            match self.serve_one().await {
+                Ok(None) => {}
+                Ok(Some((links, first))) => return Box::pin(self.hand_over(&links, &first)).await,
+                Err(ended) => return ended,
+            }
+        }
+    }
+
+    /// Serves when the turn has come, and another member at once.
+    pub(crate) async fn serve_in_turn(mut self, turn: QueueTurn, begins: Instant) -> Ended {
+        if let Some(links) = self.links.clone() {
+            match tokio::time::timeout_at(begins, self.next_request()).await {
+                Ok(Ok(Ok(request))) if peers::opens_link(&request) => {
+                    drop(turn);
+                    return self.hand_over(&links, &request).await;
+                }
+                Ok(Ok(Ok(request))) => self.held = Some(request),
+                Ok(Ok(Err(_))) => return Ended::PeerLeft,
+                Ok(Err(ended)) => return ended,
+                Err(_) => {}
+            }
+        }
+        tokio::time::sleep_until(begins).await;
+        drop(turn);
+        self.serve().await
+    }
+
+    /// Serves another member, and nobody else. Gives whether there was one.
+    pub(crate) async fn serve_member(mut self, undecided: Undecided) -> bool {
+        let Some(links) = self.links.clone() else { return false };
+        let first = tokio::time::timeout(DECISION, self.first_of_member()).await;
+        drop(undecided);
+        let Ok(Some(first)) = first else { return false };
+        self.hand_over(&links, &first).await;
+        true
+    }
+
+    /// The first message, when it is one that a member begins with.
+    async fn first_of_member(&mut self) -> Option<Request> {
+        let message = loop {
+            if let Some(message) = self.frames.next_message(FIRST_BYTES_MAX).ok()? {
+                break message;
+            }
+            self.read().await.ok()?;
+        };
+        let request = decode(message, DecodeLimits::default()).ok()?;
+        peers::opens_link(&request).then_some(request)
+    }
+
+    /// Serves one request. Gives it back if it is one by which a member begins, and to whom it goes.
+    async fn serve_one(&mut self) -> Result<Option<MemberOpening>, Ended> {
+        let next = match self.held.take() {
+            Some(held) => Ok(held),
+            None => self.next_request().await?,
+        };
+        match next {
+            Ok(request) => {
+                if let Some(links) = self.links.clone().filter(|_| peers::opens_link(&request)) {
+                    return Ok(Some((links, Box::new(request))));
+                }
+                let active = self.traffic.clone().begin();
+                let bytes = request.message_bytes();
+                let served =
+                    if meet(self.ends(), TrafficDirection::In, bytes, &request).await.is_some() {
+                        // Only a client that is still sending could tell where it broke off.
+                        Err(Ended::HungUp)
+                    } else {
+                        self.run_all(request).await
+                    };
+                drop(active);
+                self.intake.release();
+                served.map(|()| None)
+            }
+            Err(Rejected::Refused(refusal)) => {
+                self.intake.release();
+                let id = self.response_id();
+                match refusal.write(&mut self.out, id) {
+                    Ok(compression) => self.traffic.wrote(self.out.len(), compression),
+                    Err(_) => self.out.clear(),
+                }
+                self.send(&[]).await.map(|()| None)
+            }
+            Err(Rejected::Closed(violation)) => Err(Ended::ProtocolBroken(violation)),
+        }
+    }
+
+    async fn next_request(&mut self) -> Result<Result<Request, Rejected>, Ended> {
+        let was_answered = self.next_response > 1;
+        let Some(bounds) = self.server.stranger_bounds(&self.client, was_answered) else {
+            return self.request_within(self.limits()).await;
+        };
+        // Boxed: most connections are those of clients that are known, and would have room for it too.
+        let request = Box::pin(self.request_of_stranger(bounds));
+        tokio::time::timeout(bounds.silence_max, request).await.unwrap_or(Err(Ended::SaysNothing))
+    }
+
+    async fn request_within(
+        &mut self,
+        limits: DecodeLimits,
+    ) -> Result<Result<Request, Rejected>, Ended> {
+        let message = match self.receive(limits.message_bytes_max).await? {
+            Ok(message) => message,
+            Err(refusal) => return Ok(Err(Rejected::Refused(refusal))),
+        };
+        let bytes = message.len();
+        let decoded = work_on(announced_bytes(&message), || decode(message, limits));
+        self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
+        let Ok(request) = decoded else { return Ok(decoded) };
+        if let Err(refused) = self.intake.reserve_for_work(request.message_bytes()).await {
+            let reply_to = (!request.more_to_come()).then(|| request.reply_to());
+            return Ok(Err(Rejected::Refused(MessageRefusal::command(reply_to, refused.into()))));
+        }
+        Ok(Ok(request))
+    }
+
+    /// What the version that is shown lets in.
+    fn limits(&self) -> DecodeLimits {
+        let persona = self.server.facts.persona;
+        DecodeLimits {
+            checksums: persona.has(Behaviour::Checksums),
+            old_op_codes: persona.has(Behaviour::OldOpCodes),
+            ..DecodeLimits::default()
+        }
+    }
+
+    /// The client is another member: from here on this is its link.
+    async fn hand_over(self, links: &PeerLinks, first: &Request) -> Ended {
+        let ServedConnection { stream, frames, client, out, .. } = self;
+        drop(out);
+        if !links.admits(client.certificate.get()) {
+            tracing::warn!(
+                target: "ACCESS",
+                id = 7_100_246,
+                remote = client.remote_text(),
+                "A connection that would be a member's is refused: it shows no certificate of one"
+            );
+            return Ended::PeerLeft;
+        }
+        client.note_internal();
+        let caller = client.remote.map(|remote| remote.ip());
+        links.accept(stream, frames, first, (&client.remote_text(), caller)).await;
+        Ended::PeerLeft
+    }
+
+    /// The next message, or the answer to one for which there is no memory.
+    async fn receive(
+        &mut self,
+        bytes_max: usize,
+    ) -> Result<Result<Vec<u8>, MessageRefusal>, Ended> {
+        loop {
+            match self.frames.next_message(bytes_max) {
+                Ok(Some(message)) => return Ok(Ok(message)),
+                Ok(None) => {}
+                Err(Violation::Http) => {
+                    self.stream.write_all(HTTP_ANSWER).await?;
+                    self.stream.flush().await?;
+                    return Err(Ended::ProtocolBroken(Violation::Http));
+                }
+                Err(violation) => return Err(Ended::ProtocolBroken(violation)),
+            }
+            if self.frames.pending_bytes() <= SHORT_BYTES {
+                self.read().await?;
+            } else if let Err(refused) = self.read_on().await? {
+                return self.frames.skip_message(refused.into()).map(Err).ok_or(Ended::HungUp);
+            }
+        }
+    }
+
+    /// Reads what follows of a long message, as far as there is memory for it.
+    async fn read_on(&mut self) -> Result<Result<(), MemoryRefused>, Ended> {
+        let arrived = self.frames.pending_bytes();
+        let step = arrived.clamp(SHORT_BYTES, READ_STEP_MAX);
+        if let Err(refused) = self.intake.reserve(arrived.saturating_add(step)).await {
+            return Ok(Err(refused));
+        }
+        loop {
+            let mut room = self.frames.room().limit(step);
+            let reading = self.stream.read_buf(&mut room);
+            match tokio::time::timeout_at(self.intake.ends(), reading).await {
+                Ok(read) => return if read? == 0 { Err(Ended::PeerLeft) } else { Ok(Ok(())) },
+                Err(_) => {
+                    if let Err(refused) = self.intake.prolong() {
+                        return Ok(Err(refused));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reads what is there, or waits for it with as little memory as possible.
+    async fn read(&mut self) -> Result<(), Ended> {
+        let read = match self.read_unless_silent().await {
+            Some(read) => read?,
+            None if self.frames.pending_bytes() == 0 => {
+                self.frames.shrink();
+                self.out = Vec::new();
+                let mut first_byte = [0u8; 1];
+                let read = self.stream.read(&mut first_byte).await?;
+                self.frames.room().extend_from_slice(first_byte.get(..read).unwrap_or_default());
+                read
+            }
+            None => self.stream.read_buf(self.frames.room()).await?,
+        };
+        if read == 0 { Err(Ended::PeerLeft) } else { Ok(()) }
+    }
+
+    /// Reads what comes; `None` after a while in which nothing came.
+    async fn read_unless_silent(&mut self) -> Option<io::Result<usize>> {
+        let silence = self.silence.get_or_insert_with(|| Box::pin(tokio::time::sleep(IDLE)));
+        let reading = self.stream.read_buf(self.frames.room());
+        tokio::pin!(reading);
+        // What it has heard until it rings first was not all silence.
+        for _ in 0..2 {
+            tokio::select! {
+                biased;
+                read = &mut reading => return Some(read),
+                () = silence.as_mut() => silence.as_mut().reset(Instant::now() + IDLE),
+            }
+        }
+        self.silence = None;
+        None
+    }
+
+    /// Runs a request and those that follow from it.
+    async fn run_all(&mut self, first: Request) -> Result<(), Ended> {
+        let mut next = self.run_one(first).await?;
+        while let Some(request) = next {
+            // Streams of old are rare; every connection would have room for one.
+            next = Box::pin(self.run_one(*request)).await?;
+        }
+        Ok(())
+    }
+
+    async fn run_one(&mut self, mut request: Request) -> Result<Option<Box<Request>>, Ended> {
+        if self.server.parameters.test_commands_enabled() {
+            let field = request.take_field(reply_pace::FIELD);
+            let pace = field.map(|field| ReplyPace::read(field.as_raw()).ok_or(Ended::HungUp));
+            self.pace = pace.transpose()?.map(Box::new);
+        }
+        let looks_for_scripts = || quire_service::may_run_scripts(&self.server, &request);
+        if work_on(request.message_bytes(), looks_for_scripts) {
+            let request = Arc::new(request);
+            return self.run(&request, Some(&request)).await;
+        }
+        let next = self.run(&request, None).await;
+        let has_secrets = has_secrets(request.body());
+        let mut buffer = request.into_buffer();
+        if has_secrets {
+            buffer.zeroize();
+        }
+        if buffer.capacity() <= self.buffer_bytes_kept() {
+            self.frames.recycle(buffer);
+        }
+        next
+    }
+
+    /// Runs a request and answers it, more than once when it streams. One that may run scripts is
+    /// shared, so that another thread can. Gives the request that goes on with a stream of old.
+    async fn run(
+        &mut self,
+        request: &Request,
+        shared: Option<&Arc<Request>>,
+    ) -> Result<Option<Box<Request>>, Ended> {
+        let mut reply_to = request.reply_to();
+        loop {
+            let response = self.run_once(request, shared).await?;
+            if let Some(recorder) = &self.recorder {
+                recorder.note(self.ends(), request, &response);
+            }
+            let answer = match response {
+                Response::Answer(answer) => answer,
+                Response::HangUp => return Err(Ended::HungUp),
+            };
+            if request.more_to_come() {
+                return Ok(None);
+            }
+            let id = self.response_id();
+            let bytes = if reply_to.is_compressed() { answer.body.as_bytes().len() } else { 0 };
+            let body = work_on(bytes, || self.write(reply_to, id, &answer));
+            let kept = meet(self.ends(), TrafficDirection::Out, self.out.len(), request).await;
+            if let Some(kept) = kept {
+                self.out.truncate(kept);
+            }
+            self.send(body.filter(|_| kept.is_none()).unwrap_or_default()).await?;
+            if kept.is_some() {
+                return Err(Ended::HungUp);
+            }
+            if !answer.more {
+                return Ok(request.following(answer.body.as_raw(), id).map(Box::new));
+            }
+            reply_to = reply_to.following(id);
+        }
+    }
+
+    /// Runs a request while watching for the client's end, unless a version is shown that did not.
+    async fn run_once(
+        &mut self,
+        request: &Request,
+        shared: Option<&Arc<Request>>,
+    ) -> Result<Response, Ended> {
+        let (server, client, threads) = (&self.server, &self.client, &self.script_threads);
+        let work = async {
+            match shared {
+                Some(request) => threads.run(server, client, request).await,
+                None => quire_dispatch::run(server, client, request).await,
+            }
+        };
+        // Not a part of the connection's own task, which would be as large while it is idle.
+        let mut work = Box::pin(work);
+        // Parsing, authorising and logging a large request take long even without a checkpoint.
+        let bytes = request.message_bytes();
+        let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
+        let watches = self.server.facts.persona.has(Behaviour::StopsForTheGone);
+        // Of a stranger it is enough to know that he is still there.
+        let bounds = self.server.stranger_bounds(&self.client, true);
+        let ahead_max = bounds.map_or(READ_AHEAD_MAX, |_| 1);
+        loop {
+            let watch = watches && self.frames.pending_bytes() < ahead_max;
+            tokio::select! {
+                biased;
+                response = &mut work => return Ok(response),
+                read = read_ahead(&mut self.stream, &mut self.frames), if watch => {
+                    if read? == 0 {
+                        return Err(Ended::PeerLeft);
+                    }
+                }
+            }
+        }
+    }
+
+    /// The largest buffer that is kept for the next request.
+    fn buffer_bytes_kept(&self) -> usize {
+        if self.server.workspace.memory.is_tight() { SHORT_BYTES } else { REPLY_BYTES_KEPT }
+    }
+
+    /// Who speaks with whom.
+    fn ends(&self) -> (&Server, &Client) {
+        (&self.server, &self.client)
+    }
+
+    fn response_id(&mut self) -> i32 {
+        let id = self.next_response;
+        self.next_response = id.checked_add(1).unwrap_or(1);
+        id
+    }
+
+    /// Writes a reply, or only what stands before its body: then that is given back, to be sent
+    /// behind it.
+    fn write<'a>(&mut self, reply_to: ReplyTo, id: i32, answer: &'a Answer) -> Option<&'a [u8]> {
+        let open = OpenReply::begin(&mut self.out, reply_to, id, answer.more);
+        let body = answer.body.as_bytes();
+        let follows = body.len() > BODY_BYTES_COPIED_MAX
+            && open.leaves_body_alone()
+            && !self.server.failpoints.quire_client_bytes.is_on();
+        let finished = match follows {
+            true => open.finish_before(&mut self.out, body.len(), MESSAGE_BYTES_MAX).map(|()| None),
+            false => {
+                self.out.extend_from_slice(body);
+                open.finish(&mut self.out, MESSAGE_BYTES_MAX)
+            }
+        };
+        let body = body.get(..).filter(|_| follows && finished.is_ok());
+        match finished.or_else(|too_large| self.write_too_large(reply_to, id, &too_large)) {
+            Ok(compression) => {
+                let bytes = self.out.len().saturating_add(body.map_or(0, <[u8]>::len));
+                self.traffic.wrote(bytes, compression);
+            }
+            Err(_) => self.out.clear(),
+        }
+        body
+    }
+
+    /// Answers an error instead of a reply that no message can hold.
+    fn write_too_large(
+        &mut self,
+        reply_to: ReplyTo,
+        id: i32,
+        too_large: &ReplyTooLarge,
+    ) -> Result<Option<Compression>, ReplyTooLarge> {
+        let code = quire_errors::Code::BSONObjectTooLarge;
+        let error = quire_errors::CommandError::new(code, too_large.to_string());
+        let open = OpenReply::begin(&mut self.out, reply_to, id, false);
+        self.out.extend_from_slice(quire_service::error_reply(&error).as_bytes());
+        open.finish(&mut self.out, MESSAGE_BYTES_MAX)
+    }
+
+    /// Sends what was written, and a body behind it.
+    async fn send(&mut self, body: &[u8]) -> Result<(), Ended> {
+        let bytes = self.out.len().saturating_add(body.len());
+        if let Some(pace) = self.pace.take() {
+            self.out.extend_from_slice(body);
+            pace.send(&mut self.stream, &self.out).await?;
+            self.sent(bytes);
+            return Ok(());
+        }
+        match bytes <= SHORT_BYTES {
+            true if body.is_empty() => self.stream.write_all(&self.out).await?,
+            true => self.stream.write_all_buf(&mut Buf::chain(&*self.out, body)).await?,
+            false => self.send_long(body).await?,
+        }
+        self.stream.flush().await?;
+        self.sent(bytes);
+        Ok(())
+    }
+
+    fn sent(&mut self, bytes: usize) {
+        self.traffic.sent(bytes);
+        self.out.clear();
+        if self.out.capacity() > self.buffer_bytes_kept() {
+            self.out = Vec::new();
+        }
+    }
+}
+
+impl<S: AsyncWrite + Unpin> ServedConnection<S> {
+    /// Sends what takes memory until the client has read it. Who reads nothing for a while keeps that
+    /// only as long as nobody else needs it.
+    async fn send_long(&mut self, body: &[u8]) -> Result<(), Ended> {
+        let mut rest = Buf::chain(&*self.out, body);
+        loop {
+            let stream = &mut self.stream;
+            let writing = async {
+                // What is encrypted may not have left yet.
+                if !rest.has_remaining() {
+                    return stream.flush().await.map(|()| None);
+                }
+                stream.write_buf(&mut rest).await.map(Some)
+            };
+            match tokio::time::timeout(UNREAD_MAX, writing).await {
+                Ok(written) => match written? {
+                    None => return Ok(()),
+                    Some(0) => return Err(Ended::PeerLeft),
+                    Some(_) => {}
+                },
+                Err(_) if self.server.workspace.memory.is_short() => {
+                    return Err(Ended::ReadsNothing);
+                }
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+/// Takes in what comes while a command runs. Few clients send anything then, and memory is for those
+/// that do.
+async fn read_ahead<S: AsyncRead + Unpin>(
+    stream: &mut S,
+    frames: &mut FrameBuffer,
+) -> io::Result<usize> {
+    if frames.pending_bytes() > 0 {
+        return stream.read_buf(frames.room()).await;
+    }
+    let mut first = [0u8; 64];
+    let read = stream.read(&mut first).await?;
+    if read > 0 {
+        frames.room().extend_from_slice(first.get(..read).unwrap_or_default());
+    }
+    Ok(read)
+}
+
+/// Lets the fail point `quireClientBytes` delay a message, or say after how many bytes it breaks off.
+async fn meet(
+    (server, client): (&Server, &Client),
+    direction: TrafficDirection,
+    bytes: usize,
+    request: &Request,
+) -> Option<usize> {
+    let point = &server.failpoints.quire_client_bytes;
+    if !point.is_on() {
+        return None;
+    }
+    let (command, app_name) = (request.command_name(), client.app_name_at(request.body()));
+    let message = ClientMessage { direction, bytes, command, app_name };
+    let entered = point.enter_if(|data| data.concerns(&message))?;
+    if let Some(delay) = entered.delay {
+        tokio::time::sleep(delay).await;
+    }
+    entered.kept_of(bytes)
+}
+
+#[cfg(test)]
+mod tests;

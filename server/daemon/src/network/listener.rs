@@ -1,0 +1,514 @@
+//! Accepting connections.
+//!
+//! Owns the bound sockets, the bound on how many connections there may be, and who gets in beyond it:
+//! an operator over the Unix socket or from a named address, and other members of the set, whose links
+//! are known by their first message. Sockets are bound before any data is touched, so a taken port
+//! costs nothing.
+
+use crate::cluster::peers::PeerLinks;
+use crate::logging::in_context;
+use crate::network::connection::{DECISION, Ended, ServedConnection};
+use crate::network::connections::Connections;
+use crate::network::recorder::Recorder;
+use crate::network::traffic::Traffic;
+use crate::process::exit::FatalError;
+use crate::process::shutdown::Shutdown;
+use crate::runtime::script_threads::ScriptThreads;
+use crate::transport::socket::{SharedSocket, Socket, SocketHalf};
+use crate::transport::tls::{MaybeTlsStream, TlsContext, TlsRefusal};
+use quire_config::Net;
+use quire_config::exit::NET_ERROR;
+use quire_errors::Code;
+use quire_service::{Behaviour, Client, ConnectionVerdict, QueueTurn, Server};
+use std::fs::Permissions;
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpSocket, UnixListener, lookup_host};
+use tokio::time::{Instant, timeout_at};
+
+/// Connections that wait to be accepted, unless the settings say otherwise.
+const BACKLOG: u32 = 1024;
+
+/// Connections over the Unix socket that are served beyond the limit: an operator has to get in, and
+/// opening the socket takes the rights of the server's own user.
+const RESERVED_FOR_OPERATORS: u64 = 16;
+
+/// Connections beyond a limit that are listened to at one time, since a member may have opened them.
+const UNDECIDED_MAX: u64 = 64;
+
+/// The bound sockets.
+pub(crate) struct Listeners {
+    tcp: Vec<TcpListener>,
+    unix: Vec<(PathBuf, UnixListener)>,
+    pub(crate) port: u16,
+}
+
+/// What every accepted connection shares.
+#[derive(Clone)]
+pub(crate) struct Accepting {
+    pub(crate) server: Arc<Server>,
+    pub(crate) traffic: Arc<Traffic>,
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) connections_max: u64,
+    pub(crate) quiet: bool,
+    /// `None` outside of a replica set.
+    pub(crate) links: Option<Arc<PeerLinks>>,
+    pub(crate) script_threads: Arc<ScriptThreads>,
+    /// `None` when nobody encrypts.
+    pub(crate) tls: Option<Arc<TlsContext>>,
+    pub(crate) recorder: Option<Arc<Recorder>>,
+}
+
+/// Both ends of a connection over TCP.
+#[derive(Clone, Copy)]
+struct TcpEnds {
+    remote: SocketAddr,
+    /// Ours, unless the client has gone already.
+    reached: Option<SocketAddr>,
+}
+
+impl Listeners {
+    /// Binds everything the settings name.
+    pub(crate) async fn bind(net: &Net) -> Result<Listeners, FatalError> {
+        let mut tcp = Vec::new();
+        let mut port = net.port;
+        for address in &net.addresses {
+            for resolved in resolve(address, port, net.ipv6).await? {
+                let listener = bind_tcp(resolved, net.listen_backlog.unwrap_or(BACKLOG))
+                    .map_err(|error| taken(&resolved.to_string(), &error))?;
+                // Asked for any port, the first address picks it for all.
+                port = listener.local_addr().map_or(port, |bound| bound.port());
+                tcp.push(listener);
+            }
+        }
+        let mut unix = Vec::new();
+        if let Some(sockets) = &net.unix_sockets {
+            let paths = std::iter::once(sockets.path(port)).chain(sockets.paths.iter().cloned());
+            for path in paths {
+                let listener = bind_unix(&path, sockets.permissions)
+                    .map_err(|error| taken(&path.display().to_string(), &error))?;
+                unix.push((path, listener));
+            }
+        }
+        Ok(Listeners { tcp, unix, port })
+    }
+
+    /// Where this machine finds the server, if no other one can.
+    pub(crate) fn loopback(&self) -> Option<SocketAddr> {
+        let bound = self.tcp.iter().map(|listener| listener.local_addr().ok());
+        let bound: Vec<SocketAddr> = bound.collect::<Option<_>>()?;
+        let is_local = bound.iter().all(|address| address.ip().is_loopback());
+        bound.first().copied().filter(|_| is_local)
+    }
+
+    /// Accepts until the process goes down.
+    pub(crate) fn accept(self, accepting: &Accepting) -> Vec<tokio::task::JoinHandle<()>> {
+        let mut tasks = Vec::new();
+        for listener in self.tcp {
+            tracing::info!(
+                target: "NETWORK",
+                id = 23015,
+                ctx = "listener",
+                address = listener.local_addr().map_or_else(|_| String::new(), |a| a.to_string()),
+                "Listening on"
+            );
+            tasks.push(tokio::spawn(accept_tcp(listener, accepting.clone())));
+        }
+        for (path, listener) in self.unix {
+            tracing::info!(
+                target: "NETWORK",
+                id = 23015,
+                ctx = "listener",
+                address = %path.display(),
+                "Listening on"
+            );
+            tasks.push(tokio::spawn(accept_unix(path, listener, accepting.clone())));
+        }
+        tasks
+    }
+}
+
+async fn resolve(address: &str, port: u16, ipv6: bool) -> Result<Vec<SocketAddr>, FatalError> {
+    let resolved = lookup_host((address, port))
+        .await
+        .map_err(|error| taken(&format!("{address}:{port}"), &error))?;
+    let mut wanted: Vec<SocketAddr> = resolved.filter(|a| ipv6 || a.is_ipv4()).collect();
+    wanted.dedup();
+    if wanted.is_empty() {
+        let error = io::Error::new(io::ErrorKind::AddrNotAvailable, "no usable address");
+        return Err(taken(&format!("{address}:{port}"), &error));
+    }
+    Ok(wanted)
+}
+
+fn bind_tcp(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(backlog)
+}
+
+/// A socket file nobody listens on is a leftover and is replaced.
+fn bind_unix(path: &Path, permissions: u32) -> io::Result<UnixListener> {
+    if path.exists() && std::os::unix::net::UnixStream::connect(path).is_err() {
+        std::fs::remove_file(path)?;
+    }
+    let listener = UnixListener::bind(path)?;
+    std::fs::set_permissions(path, Permissions::from_mode(permissions))?;
+    Ok(listener)
+}
+
+fn taken(address: &str, error: &io::Error) -> FatalError {
+    let text = match error.kind() {
+        io::ErrorKind::AddrInUse => "Address already in use".to_owned(),
+        _ => error.to_string(),
+    };
+    tracing::error!(
+        target: "NETWORK",
+        id = 22856,
+        ctx = "initandlisten",
+        address,
+        error = text,
+        "Error setting up listener"
+    );
+    FatalError::new(
+        NET_ERROR,
+        format!("Failed to set up listener: SocketException: {text}: {address}"),
+    )
+}
+
+async fn accept_tcp(listener: TcpListener, accepting: Accepting) {
+    loop {
+        let accepted = tokio::select! {
+            () = accepting.shutdown.doors_closed() => return,
+            accepted = listener.accept() => accepted,
+        };
+        match accepted {
+            Ok((stream, remote)) => {
+                // Without it a small reply may wait for the acknowledgement of the one before.
+                let _ = stream.set_nodelay(true);
+                let ends = TcpEnds { remote, reached: stream.local_addr().ok() };
+                accepting.start(SharedSocket::from(stream), Some(ends));
+            }
+            Err(error) => refused(&error).await,
+        }
+    }
+}
+
+async fn accept_unix(path: PathBuf, listener: UnixListener, accepting: Accepting) {
+    loop {
+        let accepted = tokio::select! {
+            () = accepting.shutdown.doors_closed() => break,
+            accepted = listener.accept() => accepted,
+        };
+        match accepted {
+            Ok((stream, _)) => accepting.start(SharedSocket::from(stream), None),
+            Err(error) => refused(&error).await,
+        }
+    }
+    let _ = std::fs::remove_file(path);
+}
+
+/// Out of file descriptors, most likely: trying again at once would spin.
+async fn refused(error: &io::Error) {
+    tracing::warn!(
+        target: "NETWORK",
+        id = 23022,
+        ctx = "listener",
+        error = %error,
+        "Error accepting new connection"
+    );
+    tokio::time::sleep(Duration::from_millis(100)).await;
+}
+
+impl Accepting {
+    /// True when connections stay out of the log; a parameter can say so at any time.
+    fn is_quiet(&self) -> bool {
+        self.quiet || self.server.parameters.quiet()
+    }
+
+    fn start<R, W>(&self, stream: SharedSocket<R, W>, ends: Option<TcpEnds>)
+    where
+        R: AsyncRead + SocketHalf,
+        W: AsyncWrite + SocketHalf,
+        SharedSocket<R, W>: Socket,
+    {
+        let remote = ends.map(|ends| ends.remote);
+        let traffic = self.traffic.clone();
+        let current = traffic.current.fetch_add(1, Ordering::Relaxed) + 1;
+        let open = OpenConnection { traffic: traffic.clone() };
+        if current > self.connections_max && !self.may_exceed(current, remote) {
+            return self.start_beyond(stream, remote, open, current - 1);
+        }
+        let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
+        let client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
+        let client = Arc::new(client.reached_at(ends.and_then(|ends| ends.reached)));
+        if self.server.facts.persona.has(Behaviour::StopsForTheGone) {
+            client.watch_remote_end(stream.remote_end());
+        }
+        if !self.is_quiet() {
+            tracing::info!(
+                target: "NETWORK",
+                id = 22943,
+                ctx = "listener",
+                remote = client.remote_text(),
+                connectionId = id,
+                connectionCount = current,
+                "Connection accepted"
+            );
+        }
+        let accepting = self.clone();
+        let name: Arc<str> = client.name().into();
+        tokio::spawn(in_context(name, async move {
+            accepting.serve(stream, client).await;
+            drop(open);
+        }));
+    }
+
+    /// Whether a connection is served although there are too many.
+    fn may_exceed(&self, current: u64, remote: Option<SocketAddr>) -> bool {
+        match remote {
+            None => current <= self.connections_max.saturating_add(RESERVED_FOR_OPERATORS),
+            Some(remote) => self.server.parameters.connections_override().contain(remote.ip()),
+        }
+    }
+
+    /// A connection beyond the limit: refused, unless another member has opened it.
+    fn start_beyond<S>(
+        &self,
+        stream: S,
+        remote: Option<SocketAddr>,
+        open: OpenConnection,
+        count: u64,
+    ) where
+        S: Socket,
+    {
+        let accepting = self.clone();
+        let refuse = move || {
+            accepting.traffic.rejected.fetch_add(1, Ordering::Relaxed);
+            tracing::info!(
+                target: "NETWORK",
+                id = 22942,
+                ctx = "listener",
+                connectionCount = count,
+                "Connection refused because there are too many open connections"
+            );
+        };
+        let Some(undecided) = self.undecided() else { return refuse() };
+        let (accepting, client) = (self.clone(), Arc::new(Client::new(0, remote)));
+        tokio::spawn(async move {
+            if !accepting.serve_member(stream, &client, undecided).await {
+                refuse();
+            }
+            drop(open);
+        });
+    }
+
+    /// A place among the connections that may prove to be a member's.
+    fn undecided(&self) -> Option<Undecided> {
+        self.links.as_ref()?;
+        let undecided = Undecided { traffic: self.traffic.clone() };
+        let others = self.traffic.undecided.fetch_add(1, Ordering::Relaxed);
+        (others < UNDECIDED_MAX).then_some(undecided)
+    }
+
+    fn connection<S>(&self, stream: S, client: Arc<Client>) -> ServedConnection<S>
+    where
+        S: Socket,
+    {
+        let (server, traffic) = (self.server.clone(), self.traffic.clone());
+        let (links, script_threads) = (self.links.clone(), self.script_threads.clone());
+        let recorder = self.recorder.clone();
+        ServedConnection::new(stream, server, client, traffic, links, script_threads, recorder)
+    }
+
+    /// The connection, once it is known how its client speaks.
+    async fn greet<S: Socket>(
+        &self,
+        stream: S,
+        client: &Arc<Client>,
+    ) -> Result<ServedConnection<MaybeTlsStream<S>>, Ended> {
+        let Some(tls) = &self.tls else {
+            return Ok(self.connection(MaybeTlsStream::Plain(stream), client.clone()));
+        };
+        // Boxed, so that every connection's task need not have room for it.
+        let caller = client.remote.map(|remote| remote.ip());
+        let greeting = Box::pin(tls.greet(stream, caller));
+        let greeted = match self.server.stranger_bounds(client, false) {
+            None => greeting.await,
+            Some(bounds) => match tokio::time::timeout(bounds.silence_max, greeting).await {
+                Ok(greeted) => greeted,
+                Err(_) => return Err(Ended::SaysNothing),
+            },
+        };
+        let greeted = greeted.map_err(|refusal| match refusal {
+            TlsRefusal::Left => Ended::PeerLeft,
+            other => Ended::NotEncrypted(other),
+        })?;
+        if let Some(told) = greeted.tls {
+            client.note_tls(told);
+        }
+        let mut connection = self.connection(greeted.stream, client.clone());
+        connection.begin_with(&greeted.first);
+        Ok(connection)
+    }
+
+    async fn admit<S: Socket>(&self, stream: S, client: &Arc<Client>) -> Ended {
+        match self.server.admit_connection(client.remote) {
+            ConnectionVerdict::Open => match self.greet(stream, client).await {
+                Ok(connection) => connection.serve().await,
+                Err(ended) => ended,
+            },
+            // Boxed, as above.
+            ConnectionVerdict::Queued(turn) => {
+                Box::pin(self.admit_in_turn(stream, client, turn)).await
+            }
+            ConnectionVerdict::Refused => {
+                Box::pin(self.refuse(stream, client)).await;
+                Ended::PeerLeft
+            }
+        }
+    }
+
+    /// Greets a connection while it waits for its turn. One that has said nothing by then gives up its place in the
+    /// queue all the same: others could not get in any more if enough of them were silent.
+    async fn admit_in_turn<S: Socket>(
+        &self,
+        stream: S,
+        client: &Arc<Client>,
+        turn: QueueTurn,
+    ) -> Ended {
+        let begins = Instant::now() + turn.after;
+        let mut greeting = pin!(self.greet(stream, client));
+        match timeout_at(begins, greeting.as_mut()).await {
+            Ok(Ok(connection)) => connection.serve_in_turn(turn, begins).await,
+            Ok(Err(ended)) => ended,
+            Err(_) => {
+                drop(turn);
+                match greeting.await {
+                    Ok(connection) => connection.serve().await,
+                    Err(ended) => ended,
+                }
+            }
+        }
+    }
+
+    /// Serves a connection if another member has opened it, and nobody else. Gives whether one has.
+    async fn serve_member<S: Socket>(
+        &self,
+        stream: S,
+        client: &Arc<Client>,
+        undecided: Undecided,
+    ) -> bool {
+        match tokio::time::timeout(DECISION, self.greet(stream, client)).await {
+            Ok(Ok(connection)) => connection.serve_member(undecided).await,
+            _ => false,
+        }
+    }
+
+    async fn serve<S: Socket>(&self, stream: S, client: Arc<Client>) {
+        let mut listed = self.connections.list(&client);
+        let ended = tokio::select! {
+            biased;
+            ended = self.admit(stream, &client) => ended,
+            () = listed.ended() => Ended::HungUp,
+        };
+        drop(listed);
+        match ended {
+            Ended::PeerLeft | Ended::HungUp => {}
+            Ended::ReadsNothing => tracing::info!(
+                target: "NETWORK",
+                id = 7_100_240,
+                remote = client.remote_text(),
+                "Closing a connection that does not read its reply: memory is short"
+            ),
+            Ended::SaysNothing => tracing::debug!(
+                target: "NETWORK",
+                id = 7_100_241,
+                remote = client.remote_text(),
+                "Closing a connection that does not say who it is, nor anything else"
+            ),
+            Ended::Failed(error) => tracing::debug!(
+                target: "NETWORK",
+                id = 22989,
+                error = %error,
+                remote = client.remote_text(),
+                "Error receiving request from client"
+            ),
+            Ended::ProtocolBroken(violation) => tracing::info!(
+                target: "NETWORK",
+                id = 22988,
+                error = %violation,
+                code = violation.code().number(),
+                remote = client.remote_text(),
+                "Closing a connection that breaks the protocol"
+            ),
+            Ended::NotEncrypted(refusal) => tracing::info!(
+                target: "NETWORK",
+                id = 22988,
+                error = %refusal,
+                code = Code::SSLHandshakeFailed.number(),
+                remote = client.remote_text(),
+                "Error receiving request from client. Ending connection from remote"
+            ),
+        }
+        if !self.is_quiet() {
+            tracing::info!(
+                target: "NETWORK",
+                id = 22944,
+                remote = client.remote_text(),
+                connectionId = client.id,
+                "Connection ended"
+            );
+        }
+    }
+
+    /// Too many came at once: it is closed without a word, unless another member has opened it.
+    async fn refuse<S>(&self, stream: S, client: &Arc<Client>)
+    where
+        S: Socket,
+    {
+        let is_member = match self.undecided() {
+            Some(undecided) => self.serve_member(stream, client, undecided).await,
+            None => false,
+        };
+        if !is_member {
+            tracing::debug!(
+                target: "NETWORK",
+                id = 7_100_047,
+                remote = client.remote_text(),
+                "Connection refused because too many came at once"
+            );
+        }
+    }
+}
+
+/// Counts a connection beyond a limit until it is known who has opened it.
+pub(crate) struct Undecided {
+    traffic: Arc<Traffic>,
+}
+
+impl Drop for Undecided {
+    fn drop(&mut self) {
+        self.traffic.undecided.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Counts a connection for as long as it lives, however it ends.
+struct OpenConnection {
+    traffic: Arc<Traffic>,
+}
+
+impl Drop for OpenConnection {
+    fn drop(&mut self) {
+        self.traffic.current.fetch_sub(1, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,178 @@
+//! The process as commands see it.
+//!
+//! Implements [`Host`] over the runtime, the log, the counters and the operating system.
+
+use crate::cluster::asking::{self, MemberLogin};
+use crate::logging::starting_log;
+use crate::logging::{Component, Logging, RecentLog};
+use crate::network::connections::Connections;
+use crate::network::traffic::Traffic;
+use crate::process::machine;
+use crate::process::random;
+use crate::process::shutdown::Shutdown;
+use crate::process::system_metrics;
+use crate::process::wall_clock::WallClock;
+use crate::storage::oplog_size;
+use crate::transport::tls::TlsContext;
+use crate::transport::web;
+use quire_bson::{DocBuf, Document};
+use quire_consensus::Retention;
+use quire_execution::wait::BoxedFuture;
+use quire_service::{
+    ClockSetting, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
+    MemoryUse, NetworkCounts, ShutdownRequest, TlsHost,
+};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+/// How long a rotation may wait for a slow disk.
+const ROTATION_PATIENCE: Duration = Duration::from_secs(10);
+
+/// This process.
+pub(crate) struct ProcessHost {
+    pub(crate) logging: Arc<Logging>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) traffic: Arc<Traffic>,
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) connections_max: u64,
+    /// `None` when nothing is kept on disk.
+    pub(crate) data: Option<PathBuf>,
+    /// `None` when nothing is encrypted.
+    pub(crate) tls: Option<Arc<TlsContext>>,
+    /// By which other members know this one.
+    pub(crate) login: Option<MemberLogin>,
+}
+
+impl Host for ProcessHost {
+    fn now(&self) -> SystemTime {
+        WallClock.now()
+    }
+
+    fn clock(&self) -> ClockSetting {
+        WallClock.setting()
+    }
+
+    fn set_clock(&self, setting: ClockSetting) {
+        WallClock.set(setting);
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxedFuture<'static, ()> {
+        Box::pin(tokio::time::sleep(duration))
+    }
+
+    fn random(&self) -> u64 {
+        random::bits()
+    }
+
+    fn log_lines(&self, name: &str) -> Option<(Vec<String>, u64)> {
+        let log = match name {
+            "global" => RecentLog::Global,
+            "startupWarnings" => RecentLog::StartupWarnings,
+            _ => return None,
+        };
+        let recent = self.logging.recent(log);
+        Some((recent.lines.iter().map(|line| line.to_string()).collect(), recent.total))
+    }
+
+    fn clear_log(&self) {
+        self.logging.forget_recent(RecentLog::Global);
+    }
+
+    fn rotate_log(&self) -> Result<(), String> {
+        self.logging.rotate(ROTATION_PATIENCE).map_err(|error| error.to_string())
+    }
+
+    fn set_log_verbosity(&self, level: u8) {
+        self.logging.set_default_verbosity(level);
+    }
+
+    fn set_component_verbosity(&self, path: &str, level: Option<u8>) {
+        if let Some(component) = Component::of_path(path) {
+            self.logging.set_verbosity(component, level);
+        }
+    }
+
+    fn tls(&self) -> Option<&dyn TlsHost> {
+        self.tls.as_deref().map(|tls| tls as &dyn TlsHost)
+    }
+
+    fn ask(&self, host: String, command: DocBuf) -> BoxedFuture<'static, Result<DocBuf, String>> {
+        Box::pin(asking::ask((self.tls.clone(), self.login.clone()), host, command))
+    }
+
+    fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>> {
+        Box::pin(web::fetch(address))
+    }
+
+    fn shut_down(&self, request: ShutdownRequest) {
+        self.shutdown.begin(request);
+    }
+
+    fn connections(&self) -> ConnectionCounts {
+        let current = self.traffic.current.load(Ordering::Relaxed);
+        ConnectionCounts {
+            current,
+            available: self.connections_max.saturating_sub(current),
+            total_created: self.traffic.created.load(Ordering::Relaxed),
+            rejected: self.traffic.rejected.load(Ordering::Relaxed),
+            active: self.traffic.active.load(Ordering::Relaxed),
+        }
+    }
+
+    fn clients(&self) -> Vec<Arc<quire_service::Client>> {
+        self.connections.clients()
+    }
+
+    fn close_connections(&self) {
+        self.connections.close_all();
+    }
+
+    fn network(&self) -> NetworkCounts {
+        self.traffic.network()
+    }
+
+    fn compression(&self, compressor: &str) -> CompressionCounts {
+        self.traffic.compression(compressor)
+    }
+
+    fn memory(&self) -> MemoryUse {
+        machine::memory()
+    }
+
+    fn process_use(&self) -> HostProcessUsage {
+        machine::process_use()
+    }
+
+    fn defects(&self) -> u64 {
+        starting_log::defects()
+    }
+
+    fn system_metrics(&self) -> Document {
+        system_metrics::read(self.data.as_deref())
+    }
+
+    fn disk(&self) -> Option<DiskSpace> {
+        let directory = self.data.as_deref()?;
+        // It may be a disk of its own. One of the log's that is full is found out by writing.
+        machine::disk(&directory.join("data")).or_else(|| machine::disk(directory))
+    }
+
+    fn beside(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
+        let working = tokio::task::spawn_blocking(work);
+        Box::pin(async move {
+            // What it panicked of was told.
+            let _ = working.await;
+        })
+    }
+
+    fn keep_retention(&self, retention: Retention) -> Result<(), String> {
+        let Some(data) = &self.data else { return Ok(()) };
+        oplog_size::keep(data, retention).map_err(|error| error.to_string())
+    }
+
+    fn host_info(&self) -> Document {
+        machine::host_info()
+    }
+}

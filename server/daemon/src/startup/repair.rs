@@ -1,0 +1,188 @@
+//! `--repair`: recovers what the log holds, reads and checks everything, and ends.
+//!
+//! Repairs nothing by guessing: a log that was cut short is recovered by opening it, and damage
+//! beyond that is told, because a server that dropped what it cannot read would lose acknowledged
+//! writes in silence. Only `--discardLogFrom` gives anything up: the end of the log, from an entry that
+//! cannot be applied.
+
+use crate::cluster::{own_group, standalone};
+use crate::process::exit::FatalError;
+use crate::process::wall_clock::WallClock;
+use crate::storage::discarded::Discarded;
+use crate::storage::oplog_size;
+use crate::storage::stores::Stores;
+use quire_config::exit::ABRUPT;
+use quire_config::{Oplog, Storage};
+use quire_consensus::{RecoveryError, Start};
+use quire_documents::{Collection, ReadView, ValidationReport};
+use quire_execution::rules_of;
+use quire_log::{Completeness, Fatal, LogError, LogIndex, LogStore, StateMachine};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The file in the data directory that names the entry being applied. It remains if that kills the process.
+const POSITION_FILE: &str = "repair.position";
+
+/// How much of the log is read at once.
+const READ_BYTES: usize = 4 << 20;
+
+/// Checks every collection; fails when one of them is damaged.
+pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
+    let mut damaged = check_stores(storage)?;
+    let own = own_group::storage_within(storage);
+    if own_group::is_there(&own) {
+        damaged.extend(check_stores(&own)?);
+    }
+    if damaged.is_empty() {
+        tracing::info!(
+            target: "STORAGE",
+            id = 7_100_037,
+            ctx = "initandlisten",
+            "All data was recovered and checked"
+        );
+        return Ok(());
+    }
+    Err(FatalError::new(
+        ABRUPT,
+        format!(
+            "the data of {} is damaged and cannot be repaired in place; restore a backup",
+            damaged.join(", ")
+        ),
+    ))
+}
+
+/// The names of those collections that are damaged.
+fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
+    let retention = oplog_size::decide_alone(&Oplog::default(), storage.on_disk());
+    let clock = Arc::new(WallClock);
+    let stores = Stores::open(storage, Start::Alone, clock, None, |log, machine| {
+        if let Some(directory) = storage.on_disk() {
+            if let Some(first) = storage.discard_log_from {
+                discard_log(log.as_ref(), machine.as_ref(), LogIndex(first), directory)?;
+            }
+            replay(log.as_ref(), machine.as_ref(), directory)?;
+        }
+        standalone::open(log, machine, retention)
+    })?;
+    let view = stores.group.documents.view();
+    let mut damaged = Vec::new();
+    for collection in view.catalog().collections() {
+        match check(&view, collection) {
+            Ok(report) if report.is_valid() => {
+                let documents = report.counts.documents;
+                tracing::info!(
+                    target: "STORAGE",
+                    id = 7_100_036,
+                    ctx = "initandlisten",
+                    namespace = %collection.namespace,
+                    documents,
+                    "A collection is whole"
+                );
+            }
+            Ok(report) => {
+                for (index, finding) in &report.findings {
+                    note_damage(collection, index.as_deref(), finding);
+                }
+                damaged.push(collection.namespace.to_string());
+            }
+            Err(why) => {
+                note_damage(collection, None, &why);
+                damaged.push(collection.namespace.to_string());
+            }
+        }
+    }
+    let flushed = stores.group.replica().shut_down();
+    flushed.map_err(|fatal| FatalError::new(ABRUPT, format!("the last flush failed: {fatal}")))?;
+    Ok(damaged)
+}
+
+/// Truncates the log before entry `first`, after saving the removed entries in a file. All later entries
+/// go too, because they may depend on that one.
+fn discard_log(
+    log: &dyn LogStore,
+    machine: &dyn StateMachine,
+    first: LogIndex,
+    directory: &Path,
+) -> Result<(), RecoveryError> {
+    let (applied, last) = (machine.applied().index, log.last_index());
+    if first <= applied || first > last {
+        let reason = format!(
+            "--discardLogFrom {first} must name an unapplied entry, but the data includes entry \
+             {applied} and the log ends at entry {last}. Nothing was changed"
+        );
+        return Err(Fatal::retryable(reason).into());
+    }
+    let (discarded, mut next) = (Discarded::beside(directory), first);
+    while next <= last {
+        let entries = log.read(next.0..=last.0, READ_BYTES)?;
+        discarded.write(&entries).map_err(LogError::from)?;
+        next = entries.last().ok_or(LogError::Compacted(next))?.index.next();
+    }
+    log.reopen(LogIndex(first.0 - 1))?;
+    tracing::warn!(
+        target: "STORAGE",
+        id = 7_100_310,
+        ctx = "initandlisten",
+        first = first.0,
+        last = last.0,
+        "Discarded the end of the log"
+    );
+    Ok(())
+}
+
+/// Applies the committed entries one at a time, so that the one that crashes the process can be identified.
+fn replay(
+    log: &dyn LogStore,
+    machine: &dyn StateMachine,
+    directory: &Path,
+) -> Result<(), RecoveryError> {
+    // Opening the replica reports whatever is wrong in the other cases.
+    let applied = machine.applied();
+    let follows = log.term(applied.index).is_ok_and(|term| term == Some(applied.term));
+    if !follows
+        || log.gap().is_some()
+        || machine.completeness() != Completeness::Whole
+        || machine.has_no_data()
+    {
+        return Ok(());
+    }
+    let path = directory.join(POSITION_FILE);
+    let position = File::create(&path).map_err(LogError::from)?;
+    // A server without a replica set commits every entry of its log.
+    let is_member = machine.configuration().is_some() || standalone::begins_a_set(log)?;
+    let last = if is_member { log.hard_state().commit } else { log.last_index() };
+    while machine.applied().index < last {
+        let next = machine.applied().index.next();
+        let entries = log.read(next.0..=last.0, READ_BYTES)?;
+        entries.first().ok_or(LogError::Compacted(next))?;
+        for entry in entries {
+            let line = format!("{}\n", entry.index);
+            position.write_all_at(line.as_bytes(), 0).map_err(LogError::from)?;
+            machine.apply(&[entry])?;
+        }
+    }
+    Ok(std::fs::remove_file(path).map_err(LogError::from)?)
+}
+
+/// The error is why the collection could not be read to its end.
+fn check(view: &ReadView, collection: &Collection) -> Result<ValidationReport, String> {
+    let rules = rules_of(collection).map_err(|error| error.to_string())?;
+    let member = |index: &quire_documents::Index, doc: quire_bson::RawDoc<'_>| {
+        rules.partial_of(doc).is_ok_and(|members| members.contains(&index.id))
+    };
+    view.validate(collection, Some(&member)).map_err(|error| error.to_string())
+}
+
+fn note_damage(collection: &Collection, index: Option<&str>, finding: &str) {
+    tracing::error!(
+        target: "STORAGE",
+        id = 7_100_038,
+        ctx = "initandlisten",
+        namespace = %collection.namespace,
+        index,
+        finding,
+        "A collection is damaged"
+    );
+}

@@ -1,0 +1,597 @@
+//! From settings to a serving server, and back down again.
+//!
+//! Owns the order of starting (log, sockets, stores, clients) and of stopping (no new clients, running
+//! commands, the log, the stores). Only constructs; what the parts do is theirs.
+
+use crate::cluster::asking::{MemberLogin, MemberProof};
+use crate::cluster::key_file::KeyFile;
+use crate::cluster::peers::Keys;
+use crate::cluster::replication::Replication;
+use crate::cluster::{lone, own_group, standalone};
+use crate::logging::Logging;
+use crate::logging::{audit_file, starting_log};
+use crate::monitoring::admin::{AdminLimits, AdminServer};
+use crate::monitoring::history::{self, SampleHistory};
+use crate::monitoring::metrics::Metrics;
+use crate::network::connections::Connections;
+use crate::network::listener::{Accepting, Listeners};
+use crate::network::recorder::Recorder;
+use crate::network::traffic::Traffic;
+use crate::process::exit::FatalError;
+use crate::process::file_modes::{self, Inherited};
+use crate::process::shutdown::{Shutdown, Signals};
+use crate::process::wall_clock::WallClock;
+use crate::process::{fork, machine, request_memory};
+use crate::runtime::background;
+use crate::runtime::compute_threads::ComputeThreads;
+use crate::runtime::script_threads::ScriptThreads;
+use crate::startup::host::ProcessHost;
+use crate::startup::{first_start, repair};
+use crate::storage::spill_files::SpillDirectory;
+use crate::storage::stores::{self, Stores};
+use crate::storage::{corruption, oplog_size};
+use crate::transport::tls::{TlsContext, keep_stapled, watch_expiry};
+use quire_bson::{Bson, Document, ObjectId};
+use quire_config::exit::{ABRUPT, BAD_OPTIONS, NET_ERROR, UNCAUGHT};
+use quire_config::{AccessMode, ClusterAuth, Net, ProfileMode, Settings, Tree};
+use quire_consensus::{Retention, Start};
+use quire_execution::{Clock, Failing};
+use quire_javascript::JavaScript;
+use quire_memory::MemoryBudget;
+use quire_query::scripts::ScriptEngine;
+use quire_query::{DiskUse, Workspace};
+use quire_replset::{HostPort, ReplicaSet};
+use quire_service::audit::AuditEvent;
+use quire_service::{
+    AccessControl, AuditLog, Behaviour, Facts, MemberKeys, OwnGroup, Parameters, Persona,
+    ProfileLevel, Profiling, Server, Stop,
+};
+use std::fs::{File, Permissions};
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, SystemTime};
+
+/// How long a primary waits for a successor before it goes down.
+const LEAVE_PATIENCE: Duration = Duration::from_secs(10);
+
+/// How long the last lines of the log may take to be written.
+const LOG_PATIENCE: Duration = Duration::from_secs(2);
+
+/// Runs the server until it is told to stop.
+pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
+    let started = Instant::now();
+    // No file may be open to others for a moment, and no thread makes one yet.
+    let umask = file_modes::close();
+    let logging = starting_log::open(&settings.log)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .thread_name("worker")
+        .thread_stack_size(crate::runtime::compute_threads::STACK_BYTES)
+        .build()
+        .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
+    let outcome = runtime.block_on(run(settings, logging.clone(), (started, umask)));
+    if let Err(failure) = &outcome {
+        tracing::error!(
+            target: "CONTROL",
+            id = 20557,
+            ctx = "initandlisten",
+            fatal = true,
+            error = failure.message,
+            "DBException in initAndListen, terminating"
+        );
+    }
+    runtime.shutdown_timeout(LOG_PATIENCE);
+    logging.flush(LOG_PATIENCE);
+    outcome
+}
+
+async fn run(
+    settings: Settings,
+    logging: Arc<Logging>,
+    (started, umask): (Instant, Inherited),
+) -> Result<(), FatalError> {
+    let persona = persona(&settings)?;
+    starting_log::tell(&settings, persona);
+    if settings.storage.repair {
+        // Before signals are heard: whoever gives up on the check ends the process with one.
+        return repair::run(&settings.storage);
+    }
+    let shutdown = Arc::new(Shutdown::new());
+    let serving = Arc::new(OnceLock::new());
+    serve_signals(&shutdown, &logging, &serving)?;
+    if settings.process.ends_with_input {
+        let failed = |error| FatalError::new(ABRUPT, format!("cannot listen to input: {error}"));
+        shutdown.end_with_input().map_err(failed)?;
+    }
+    let parameters = parameters(&settings, persona)?;
+    umask.change(parameters.umask());
+    let keys = key_file(&settings)?;
+    let audit_log = audit_file::open(&settings)?;
+    let cluster_auth = settings.security.cluster_auth;
+    let tls = TlsContext::open(settings.net.tls.as_ref(), &parameters, cluster_auth)?;
+    let listeners = Listeners::bind(&settings.net).await?;
+    let admin = bind_admin(&settings.net, tls.clone()).await?;
+    let recorder = recorder(&settings, &parameters, persona, listeners.port)?;
+    let mut facts = facts(&settings, persona, listeners.port, started);
+    let member = (keys.as_ref(), tls.clone());
+    let (stores, replication) = open_stores(&settings, &parameters, &facts, member)?;
+    // A server of its own takes writes from the start, unless its data are a set's.
+    facts.read_only = replication.is_none() && !stores.group.replica().is_writable();
+    let host =
+        process_host(&settings, &stores, (&logging, &shutdown), (keys.as_ref(), tls.clone()));
+    let (traffic, connections) = (host.traffic.clone(), host.connections.clone());
+    let connections_max = host.connections_max;
+    let set = match &replication {
+        Some(replication) => Some(replication.set.clone()),
+        None => lone::set(&settings.lone, &facts, &stores, listeners.loopback()),
+    };
+    let workspace = workspace(&settings, &stores)?;
+    let server = server(&settings, parameters, &stores, host, facts, set, workspace)?;
+    let access = access(&settings, keys.as_ref());
+    let own_group = own_group::of_member(&settings.storage, replication.is_some())?;
+    let server = Arc::new(Server { access, audit_log, own_group, ..server });
+    let _ = serving.set(server.clone());
+    lone::begin(&server).await;
+    background::start(&server, &shutdown);
+    if let Some(tls) = &tls {
+        background::spawn(&shutdown, watch_expiry(tls.clone()));
+        if server.parameters.staples() {
+            background::spawn(&shutdown, keep_stapled(tls.clone(), server.failpoints.clone()));
+        }
+    }
+    if let Some(replication) = &replication {
+        replication.serve(&server, &shutdown);
+    }
+    if let Some(admin) = admin {
+        serve_admin(admin, &server, &shutdown, &logging);
+    }
+    let data = settings.storage.on_disk();
+    first_start::provide(&server, &shutdown, &settings.first_start, data).await?;
+    let port = listeners.port;
+    let acceptors = listeners.accept(&Accepting {
+        server: server.clone(),
+        traffic,
+        connections,
+        shutdown: shutdown.clone(),
+        connections_max,
+        quiet: settings.log.quiet,
+        links: replication.as_ref().map(|replication| replication.links.clone()),
+        script_threads: Arc::new(ScriptThreads::new()),
+        tls: tls.clone(),
+        recorder,
+    });
+    starting_log::tell_of_port(port, tls.is_some());
+    if let Some(replication) = &replication {
+        replication.initiate_unasked(&shutdown);
+    }
+    announce(&settings, &logging)?;
+    tokio::select! {
+        () = shutdown.begun() => {}
+        error = corruption::unrecoverable(&server, replication.is_some()) => return Err(error),
+    }
+    go_down(&server, &shutdown, acceptors, replication.as_ref()).await?;
+    drop(stores);
+    Ok(())
+}
+
+fn recorder(
+    settings: &Settings,
+    parameters: &Parameters,
+    persona: Persona,
+    port: u16,
+) -> Result<Option<Arc<Recorder>>, FatalError> {
+    let Some(setting) = &settings.recording else { return Ok(None) };
+    let begins = (persona, port, WallClock.now_millis());
+    Ok(Some(Arc::new(Recorder::begin(setting, parameters, begins)?)))
+}
+
+async fn bind_admin(
+    net: &Net,
+    tls: Option<Arc<TlsContext>>,
+) -> Result<Option<AdminServer>, FatalError> {
+    let Some(address) = net.admin else { return Ok(None) };
+    let bound = AdminServer::bind(address, AdminLimits::default(), tls).await;
+    let failed = |error| FatalError::new(NET_ERROR, format!("the admin port {address}: {error}"));
+    bound.map(Some).map_err(failed)
+}
+
+/// Opens what is kept, and what makes this process a member where it is to be one.
+fn open_stores(
+    settings: &Settings,
+    parameters: &Parameters,
+    facts: &Facts,
+    (keys, tls): (Option<&KeyFile>, Option<Arc<TlsContext>>),
+) -> Result<(Stores, Option<Replication>), FatalError> {
+    let mut replication = None;
+    let keys = keys_of_links(settings, keys);
+    let points = parameters.test_commands_enabled().then(|| parameters.failpoints().clone());
+    let clock = Arc::new(WallClock);
+    let belonging = if settings.replica_set.is_some() { Start::InSet } else { Start::Alone };
+    let storage = &settings.storage;
+    let stores = Stores::open(storage, belonging, clock, points.as_ref(), |log, machine| {
+        let machine = match &points {
+            Some(points) => Arc::new(Failing::new(machine, points.clone())),
+            None => machine,
+        };
+        let Some(setting) = &settings.replica_set else {
+            let retention = oplog_size::decide_alone(&settings.oplog, storage.on_disk());
+            return standalone::open(log, machine, retention);
+        };
+        let node = stores::node_of(log.as_ref())?;
+        let address = HostPort::new(facts.host.clone(), facts.port);
+        let process = facts.process;
+        let member = Replication::new(setting, keys, tls, address, process, node, points.clone());
+        let retention = match parameters.retained_entries() {
+            Some(count) => Retention::Entries(count),
+            None => oplog_size::decide(&settings.oplog, settings.storage.on_disk()),
+        };
+        replication.insert(member).join(log, machine, retention)
+    })?;
+    if let Some(directory) = &stores.directory {
+        file_modes::close_data(directory.path(), parameters.umask());
+    }
+    if let Some(replication) = &replication {
+        replication.open_doors(&stores);
+    }
+    Ok((stores, replication))
+}
+
+/// What members prove to each other.
+fn keys_of_links(settings: &Settings, keys: Option<&KeyFile>) -> Keys {
+    let keys = keys.map_or(&[][..], KeyFile::keys);
+    match (settings.security.cluster_auth, settings.security.access) {
+        (ClusterAuth::X509, _) => Keys::new(&[]),
+        (ClusterAuth::SendX509, _) | (_, AccessMode::Transition) => Keys::optional(keys),
+        (_, AccessMode::Enforced | AccessMode::Open) => Keys::new(keys),
+    }
+}
+
+fn process_host(
+    settings: &Settings,
+    stores: &Stores,
+    (logging, shutdown): (&Arc<Logging>, &Arc<Shutdown>),
+    (keys, tls): (Option<&KeyFile>, Option<Arc<TlsContext>>),
+) -> ProcessHost {
+    let wanted = u64::from(settings.net.max_incoming_connections);
+    ProcessHost {
+        logging: logging.clone(),
+        shutdown: shutdown.clone(),
+        traffic: Arc::new(Traffic::default()),
+        connections: Arc::new(Connections::default()),
+        connections_max: machine::connections_possible(wanted),
+        data: stores.directory.as_ref().map(|directory| directory.path().to_owned()),
+        tls,
+        login: login(settings, keys),
+    }
+}
+
+/// How this member logs in at others.
+fn login(settings: &Settings, keys: Option<&KeyFile>) -> Option<MemberLogin> {
+    let proof = match settings.security.cluster_auth.needs_certificates() {
+        true => MemberProof::Certificate,
+        false => MemberProof::Key(keys?.keys().first()?.clone()),
+    };
+    let is_optional = settings.security.access == AccessMode::Transition;
+    Some(MemberLogin { proof, is_optional })
+}
+
+/// Who has to say who he is.
+fn access(settings: &Settings, keys: Option<&KeyFile>) -> AccessControl {
+    let is_enforced = settings.security.access == AccessMode::Enforced;
+    let keys = keys.filter(|_| settings.security.cluster_auth != ClusterAuth::X509);
+    AccessControl::new(is_enforced, MemberKeys::new(keys.map_or(&[], KeyFile::keys)))
+}
+
+/// What requests may take together.
+fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalError> {
+    let disk = match &stores.directory {
+        None => DiskUse::NoDisk,
+        Some(directory) => {
+            let path = directory.path();
+            let files = SpillDirectory::open(path, settings.spill_bytes).map_err(|error| {
+                let path = path.display();
+                FatalError::new(UNCAUGHT, format!("no temporary files in {path}: {error}"))
+            })?;
+            DiskUse::Allowed(Arc::new(files))
+        }
+    };
+    Ok(Workspace { memory: Arc::new(request_memory::budget(settings)), disk })
+}
+
+/// Tells whoever started the process that it serves.
+fn announce(settings: &Settings, logging: &Logging) -> Result<(), FatalError> {
+    write_pid_file(settings)?;
+    if fork::is_child() {
+        // Whoever hears the word looks into the log next.
+        logging.flush(LOG_PATIENCE);
+        fork::announce_ready();
+    }
+    Ok(())
+}
+
+/// The order of the end: no new clients, what runs finishes or is stopped, everything is flushed. A
+/// member of a set lets clients in as long as it waits for what runs, and tells them that it goes.
+async fn go_down(
+    server: &Arc<Server>,
+    shutdown: &Shutdown,
+    acceptors: Vec<tokio::task::JoinHandle<()>>,
+    replication: Option<&Replication>,
+) -> Result<(), FatalError> {
+    if let Some(replication) = replication {
+        // Another member takes over while clients are still connected, and hear of it at once.
+        replication.set.leave(shutdown.patience().min(LEAVE_PATIENCE)).await;
+    }
+    let since = Instant::now();
+    server.topology.shut_down(shutdown.patience());
+    if !(replication.is_some() && server.facts.persona.has(Behaviour::Quiesce)) {
+        shutdown.close_doors();
+    }
+    while server.operations.count_at_work() > 0 && since.elapsed() < shutdown.patience() {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    shutdown.close_doors();
+    for acceptor in acceptors {
+        let _ = acceptor.await;
+    }
+    server.operations.stop_all(Stop::ShuttingDown);
+    let stopped = server.clone();
+    let flush = move || {
+        // One that is being begun is awaited, and none is begun any more.
+        let _ = stopped.own_group.as_ref().and_then(OwnGroup::settled);
+        stopped.groups().try_for_each(|group| group.replica().shut_down())
+    };
+    match tokio::task::spawn_blocking(flush).await {
+        Ok(Ok(())) => {}
+        // Everything acknowledged is in the log; the next start replays it.
+        Ok(Err(fatal)) => tracing::error!(
+            target: "STORAGE",
+            id = 7_100_020,
+            reason = fatal.reason,
+            "The last flush failed"
+        ),
+        Err(error) => return Err(FatalError::new(ABRUPT, error.to_string())),
+    }
+    if let Some(replication) = replication {
+        replication.links.close().await;
+    }
+    tracing::info!(
+        target: "CONTROL",
+        id = 23138,
+        ctx = "SignalHandler",
+        exitCode = 0,
+        "Shutting down"
+    );
+    Ok(())
+}
+
+fn server(
+    settings: &Settings,
+    parameters: Parameters,
+    stores: &Stores,
+    host: ProcessHost,
+    facts: Facts,
+    replica_set: Option<Arc<ReplicaSet>>,
+    workspace: Workspace,
+) -> Result<Server, FatalError> {
+    let compute_threads = ComputeThreads::start()
+        .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
+    let script_engine = script_engine(settings, &workspace.memory);
+    let commands = quire_dispatch::registry();
+    Ok(Server {
+        compute_pool: Arc::new(compute_threads),
+        profiling: profiling(settings),
+        workspace,
+        script_engine,
+        replica_set,
+        ..Server::new(commands, stores.group.clone(), Arc::new(host), facts, parameters)
+    })
+}
+
+/// What runs the scripts of queries: nothing where an operator wants none.
+fn script_engine(settings: &Settings, memory: &Arc<MemoryBudget>) -> Option<Arc<dyn ScriptEngine>> {
+    let memory = memory.clone();
+    settings
+        .security
+        .javascript
+        .then(|| Arc::new(JavaScript::sandboxed(memory)) as Arc<dyn ScriptEngine>)
+}
+
+/// The parameters that settings of their own give, too.
+const CONNECTIONS_OVERRIDE: &str = "maxIncomingConnectionsOverride";
+const HIDE_CLIENT_DATA: &str = "redactClientLogData";
+
+/// Read before anything is opened: what is refused here has touched nothing.
+fn parameters(settings: &Settings, persona: Persona) -> Result<Parameters, FatalError> {
+    let mut given = settings.parameters.clone();
+    if !settings.net.connections_override.is_empty() {
+        let ranges = serde_json::json!({ "ranges": settings.net.connections_override });
+        given.entry(CONNECTIONS_OVERRIDE.to_owned()).or_insert_with(|| ranges.to_string());
+    }
+    if settings.security.hides_client_data {
+        given.entry(HIDE_CLIENT_DATA.to_owned()).or_insert_with(|| true.to_string());
+    }
+    let parameters = Parameters::new(persona, &given)
+        .map_err(|error| FatalError::new(BAD_OPTIONS, error.message().to_owned()))?;
+    for warning in parameters.warnings() {
+        tracing::warn!(
+            target: "CONTROL",
+            id = 7_100_034,
+            ctx = "initandlisten",
+            tag = "startupWarnings",
+            "{warning}"
+        );
+    }
+    Ok(parameters)
+}
+
+/// The keys that members prove themselves with.
+fn key_file(settings: &Settings) -> Result<Option<KeyFile>, FatalError> {
+    let security = &settings.security;
+    let read = match (&security.key_file, &security.key) {
+        (Some(path), _) => KeyFile::read(path)?,
+        (None, Some(key)) => KeyFile::of_text(key.reveal())?,
+        (None, None) => return Ok(None),
+    };
+    let keys = read.keys().len();
+    tracing::info!(target: "ACCESS", id = 7_100_039, ctx = "initandlisten", keys, "Key file read");
+    Ok(Some(read))
+}
+
+fn profiling(settings: &Settings) -> Profiling {
+    let level = match settings.profiling.mode {
+        ProfileMode::Off => ProfileLevel::Off,
+        ProfileMode::SlowOperations => ProfileLevel::Slow,
+        ProfileMode::All => ProfileLevel::All,
+    };
+    let slow_millis = i64::from(settings.profiling.slow_operation_ms);
+    Profiling::starting(slow_millis, level, settings.profiling.sample_rate)
+}
+
+/// The version that the settings ask for.
+fn persona(settings: &Settings) -> Result<Persona, FatalError> {
+    let asked = &settings.emulate_version;
+    Persona::named(asked).ok_or_else(|| {
+        let known = Persona::names();
+        FatalError::new(
+            BAD_OPTIONS,
+            format!("Bad value for compatibility.emulateVersion: {asked}; it is one of {known}"),
+        )
+    })
+}
+
+fn facts(settings: &Settings, persona: Persona, port: u16, started: Instant) -> Facts {
+    let name = |compressor: &quire_config::CompressorName| match compressor {
+        quire_config::CompressorName::Noop => "noop",
+        quire_config::CompressorName::Snappy => "snappy",
+        quire_config::CompressorName::Zlib => "zlib",
+        quire_config::CompressorName::Zstd => "zstd",
+    };
+    Facts {
+        persona,
+        host: machine::host_name(),
+        port,
+        process: ObjectId::new(),
+        process_id: std::process::id(),
+        started,
+        started_at: SystemTime::now(),
+        argv: settings.argv.clone(),
+        parsed: document(&settings.parsed),
+        storage_engine: settings.storage.engine.name(),
+        git_revision: crate::process::GIT_REVISION,
+        compressors: settings.net.compressors.iter().map(name).collect(),
+        read_only: false,
+    }
+}
+
+/// A tree of settings as a document.
+fn document(tree: &Tree) -> Document {
+    match value(tree) {
+        Bson::Document(doc) => doc,
+        _ => Document::new(),
+    }
+}
+
+fn value(tree: &Tree) -> Bson {
+    match tree {
+        Tree::Null => Bson::Null,
+        Tree::Bool(flag) => Bson::Boolean(*flag),
+        Tree::Number(number) => match number.as_i64() {
+            Some(n) => i32::try_from(n).map_or(Bson::Int64(n), Bson::Int32),
+            None => Bson::Double(number.as_f64().unwrap_or(0.0)),
+        },
+        Tree::String(text) => Bson::String(text.clone()),
+        Tree::Array(items) => Bson::Array(items.iter().map(value).collect()),
+        Tree::Object(fields) => {
+            Bson::Document(fields.iter().map(|(key, field)| (key.clone(), value(field))).collect())
+        }
+    }
+}
+
+/// Signals are heard from here on: one that came unheard would end the process at once.
+fn serve_signals(
+    shutdown: &Arc<Shutdown>,
+    logging: &Arc<Logging>,
+    serving: &Arc<OnceLock<Arc<Server>>>,
+) -> Result<(), FatalError> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let failed = |error: std::io::Error| FatalError::new(ABRUPT, format!("no signals: {error}"));
+    let ends = Signals::listen().map_err(failed)?;
+    let watched = shutdown.clone();
+    let (serving, audited) = (serving.clone(), serving.clone());
+    // Asked when the first signal comes. Before there is a server nothing runs that would have to be waited
+    // for.
+    let patience = move || {
+        let Some(server) = serving.get() else { return Duration::ZERO };
+        server.audit(None, AuditEvent { kind: "shutdown", param: Document::new(), result: 0 });
+        server.parameters.signal_shutdown_timeout()
+    };
+    tokio::spawn(async move { watched.watch(ends, patience).await });
+    let mut rotations = signal(SignalKind::user_defined1()).map_err(failed)?;
+    let logging = logging.clone();
+    tokio::spawn(async move {
+        while rotations.recv().await.is_some() {
+            let (logging, audited) = (logging.clone(), audited.clone());
+            let rotate = move || {
+                logging.rotate(LOG_PATIENCE).map_err(|error| error.to_string())?;
+                let audit_log = audited.get().and_then(|server| server.audit_log.as_ref());
+                audit_log.map_or(Ok(()), AuditLog::rotate)
+            };
+            let rotated = tokio::task::spawn_blocking(rotate).await;
+            if let Ok(Err(error)) = rotated {
+                tracing::error!(
+                    target: "CONTROL",
+                    id = 23168,
+                    error,
+                    "Log rotation failed"
+                );
+            }
+        }
+    });
+    Ok(())
+}
+
+fn serve_admin(
+    admin: AdminServer,
+    server: &Arc<Server>,
+    shutdown: &Arc<Shutdown>,
+    logging: &Arc<Logging>,
+) {
+    if let Ok(address) = admin.local_addr() {
+        tracing::info!(
+            target: "NETWORK",
+            id = 7_100_041,
+            ctx = "listener",
+            address = %address,
+            "Serving health and metrics"
+        );
+    }
+    let history = Arc::new(SampleHistory::default());
+    let metrics = Metrics {
+        server: server.clone(),
+        shutdown: shutdown.clone(),
+        logging: logging.clone(),
+        history: history.clone(),
+    };
+    let (server, shutdown) = (server.clone(), shutdown.clone());
+    tokio::spawn(async move {
+        let serving = admin.serve(Arc::new(metrics), async move { shutdown.begun().await });
+        tokio::select! {
+            () = serving => {}
+            () = history::keep(history, server) => {}
+        }
+    });
+}
+
+fn write_pid_file(settings: &Settings) -> Result<(), FatalError> {
+    let Some(path) = &settings.process.pid_file else { return Ok(()) };
+    let write = || {
+        let mut file = File::create(path)?;
+        // Supervisors and monitoring run as other users.
+        file.set_permissions(Permissions::from_mode(0o644))?;
+        writeln!(file, "{}", std::process::id())
+    };
+    write().map_err(|error| {
+        FatalError::new(ABRUPT, format!("cannot write {}: {error}", path.display()))
+    })
+}

@@ -1,0 +1,24 @@
+//! Stops a server that cannot apply its log and has no other member to copy the data from.
+
+use crate::process::exit::FatalError;
+use quire_config::exit::ABRUPT;
+use quire_service::Server;
+use std::time::Duration;
+
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// What an operator can do about a corruption error from applying the log.
+pub(crate) const ADVICE: &str = "The entry was not skipped. Restore a backup, or see 'A log entry \
+    cannot be applied' in the runbook for --repair --discardLogFrom";
+
+/// Completes with the error to exit with. Members that have peers resynchronise instead.
+pub(crate) async fn unrecoverable(server: &Server, has_peer_links: bool) -> FatalError {
+    loop {
+        tokio::time::sleep(CHECK_EVERY).await;
+        let replicas = server.groups().map(|group| group.replica());
+        let mut isolated = replicas.filter(|replica| !has_peer_links || replica.is_alone());
+        if let Some(reason) = isolated.find_map(|replica| replica.view().corruption) {
+            return FatalError::new(ABRUPT, format!("cannot apply the log: {reason}. {ADVICE}"));
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The directory that holds the data: found, writable, and ours alone.
+
+use crate::process::exit::FatalError;
+use quire_config::exit::UNCAUGHT;
+use std::fs::{File, OpenOptions, TryLockError};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+/// The file that is locked for as long as a server has the directory, and names its process. MongoDB's
+/// tools and packages know it by this name.
+pub(crate) const LOCK_FILE: &str = "mongod.lock";
+
+/// Files that only mongod creates: WiredTiger's, and the name of the storage engine.
+const MONGOD_FILES: [&str; 5] =
+    ["WiredTiger", "WiredTiger.turtle", "WiredTiger.wt", "_mdb_catalog.wt", "storage.bson"];
+
+/// The data directory, locked for as long as this lives.
+pub(crate) struct DataDirectory {
+    path: PathBuf,
+    lock: File,
+}
+
+impl DataDirectory {
+    /// Takes the directory. Fails without touching anything when it is missing, not writable, in
+    /// use, or mongod's.
+    pub(crate) fn take(path: &Path) -> Result<DataDirectory, FatalError> {
+        let shown = path.display();
+        if !path.is_dir() {
+            return Err(refused(format!(
+                "NonExistentPath: Data directory {shown} not found. Create the missing directory \
+                 or specify another path using (1) the --dbpath command line option, or (2) by \
+                 adding the 'storage.dbPath' option in the configuration file."
+            )));
+        }
+        if let Some(file) = MONGOD_FILES.iter().find(|file| path.join(file).exists()) {
+            return Err(refused(format!(
+                "UnsupportedFormat: {shown} is a data directory of mongod (it contains '{file}'), \
+                 which Quire cannot read. Nothing was changed. To migrate, start mongod on it and \
+                 run mongodump, then start quired with an empty --dbpath and run mongorestore; see \
+                 'Migrate from MongoDB' in RUNBOOK.md"
+            )));
+        }
+        let lock = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .open(path.join(LOCK_FILE))
+            .map_err(|error| {
+                refused(format!(
+                    "IllegalOperation: Attempted to create a lock file on a read-only directory: \
+                     {shown} ({error})"
+                ))
+            })?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => {
+                return Err(refused(format!(
+                    "DBPathInUse: Unable to lock the lock file: {shown}/{LOCK_FILE} (Resource \
+                     temporarily unavailable). Another quired instance is already running on the \
+                     {shown} directory"
+                )));
+            }
+            Err(TryLockError::Error(error)) => {
+                return Err(refused(format!("cannot lock {shown}/{LOCK_FILE}: {error}")));
+            }
+        }
+        let mut directory = DataDirectory { path: path.to_owned(), lock };
+        directory.note_process().map_err(|error| {
+            refused(format!("cannot write to the data directory {shown}: {error}"))
+        })?;
+        Ok(directory)
+    }
+
+    fn note_process(&mut self) -> std::io::Result<()> {
+        self.lock.set_len(0)?;
+        writeln!(self.lock, "{}", std::process::id())
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+impl Drop for DataDirectory {
+    /// An empty lock file says that the last shutdown was clean.
+    fn drop(&mut self) {
+        let _ = self.lock.set_len(0);
+    }
+}
+
+fn refused(message: String) -> FatalError {
+    FatalError::new(UNCAUGHT, format!("exception in initAndListen: {message}, terminating"))
+}

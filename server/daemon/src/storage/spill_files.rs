@@ -1,0 +1,181 @@
+//! Temporary files of queries, in a directory of their own beside the data.
+//!
+//! Owns their names and their end. A file goes with whoever had it made; what a crash leaves goes at the
+//! next start, before anybody is served. No file is kept open: idle cursors may have thousands. They
+//! never take the last of the disk, which writes need.
+
+use crate::process::machine;
+use quire_errors::{Code, CommandError, Result};
+use quire_query::spill::{SpillFile, SpillStore};
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+const DIRECTORY: &str = "_tmp";
+
+/// Free space below which nothing more is written, and the part of small disks that is.
+const RESERVE_BYTES: u64 = 1 << 30;
+const RESERVE_PARTS: u64 = 5;
+
+/// By default, all files together may use this fraction of the disk.
+const QUOTA_PARTS: u64 = 4;
+
+/// The directory.
+#[derive(Debug)]
+pub(crate) struct SpillDirectory {
+    path: Arc<Path>,
+    /// The name of the next file.
+    next: AtomicU64,
+    quota: Arc<Quota>,
+}
+
+/// The limit on the total size of all files.
+#[derive(Debug)]
+struct Quota {
+    bytes_max: u64,
+    used: AtomicU64,
+}
+
+impl Quota {
+    fn take(&self, bytes: u64) -> Result<()> {
+        let fits = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.bytes_max);
+        match self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits) {
+            Ok(_) => Ok(()),
+            Err(used) => Err(CommandError::new(
+                Code::OutOfDiskSpace,
+                format!(
+                    "temporary files of queries use {used} of {} bytes (memory.spillGB); close idle \
+                     cursors or raise the limit",
+                    self.bytes_max
+                ),
+            )),
+        }
+    }
+
+    fn give_back(&self, bytes: u64) {
+        self.used.fetch_sub(bytes, Ordering::Relaxed);
+    }
+}
+
+impl SpillDirectory {
+    /// An empty directory below that of the data.
+    pub(crate) fn open(data: &Path, bytes_max: Option<u64>) -> io::Result<SpillDirectory> {
+        let path = data.join(DIRECTORY);
+        match fs::remove_dir_all(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            Ok(()) | Err(_) => DirBuilder::new().mode(0o700).create(&path)?,
+        }
+        let default = || machine::disk(&path).map_or(u64::MAX, |disk| disk.total / QUOTA_PARTS);
+        let quota = Quota { bytes_max: bytes_max.unwrap_or_else(default), used: AtomicU64::new(0) };
+        Ok(SpillDirectory { path: path.into(), next: AtomicU64::new(0), quota: Arc::new(quota) })
+    }
+}
+
+impl SpillStore for SpillDirectory {
+    fn create(&self) -> Result<Box<dyn SpillFile>> {
+        check_room(&self.path)?;
+        let name = self.next.fetch_add(1, Ordering::Relaxed).to_string();
+        let path = self.path.join(name);
+        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(failure)?;
+        let (directory, quota) = (self.path.clone(), self.quota.clone());
+        Ok(Box::new(NamedFile { directory, path, quota, bytes: 0 }))
+    }
+}
+
+struct NamedFile {
+    directory: Arc<Path>,
+    path: PathBuf,
+    quota: Arc<Quota>,
+    /// Its share of the quota.
+    bytes: u64,
+}
+
+impl SpillFile for NamedFile {
+    fn append(&mut self, bytes: &[u8]) -> Result<()> {
+        check_room(&self.directory)?;
+        self.quota.take(bytes.len() as u64)?;
+        self.bytes += bytes.len() as u64;
+        let file = OpenOptions::new().append(true).open(&self.path);
+        file.and_then(|mut file| file.write_all(bytes)).map_err(failure)
+    }
+
+    fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()> {
+        let start = out.len();
+        out.resize(start.saturating_add(count), 0);
+        let room = out.get_mut(start..).unwrap_or_default();
+        File::open(&self.path).and_then(|file| file.read_exact_at(room, at)).map_err(failure)
+    }
+
+    /// Punches a hole. Where the file system cannot, the space stays charged until the file is removed.
+    #[cfg(target_os = "linux")]
+    fn release(&mut self, range: std::ops::Range<u64>) {
+        use rustix::fs::{FallocateFlags, fallocate};
+        let bytes = range.end.saturating_sub(range.start).min(self.bytes);
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let file = OpenOptions::new().write(true).open(&self.path);
+        if file.is_ok_and(|file| fallocate(&file, flags, range.start, bytes).is_ok()) {
+            self.bytes -= bytes;
+            self.quota.give_back(bytes);
+        }
+    }
+}
+
+impl Drop for NamedFile {
+    fn drop(&mut self) {
+        // What stays goes at the next start.
+        let _ = fs::remove_file(&self.path);
+        self.quota.give_back(self.bytes);
+    }
+}
+
+fn check_room(directory: &Path) -> Result<()> {
+    match machine::disk(directory) {
+        Some(space) if space.free < RESERVE_BYTES.min(space.total / RESERVE_PARTS) => {
+            Err(no_space())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn no_space() -> CommandError {
+    CommandError::new(
+        Code::OutOfDiskSpace,
+        "there is not enough memory for the query, nor enough free space on the disk",
+    )
+}
+
+fn failure(error: io::Error) -> CommandError {
+    match error.kind() {
+        ErrorKind::StorageFull => no_space(),
+        _ => CommandError::internal(format!("a temporary file of a query failed: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DIRECTORY, SpillDirectory};
+    use quire_query::spill::SpillStore;
+    use std::fs;
+
+    #[test]
+    fn files_go_with_their_owner_and_after_a_crash_at_the_next_start() {
+        let data = tempfile::tempdir().unwrap();
+        let names = || fs::read_dir(data.path().join(DIRECTORY)).unwrap().count();
+        let directory = SpillDirectory::open(data.path(), None).unwrap();
+        let mut file = directory.create().unwrap();
+        file.append(b"01234").unwrap();
+        file.append(b"56789").unwrap();
+        let mut read = b"x".to_vec();
+        file.read(3, 4, &mut read).unwrap();
+        assert_eq!(read, b"x3456");
+        assert!(file.read(8, 3, &mut read).is_err(), "beyond the end");
+        drop(directory.create().unwrap());
+        assert_eq!(names(), 1);
+        std::mem::forget(file);
+        SpillDirectory::open(data.path(), None).unwrap();
+        assert_eq!(names(), 0);
+    }
+}

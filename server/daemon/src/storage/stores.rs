@@ -1,0 +1,148 @@
+//! Opening what is kept: the data, the log, and the replica over both.
+//!
+//! Owns the layout of the data directory: `data/` and `log/`, two stores of their own, because a
+//! synced log write must not wait for the data's compactions.
+
+use crate::process::exit::FatalError;
+use crate::process::random;
+use crate::storage::data_directory::DataDirectory;
+use crate::storage::data_store;
+use crate::storage::failing_disk::FailingDisk;
+use crate::storage::failing_files::FailingFiles;
+use quire_config::exit::{NEED_DOWNGRADE, UNCAUGHT};
+use quire_config::{Storage, StorageEngine};
+use quire_consensus::{RecoveryError, Replica, Start};
+use quire_documents::{Documents, OpenError};
+use quire_execution::wait::Signal;
+use quire_execution::{Announcing, Clock, Sequencer};
+use quire_failpoints::FailPoints;
+use quire_log::{
+    DiskFiles, FatalKind, LogError, LogStore, SEGMENT_BYTES, SegmentFiles, SegmentLog,
+    StateMachine, VOLATILE_SEGMENT_BYTES, VolatileFiles,
+};
+use quire_service::RaftGroup;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Everything that is open.
+pub(crate) struct Stores {
+    pub(crate) group: RaftGroup,
+    /// Held for the lock; `None` for a store in memory.
+    pub(crate) directory: Option<DataDirectory>,
+}
+
+impl Stores {
+    /// Opens the stores and recovers what the log holds above the data. `start` makes the replica, a
+    /// set of one or a member of many, as `belonging` says. There are fail points only where test
+    /// commands are.
+    pub(crate) fn open(
+        storage: &Storage,
+        belonging: Start,
+        clock: Arc<dyn Clock>,
+        points: Option<&Arc<FailPoints>>,
+        start: impl FnOnce(Arc<dyn LogStore>, Arc<dyn StateMachine>) -> Result<Replica, RecoveryError>,
+    ) -> Result<Stores, FatalError> {
+        let directory = match storage.engine {
+            StorageEngine::WiredTiger => Some(DataDirectory::take(&storage.db_path)?),
+            StorageEngine::InMemory | StorageEngine::EphemeralForTest => None,
+        };
+        let path = directory.as_ref().map(DataDirectory::path);
+        let data = data_store::open(path, storage.cache_bytes)
+            .map_err(|error| refused(UNCAUGHT, &error.to_string()))?;
+        let data = FailingDisk::before(data, points);
+        let log = open_log(path, belonging, points)?;
+        let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);
+        let applied = Arc::new(Signal::default());
+        let machine = Arc::new(Announcing::new(documents.clone(), applied.clone()));
+        let history = machine.history().clone();
+        let replica = start(log, machine).map_err(|error| match &error {
+            RecoveryError::Log(error) => log_failure(error),
+            RecoveryError::Missing { .. } => refused(
+                UNCAUGHT,
+                &format!(
+                    "{error}. Nothing was changed. Restore a backup, or delete the file \
+                     'log.acknowledged' in the data directory to go on without what is missing"
+                ),
+            ),
+            RecoveryError::Apply(fatal) if fatal.kind == FatalKind::Corruption => {
+                refused(UNCAUGHT, &format!("{error}. {}", crate::storage::corruption::ADVICE))
+            }
+            _ => refused(UNCAUGHT, &error.to_string()),
+        })?;
+        let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
+        let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
+        Ok(Stores { group, directory })
+    }
+}
+
+/// The number by which this data directory is known among the voters: drawn once, and kept.
+pub(crate) fn node_of(log: &dyn LogStore) -> Result<u64, LogError> {
+    if let Some(node) = log.identity() {
+        return Ok(node);
+    }
+    let node = (random::bits() & i64::MAX.unsigned_abs()).max(1);
+    log.set_identity(node)?;
+    Ok(node)
+}
+
+/// The log, in files of its own: on a disk, which are quicker to sync than an engine is, or in memory.
+fn open_log(
+    directory: Option<&Path>,
+    belonging: Start,
+    points: Option<&Arc<FailPoints>>,
+) -> Result<Arc<dyn LogStore>, FatalError> {
+    let (files, segment_bytes): (Arc<dyn SegmentFiles>, u64) = match directory {
+        Some(directory) => {
+            let files = DiskFiles::open(&directory.join("log"));
+            (Arc::new(files.map_err(|error| log_failure(&error))?), SEGMENT_BYTES)
+        }
+        None => (Arc::new(VolatileFiles::default()), VOLATILE_SEGMENT_BYTES),
+    };
+    let files = FailingFiles::before(files, points);
+    let opened = match belonging {
+        Start::Alone => SegmentLog::open(files, segment_bytes).map(|log| (log, None)),
+        Start::InSet => SegmentLog::open_among_others(&files, segment_bytes),
+    };
+    let (log, damage) = opened.map_err(|error| log_failure(&error))?;
+    if let Some(damage) = damage {
+        tracing::error!(
+            target: "STORAGE",
+            id = 7_100_076,
+            ctx = "initandlisten",
+            damage,
+            "The log is damaged. Other members have what it held, so another one is begun; its files \
+             are in the directory 'damaged' of the log and may be deleted once the set is whole"
+        );
+    }
+    Ok(Arc::new(log))
+}
+
+fn log_failure(error: &LogError) -> FatalError {
+    match error {
+        LogError::Newer(_) => refused(NEED_DOWNGRADE, &error.to_string()),
+        // Going on without what is damaged might lose what was acknowledged, and nobody would know.
+        LogError::Corruption(_) => refused(
+            UNCAUGHT,
+            &format!(
+                "{error}; acknowledged writes may be affected, so nothing was changed. A member of \
+                 a replica set can be started on an empty data directory and copies everything \
+                 from the others; otherwise restore a backup"
+            ),
+        ),
+        LogError::NoSpace(_) | LogError::Io(_) | LogError::Compacted(_) => {
+            refused(UNCAUGHT, &error.to_string())
+        }
+    }
+}
+
+fn open_failure(error: &OpenError) -> FatalError {
+    let code = match error {
+        OpenError::Newer { .. } => NEED_DOWNGRADE,
+        OpenError::Damaged { .. } | OpenError::Foreign | OpenError::Engine(_) => UNCAUGHT,
+    };
+    refused(code, &error.to_string())
+}
+
+fn refused(code: i32, message: &str) -> FatalError {
+    FatalError::new(code, format!("exception in initAndListen: {message}, terminating"))
+}

@@ -1,0 +1,332 @@
+//! Encrypted connections: TLS with clients, with other members, and with readers of the status page.
+//!
+//! Owns the certificates in force and who has to encrypt, both of which change while the server runs;
+//! whoever is connected keeps what it began with. What the bytes mean is not known here.
+
+mod configs;
+mod expiry;
+mod greeting;
+mod handshake_socket;
+mod membership;
+mod outward;
+mod pacing;
+mod pem_files;
+mod presented;
+mod stapling;
+mod stream;
+#[cfg(test)]
+pub(crate) mod tests;
+mod verifying;
+
+pub(crate) use expiry::watch_expiry;
+pub(crate) use greeting::FirstBytes;
+pub(crate) use outward::connector_to_the_web;
+pub(crate) use stapling::keep_stapled;
+pub(crate) use stream::MaybeTlsStream;
+
+use crate::process::exit::FatalError;
+use configs::TlsConfigs;
+use handshake_socket::HandshakeSocket;
+use pacing::HandshakeLanes;
+use parking_lot::RwLock;
+use quire_config::exit::BAD_OPTIONS;
+use quire_config::{ClusterAuth, TlsMode, TlsProtocol, TlsSettings};
+use quire_service::{ClientTls, Parameters, TlsHost, TlsStatus};
+use quire_x509::X509Certificate;
+use rustls::ProtocolVersion;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::Acceptor;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, TlsConnector};
+
+/// How long a handshake may take, on a machine that has much else to do.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(30);
+
+/// What encrypts the connections of this process.
+pub(crate) struct TlsContext {
+    settings: TlsSettings,
+    cluster_auth: ClusterAuth,
+    trusts_system: bool,
+    mode: RwLock<TlsMode>,
+    configs: RwLock<Arc<TlsConfigs>>,
+    lanes: HandshakeLanes,
+    /// Since the start, with 1.2 and 1.3.
+    connections: [AtomicU64; 2],
+    /// Rings when there are other certificates.
+    rotated: Notify,
+}
+
+/// A client that has said how it speaks.
+pub(crate) struct Greeted<S> {
+    pub(crate) stream: MaybeTlsStream<S>,
+    /// What was read of its first message, if it does not encrypt.
+    pub(crate) first: FirstBytes,
+    pub(crate) tls: Option<ClientTls>,
+}
+
+/// Why a client does not get in.
+#[derive(Debug)]
+pub(crate) enum TlsRefusal {
+    /// It has gone.
+    Left,
+    /// It has to encrypt, and does not.
+    NotEncrypted,
+    Failed(io::Error),
+}
+
+impl std::fmt::Display for TlsRefusal {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            TlsRefusal::Left => out.write_str("the client has left"),
+            TlsRefusal::NotEncrypted => {
+                out.write_str("The server is configured to only allow SSL connections")
+            }
+            TlsRefusal::Failed(error) => match certificate_is_missing(error) {
+                true => out.write_str("No SSL certificate provided by peer; connection rejected"),
+                false => write!(out, "{error}"),
+            },
+        }
+    }
+}
+
+fn certificate_is_missing(error: &io::Error) -> bool {
+    let tls = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
+    matches!(tls, Some(rustls::Error::NoCertificatesPresented))
+}
+
+impl TlsContext {
+    /// Reads the certificates that the settings name. `None` where nothing is to be encrypted.
+    pub(crate) fn open(
+        settings: Option<&TlsSettings>,
+        parameters: &Parameters,
+        cluster_auth: ClusterAuth,
+    ) -> Result<Option<Arc<TlsContext>>, FatalError> {
+        let Some(settings) = settings else { return Ok(None) };
+        let trusts_system = parameters.trusts_system_authorities();
+        let opened = check_authorities(settings, trusts_system)
+            .and_then(|()| TlsConfigs::read(settings, trusts_system, cluster_auth));
+        let configs = opened.map_err(|why| FatalError::new(BAD_OPTIONS, why))?;
+        parameters.begin_with_tls(settings.mode.name());
+        Ok(Some(Arc::new(TlsContext {
+            settings: settings.clone(),
+            cluster_auth,
+            trusts_system,
+            mode: RwLock::new(settings.mode),
+            configs: RwLock::new(Arc::new(configs)),
+            lanes: HandshakeLanes::default(),
+            connections: Default::default(),
+            rotated: Notify::new(),
+        })))
+    }
+
+    fn configs(&self) -> Arc<TlsConfigs> {
+        self.configs.read().clone()
+    }
+
+    fn requires_tls(&self) -> bool {
+        *self.mode.read() == TlsMode::Require
+    }
+
+    /// A member was reached at this address. When it calls from there it does not wait behind strangers.
+    pub(crate) fn note_member(&self, address: IpAddr) {
+        self.lanes.note_member(address);
+    }
+
+    /// Hears how a client begins, and shakes hands with it if it encrypts. One that came over a socket in
+    /// the file system, and from no address, need not: nobody else hears it.
+    pub(crate) async fn greet<S>(
+        &self,
+        mut socket: S,
+        caller: Option<IpAddr>,
+    ) -> Result<Greeted<S>, TlsRefusal>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let first = FirstBytes::read(&mut socket).await.map_err(|_| TlsRefusal::Left)?;
+        if !first.encrypts {
+            if self.requires_tls() && caller.is_some() {
+                return Err(TlsRefusal::NotEncrypted);
+            }
+            return Ok(Greeted { stream: MaybeTlsStream::Plain(socket), first, tls: None });
+        }
+        let shaken = self.lanes.of(caller).keep(self.shake_hands(socket, first));
+        match timeout(HANDSHAKE_MAX, shaken).await {
+            Ok(shaken) => shaken.map_err(TlsRefusal::Failed),
+            Err(_) => Err(TlsRefusal::Failed(io::ErrorKind::TimedOut.into())),
+        }
+    }
+
+    async fn shake_hands<S>(&self, socket: S, first: FirstBytes) -> io::Result<Greeted<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let mut acceptor = Acceptor::default();
+        acceptor.read_tls(&mut first.bytes())?;
+        let begun = LazyConfigAcceptor::new(acceptor, HandshakeSocket::new(socket)).await?;
+        let server_name = begun.client_hello().server_name().map(str::to_owned);
+        let configs = self.configs();
+        let stream = begun.into_stream(configs.server.clone()).await?;
+        let (_, session) = stream.get_ref();
+        let certificate = session.peer_certificates().and_then(|chain| configs.named_by(chain));
+        self.count(session.protocol_version());
+        Ok(Greeted {
+            stream: MaybeTlsStream::shaken(stream),
+            first: FirstBytes::default(),
+            tls: Some(ClientTls { server_name, certificate }),
+        })
+    }
+
+    /// Counts a connection, and tells of it where an operator wants to know who speaks an old version.
+    fn count(&self, version: Option<ProtocolVersion>) {
+        let (place, protocol, shown) = match version {
+            Some(ProtocolVersion::TLSv1_3) => (1, TlsProtocol::V1_3, "TLS 1.3"),
+            _ => (0, TlsProtocol::V1_2, "TLS 1.2"),
+        };
+        if let Some(count) = self.connections.get(place) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+        if self.settings.logged.contains(&protocol) {
+            tracing::info!(
+                target: "NETWORK",
+                id = 23_218,
+                tlsVersion = shown,
+                "Accepted connection with TLS"
+            );
+        }
+    }
+
+    /// Shakes hands with a reader of the status page, who has so long for it.
+    pub(crate) async fn greet_reader<S>(
+        &self,
+        socket: S,
+        patience: Duration,
+    ) -> io::Result<MaybeTlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let acceptor = TlsAcceptor::from(self.configs().pages.clone());
+        let shaking = acceptor.accept(HandshakeSocket::new(socket));
+        let shaken = timeout(patience, self.lanes.of(None).keep(shaking)).await;
+        shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?.map(MaybeTlsStream::shaken)
+    }
+
+    /// Whether readers of the status page have to encrypt.
+    pub(crate) fn covers_pages(&self) -> bool {
+        self.requires_tls()
+    }
+
+    /// Whether nobody is a member without a certificate that says so.
+    pub(crate) fn asks_members_for_certificates(&self) -> bool {
+        self.cluster_auth.needs_certificates()
+    }
+
+    /// Speaks TLS with a member that was connected to, if members do that in this mode.
+    pub(crate) async fn connect<S>(&self, host: &str, socket: S) -> io::Result<MaybeTlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        if *self.mode.read() == TlsMode::Allow {
+            return Ok(MaybeTlsStream::Plain(socket));
+        }
+        let configs = self.configs();
+        let connector = TlsConnector::from(configs.client.clone());
+        let stream = connector.connect(server_name(host)?, HandshakeSocket::new(socket)).await?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        if self.asks_members_for_certificates() && !configs.is_of_member(chain) {
+            let words = "its certificate is not that of a member: O, OU or DC are others";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, words));
+        }
+        Ok(MaybeTlsStream::shaken(stream))
+    }
+}
+
+/// The name of a member by which its certificate is looked at.
+fn server_name(host: &str) -> io::Result<ServerName<'static>> {
+    let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
+    let name = name.trim_start_matches('[').trim_end_matches(']').to_owned();
+    let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
+    ServerName::try_from(name).map_err(invalid)
+}
+
+/// Whose certificates are believed has to be said once, and not twice.
+fn check_authorities(settings: &TlsSettings, trusts_system: bool) -> Result<(), String> {
+    match (&settings.authorities, trusts_system) {
+        (None, false) => {
+            Err("The use of TLS without specifying a chain of trust is no longer supported: give \
+             net.tls.CAFile (--tlsCAFile), or --setParameter tlsUseSystemCA=true"
+                .to_owned())
+        }
+        (Some(_), true) => {
+            Err("The use of both a CA File and the System Certificate store is not supported."
+                .to_owned())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// From when on a certificate holds and until when, in milliseconds since 1970.
+fn certificate_times(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
+    X509Certificate::read(certificate).map(|read| read.holds)
+}
+
+/// Whether a certificate of such times holds at a moment.
+fn holds_at((from, until): (i64, i64), moment: UnixTime) -> bool {
+    let millis = i64::try_from(moment.as_secs()).unwrap_or(i64::MAX).saturating_mul(1000);
+    (from..=until).contains(&millis)
+}
+
+impl TlsHost for TlsContext {
+    fn mode(&self) -> &'static str {
+        self.mode.read().name()
+    }
+
+    fn set_mode(&self, name: &str) -> Result<(), String> {
+        let mut mode = self.mode.write();
+        let follows = |next: TlsMode| {
+            next == *mode
+                || matches!(
+                    (*mode, next),
+                    (TlsMode::Allow, TlsMode::Prefer) | (TlsMode::Prefer, TlsMode::Require)
+                )
+        };
+        match TlsMode::named(name).filter(|next| follows(*next)) {
+            Some(next) => *mode = next,
+            None => {
+                return Err(format!(
+                    "Illegal state transition for tlsMode, attempt to change from {} to {name}",
+                    mode.name()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn rotate(&self) -> Result<(), String> {
+        let configs = TlsConfigs::read(&self.settings, self.trusts_system, self.cluster_auth)?;
+        configs.presented.go_on_from(&self.configs().presented);
+        *self.configs.write() = Arc::new(configs);
+        self.rotated.notify_one();
+        tracing::info!(target: "NETWORK", id = 4_913_401, "Successfully rotated X509 certificates");
+        Ok(())
+    }
+
+    fn status(&self) -> TlsStatus {
+        let configs = self.configs();
+        let presented = configs.presented.current();
+        let certificate = presented.cert.first().and_then(|own| X509Certificate::read(own));
+        let subject = certificate.as_ref().and_then(X509Certificate::subject);
+        TlsStatus {
+            connections: self.connections.each_ref().map(|count| count.load(Ordering::Relaxed)),
+            subject: subject.map(|subject| subject.text()).unwrap_or_default(),
+            expires_millis: certificate.map_or(0, |certificate| certificate.holds.1),
+            has_authorities: configs.has_authorities(),
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! A connection that may be encrypted.
+//!
+//! Owns that clients and other members are served in one way, whichever it is.
+
+use super::handshake_socket::HandshakeSocket;
+use crate::transport::socket::Socket;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_rustls::TlsStream;
+
+/// A socket, with TLS over it or without.
+pub(crate) enum MaybeTlsStream<S> {
+    Plain(S),
+    /// Apart: it is larger than all else that an idle connection takes.
+    Tls(Box<TlsStream<HandshakeSocket<S>>>),
+}
+
+impl<S> MaybeTlsStream<S> {
+    /// One whose handshake is over.
+    pub(super) fn shaken(stream: impl Into<TlsStream<HandshakeSocket<S>>>) -> MaybeTlsStream<S> {
+        let mut stream = stream.into();
+        stream.get_mut().0.open();
+        MaybeTlsStream::Tls(Box::new(stream))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for MaybeTlsStream<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_read(cx, buffer),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
+        }
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for MaybeTlsStream<S> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_write(cx, bytes),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
+        }
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_write_vectored(cx, parts),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            // What a socket has taken is on its way.
+            MaybeTlsStream::Plain(_) => Poll::Ready(Ok(())),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_flush(cx),
+        }
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
+        }
+    }
+}
+
+impl<S: Socket> Socket for MaybeTlsStream<S> {
+    fn settle_here(&mut self) -> io::Result<Box<dyn Send>> {
+        match self {
+            MaybeTlsStream::Plain(socket) => socket.settle_here(),
+            MaybeTlsStream::Tls(stream) => stream.get_mut().0.settle_here(),
+        }
+    }
+}
