@@ -12,8 +12,8 @@ use crate::root;
 /// own, so that there is no cycle.
 const EDGES: &[(&str, &str, &[&str])] = &[
     ("quire-config", "config", &[]),
-    ("quire-bson", "wire", &[]),
     ("quire-errors", "wire", &[]),
+    ("quire-bson", "wire", &["quire-errors"]),
     ("quire-protocol", "wire", &["quire-bson", "quire-errors"]),
     ("quire-x509", "wire", &[]),
     ("quire-auth", "wire", &[]),

@@ -4,10 +4,9 @@
 //! tokens is the affair of `quire-auth`; who gets their keys decides when one is to be believed at all.
 
 use crate::EXTERNAL;
-use crate::fields::{Fields, wrong_type};
 use crate::names::{RoleName, UserName};
 use quire_auth::{TokenClaims, TokenOrigin, TokenRules};
-use quire_bson::{DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use regex_automata::meta::Regex;
 
@@ -109,10 +108,8 @@ impl IdentityProviders {
 
 impl IdentityProvider {
     fn read(doc: RawDoc<'_>) -> Result<IdentityProvider> {
-        let fields = Fields::of("oidcIdentityProviders", doc)?;
+        let mut fields = FieldReader::new("oidcIdentityProviders", doc)?;
         fields.only(KNOWN)?;
-        let text = |name| fields.optional_str(name).map(|text| text.map(str::to_owned));
-        let required = |name| fields.str(name).map(str::to_owned);
         let is_on = |name: &str| doc.get(name).and_then(RawValue::as_bool).unwrap_or(true);
         let pattern = fields.optional_str("matchPattern")?.map(|pattern| {
             Regex::new(pattern).map_err(|error| {
@@ -120,13 +117,13 @@ impl IdentityProvider {
             })
         });
         let kept = doc.get("JWKSPollSecs").and_then(quire_bson::as_exact_i64);
-        let issuer = required("issuer")?;
+        let issuer = fields.str("issuer")?.to_owned();
         if !issuer.starts_with("https://") && !is_here(&issuer) {
             return Err(CommandError::bad_value(format!(
                 "the issuer '{issuer}' is no https:// URL"
             )));
         }
-        let prefix = required("authNamePrefix")?;
+        let prefix = fields.str("authNamePrefix")?.to_owned();
         // With a slash in it, what one calls `a/b` could be what the other one calls `b`.
         if !prefix.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter)) {
             return Err(CommandError::bad_value(format!(
@@ -135,17 +132,21 @@ impl IdentityProvider {
         }
         Ok(IdentityProvider {
             issuer,
-            audience: required("audience")?,
+            audience: fields.str("audience")?.to_owned(),
             prefix,
             pattern: pattern.transpose()?,
-            client: if is_on("supportsHumanFlows") { Some(required("clientId")?) } else { None },
-            scopes: texts(fields, "requestScopes")?.unwrap_or_default(),
-            principal: text("principalName")?.unwrap_or_else(|| "sub".to_owned()),
+            client: if is_on("supportsHumanFlows") {
+                Some(fields.str("clientId")?.to_owned())
+            } else {
+                None
+            },
+            scopes: texts(&mut fields, "requestScopes")?.unwrap_or_default(),
+            principal: fields.optional_str("principalName")?.unwrap_or("sub").to_owned(),
             roles: match is_on("useAuthorizationClaim") {
-                true => Some(required("authorizationClaim")?),
+                true => Some(fields.str("authorizationClaim")?.to_owned()),
                 false => None,
             },
-            logged_claims: texts(fields, "logClaims")?
+            logged_claims: texts(&mut fields, "logClaims")?
                 .unwrap_or_else(|| LOGGED_CLAIMS.map(str::to_owned).to_vec()),
             keys_kept_seconds: kept.filter(|seconds| *seconds > 0).unwrap_or(KEYS_KEPT),
         })
@@ -191,13 +192,13 @@ impl IdentityProvider {
 }
 
 /// A list that has nothing but texts, if there is one.
-fn texts(fields: Fields<'_>, name: &str) -> Result<Option<Vec<String>>> {
+fn texts(fields: &mut FieldReader<'_>, name: &str) -> Result<Option<Vec<String>>> {
     let Some(list) = fields.optional_array(name)? else { return Ok(None) };
     let texts = list.iter().map(|element| match element.value() {
         RawValue::String(text) => Ok(text.to_owned()),
         other => {
             let place = format!("{name}.{}", element.key());
-            Err(wrong_type("oidcIdentityProviders", &place, other, "string"))
+            Err(fields.wrong_type(&place, other, "string"))
         }
     });
     texts.collect::<Result<Vec<String>>>().map(Some)

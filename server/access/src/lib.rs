@@ -12,7 +12,6 @@
 mod action;
 mod builtin;
 mod demands;
-mod fields;
 mod granted;
 mod identity_providers;
 mod names;

@@ -1,7 +1,6 @@
 //! The names of users and roles, each of a database.
 
-use crate::fields::Fields;
-use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawValue};
+use quire_bson::{ArrayBuilder, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::collections::HashSet;
 use std::fmt;
@@ -57,8 +56,8 @@ impl RoleName {
             RawValue::String("") => Err(CommandError::bad_value("Role name must be non-empty")),
             RawValue::String(role) => Ok(RoleName::new(role, database)),
             RawValue::Document(named) => {
-                let fields = Fields::of("roles", named)?;
-                let text = |name: &str| {
+                let mut fields = FieldReader::new("roles", named)?;
+                let mut text = |name: &str| {
                     fields.optional_str(name).ok().flatten().ok_or_else(|| {
                         let why = format!("RoleName must contain a string field named: {name}");
                         CommandError::bad_value(why)

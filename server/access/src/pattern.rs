@@ -1,7 +1,6 @@
 //! What privileges are granted on, and what commands are about.
 
-use crate::fields::{Fields, wrong_type};
-use quire_bson::{DocBuilder, Number, RawDoc, RawValue};
+use quire_bson::{DocBuilder, FieldReader, Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::fmt;
 
@@ -119,7 +118,7 @@ impl ResourcePattern {
 
     /// Reads what stands under `resource`.
     pub fn read(resource: RawDoc<'_>) -> Result<ResourcePattern> {
-        let fields = Fields::of("resource", resource)?;
+        let mut fields = FieldReader::new("resource", resource)?;
         fields.only(&["cluster", "anyResource", "db", "collection", "system_buckets"])?;
         for (name, pattern) in
             [("cluster", ResourcePattern::Cluster), ("anyResource", ResourcePattern::Anything)]
@@ -128,7 +127,7 @@ impl ResourcePattern {
             let is_true = match (value, Number::from_raw(value)) {
                 (RawValue::Boolean(flag), _) => flag,
                 (_, Some(number)) => !number.is_zero(),
-                _ => return Err(wrong_type("resource", name, value, "bool")),
+                _ => return Err(fields.wrong_type(name, value, "bool")),
             };
             if !is_true {
                 let message = format!("{name} must be true when specified");

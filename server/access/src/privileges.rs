@@ -1,9 +1,8 @@
 //! Actions on resources, and whether some suffice for what is asked.
 
 use crate::action::{ActionSet, PrivilegeAction};
-use crate::fields::Fields;
 use crate::pattern::{AccessTarget, ResourcePattern};
-use quire_bson::{ArrayBuilder, RawDoc, RawValue};
+use quire_bson::{ArrayBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::collections::HashMap;
 
@@ -99,7 +98,7 @@ impl Privileges {
             let RawValue::Document(privilege) = element.value() else {
                 return Err(CommandError::type_mismatch("A privilege must be an object"));
             };
-            let fields = Fields::of("privileges", privilege)?;
+            let mut fields = FieldReader::new("privileges", privilege)?;
             fields.only(&["resource", "actions"])?;
             let resource = ResourcePattern::read(fields.doc("resource")?)?;
             privileges.grant(resource, read_actions(fields.array("actions")?)?);

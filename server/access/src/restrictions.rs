@@ -1,8 +1,7 @@
 //! From where users may come: `authenticationRestrictions`.
 
-use crate::fields::{Fields, wrong_type};
 use crate::ranges::Ranges;
-use quire_bson::{DocBuf, RawDoc, RawValue};
+use quire_bson::{DocBuf, FieldReader, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use std::net::IpAddr;
 
@@ -33,11 +32,12 @@ impl Restrictions {
         let mut alternatives = Vec::new();
         for element in array {
             let RawValue::Document(restriction) = element.value() else {
-                return Err(wrong_type(PATH, element.key(), element.value(), "object"));
+                let path = format!("{PATH}.{}", element.key());
+                return Err(fields::wrong_type(&path, element.value(), "object"));
             };
-            let fields = Fields::of(PATH, restriction)?;
+            let mut fields = FieldReader::new(PATH, restriction)?;
             fields.only(&["clientSource", "serverAddress"])?;
-            let read = |name: &str| fields.optional_array(name)?.map(ranges).transpose();
+            let mut read = |name: &str| fields.optional_array(name)?.map(ranges).transpose();
             let one = Alternative { from: read("clientSource")?, to: read("serverAddress")? };
             if one.from.is_none() && one.to.is_none() {
                 return Err(CommandError::new(

@@ -1,10 +1,9 @@
 //! A role that somebody made, as its document tells.
 
-use crate::fields::Fields;
 use crate::names::{RoleName, append_role_names, role_names};
 use crate::privileges::{Privileges, append_privileges};
 use crate::restrictions::Restrictions;
-use quire_bson::{DocBuf, DocBuilder, RawDoc};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
 use quire_errors::Result;
 
 /// What a role says of itself.
@@ -18,7 +17,7 @@ pub struct RoleRecord {
 
 impl RoleRecord {
     pub fn read(doc: RawDoc<'_>) -> Result<RoleRecord> {
-        let fields = Fields::of("role", doc)?;
+        let mut fields = FieldReader::new("role", doc)?;
         let name = RoleName::new(fields.str("role")?, fields.str("db")?);
         let restrictions = fields.optional_array("authenticationRestrictions")?;
         Ok(RoleRecord {

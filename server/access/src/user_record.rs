@@ -1,12 +1,11 @@
 //! A user, as his document in `admin.system.users` tells.
 
-use crate::fields::Fields;
 use crate::names::{RoleName, UserName, role_names};
 use crate::restrictions::Restrictions;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_auth::{ScramCredentials, ScramMechanism};
-use quire_bson::{DocBuilder, RawDoc, RawValue, as_exact_i64};
+use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue, as_exact_i64};
 use quire_errors::{Code, CommandError, Result};
 
 /// What is kept of a user. Not `Debug`: whoever sees the credentials can guess at the password.
@@ -24,7 +23,7 @@ impl UserRecord {
     /// Reads his document. One that came from elsewhere may have credentials that nothing here understands:
     /// they are left out, and he cannot log in by them.
     pub fn read(doc: RawDoc<'_>) -> Result<UserRecord> {
-        let fields = Fields::of("user", doc)?;
+        let mut fields = FieldReader::new("user", doc)?;
         let name = UserName::new(fields.str("user")?, fields.str("db")?);
         let id = match doc.get("userId") {
             Some(RawValue::Binary { subtype: 4, bytes }) => bytes.try_into().ok(),

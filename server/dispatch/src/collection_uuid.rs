@@ -1,6 +1,6 @@
 //! `collectionUUID`: a command that is meant for one collection, and for no other of the same name.
 
-use quire_bson::{DocBuilder, RawValue};
+use quire_bson::{DocBuilder, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_service::command::{CommandProperties, DatabaseScope};
 use quire_service::operations::Operation;
@@ -16,10 +16,7 @@ pub fn check(
 ) -> Result<()> {
     let Some(wanted) = wanted else { return Ok(()) };
     if command.scope != DatabaseScope::Collection {
-        return Err(CommandError::location(
-            40415,
-            format!("BSON field '{}.collectionUUID' is an unknown field.", command.name),
-        ));
+        return Err(fields::unknown(&format!("{}.collectionUUID", command.name)));
     }
     let (database, named) = operation.namespace.split_once('.').unwrap_or_default();
     let catalog = server.group_of(database).documents.catalog();

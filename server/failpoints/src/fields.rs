@@ -3,37 +3,18 @@
 //! Owns the rule that a field is known and of its type, or refused: a fault that silently is not the
 //! one that was asked for makes a test mean nothing.
 
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::time::Duration;
 
 /// The fields nobody has taken yet.
 #[derive(Debug)]
-pub struct PointFields<'a>(Vec<(&'a str, RawValue<'a>)>);
+pub struct PointFields<'a>(FieldReader<'a>);
 
 impl<'a> PointFields<'a> {
     pub(crate) fn new(data: RawDoc<'a>) -> PointFields<'a> {
-        let given = data.iter().map(|element| (element.key(), element.value()));
-        PointFields(given.filter(|(_, value)| !matches!(value, RawValue::Null)).collect())
-    }
-
-    fn take<T>(
-        &mut self,
-        name: &str,
-        expected: &str,
-        read: impl FnOnce(RawValue<'a>) -> Option<T>,
-    ) -> Result<Option<T>> {
-        let Some(place) = self.0.iter().position(|(key, _)| *key == name) else {
-            return Ok(None);
-        };
-        let (_, value) = self.0.swap_remove(place);
-        let wrong = || {
-            CommandError::type_mismatch(format!(
-                "the field '{name}' of a fail point's 'data' must be {expected}, not {}",
-                value.type_name()
-            ))
-        };
-        read(value).map(Some).ok_or_else(wrong)
+        let given = data.iter().filter(|element| !matches!(element.value(), RawValue::Null));
+        PointFields(FieldReader::without_duplicate_check("data", given))
     }
 
     /// False when it is not there.
@@ -42,15 +23,15 @@ impl<'a> PointFields<'a> {
     }
 
     pub fn optional_flag(&mut self, name: &str) -> Result<Option<bool>> {
-        self.take(name, "a boolean", RawValue::as_bool)
+        self.0.optional_bool(name)
     }
 
     pub fn string(&mut self, name: &str) -> Result<Option<String>> {
-        self.take(name, "a string", |value| value.as_str().map(str::to_owned))
+        Ok(self.0.optional_str(name)?.map(str::to_owned))
     }
 
     pub fn strings(&mut self, name: &str) -> Result<Option<Vec<String>>> {
-        self.take(name, "an array of strings", |value| {
+        self.0.optional(name, "array of strings", |value| {
             let items = value.as_array()?.iter();
             items.map(|item| item.value().as_str().map(str::to_owned)).collect()
         })
@@ -85,11 +66,11 @@ impl<'a> PointFields<'a> {
     }
 
     pub fn document(&mut self, name: &str) -> Result<Option<RawDoc<'a>>> {
-        self.take(name, "an object", RawValue::as_document)
+        self.0.optional_doc(name)
     }
 
     pub fn whole_number(&mut self, name: &str) -> Result<Option<i64>> {
-        self.take(name, "a whole number", |value| match value {
+        self.0.optional(name, "integer", |value| match value {
             RawValue::Int32(n) => Some(i64::from(n)),
             RawValue::Int64(n) => Some(n),
             RawValue::Double(x) if x.fract() == 0.0 => Some(x as i64),
@@ -98,12 +79,7 @@ impl<'a> PointFields<'a> {
     }
 
     pub(crate) fn finish(self) -> Result<()> {
-        match self.0.first() {
-            None => Ok(()),
-            Some((name, _)) => Err(CommandError::bad_value(format!(
-                "this fail point's 'data' has no field '{name}'"
-            ))),
-        }
+        self.0.finish().map_err(|unknown| CommandError::bad_value(unknown.message()))
     }
 }
 
@@ -140,6 +116,6 @@ mod tests {
     fn a_field_nobody_took_is_refused_by_its_name() {
         let data = DocBuf::from(&doc! { "erorCode": 1 });
         let refused = PointFields::new(data.as_raw()).finish().unwrap_err();
-        assert!(refused.message().contains("'erorCode'"), "{refused}");
+        assert!(refused.message().contains("'data.erorCode'"), "{refused}");
     }
 }

@@ -18,8 +18,7 @@ pub use modes::{Constraint, WriteMode};
 pub use settings::{ELECTION_TIMEOUT_MILLIS, ReplicaSetSettings};
 pub use validate::{MEMBERS_MAX, VOTERS_MAX, validate};
 
-use crate::fields::ConfigFields;
-use quire_bson::{Bson, Document, RawDoc, doc};
+use quire_bson::{Bson, Document, FieldReader, RawDoc, doc, fields};
 use quire_errors::{Code, CommandError, Result};
 
 /// The term of a configuration that no primary has installed.
@@ -49,16 +48,20 @@ pub enum NewlyAdded {
 impl ReplicaSetConfig {
     /// Reads a configuration field by field. That the whole makes sense is for [`validate`] to say.
     pub fn parse(doc: RawDoc<'_>) -> Result<ReplicaSetConfig> {
-        let mut fields = ConfigFields::read("ReplSetConfig", doc)?;
-        let name = fields.required_text("_id")?.to_owned();
-        let version = fields.integer("version", 1..=i64::from(i32::MAX))?.unwrap_or(1);
-        let term =
-            fields.integer("term", TERM_UNINITIALIZED..=i64::MAX)?.unwrap_or(TERM_UNINITIALIZED);
-        let members = parse_members(fields.required_array("members")?)?;
-        let protocol_version = fields.integer("protocolVersion", i64::MIN..=i64::MAX)?.unwrap_or(1);
-        let journal_majority = fields.flag("writeConcernMajorityJournalDefault")?.unwrap_or(true);
-        let settings = fields.doc("settings")?.map(ReplicaSetSettings::parse).transpose()?;
-        if fields.flag("configsvr")?.unwrap_or(false) {
+        let mut fields = FieldReader::new("ReplSetConfig", doc)?;
+        let name = fields.str("_id")?.to_owned();
+        let version = fields.optional_i64_in("version", 1..=i64::from(i32::MAX))?.unwrap_or(1);
+        let term = fields
+            .optional_i64_in("term", TERM_UNINITIALIZED..=i64::MAX)?
+            .unwrap_or(TERM_UNINITIALIZED);
+        let members = parse_members(fields.array("members")?)?;
+        let protocol_version =
+            fields.optional_i64_in("protocolVersion", i64::MIN..=i64::MAX)?.unwrap_or(1);
+        let journal_majority =
+            fields.optional_flag("writeConcernMajorityJournalDefault")?.unwrap_or(true);
+        let settings =
+            fields.optional_doc("settings")?.map(ReplicaSetSettings::parse).transpose()?;
+        if fields.optional_flag("configsvr")?.unwrap_or(false) {
             return Err(CommandError::bad_value(
                 "Nodes being used for config servers must be started with the --configsvr flag",
             ));
@@ -149,12 +152,11 @@ fn parse_members(list: RawDoc<'_>) -> Result<Vec<MemberConfig>> {
     list.iter()
         .map(|element| match element.value().as_document() {
             Some(doc) => MemberConfig::parse(doc),
-            None => Err(CommandError::type_mismatch(format!(
-                "BSON field 'ReplSetConfig.members.{}' is the wrong type '{}', expected type \
-                 'object'",
-                element.key(),
-                element.value().type_name()
-            ))),
+            None => Err(fields::wrong_type(
+                &format!("ReplSetConfig.members.{}", element.key()),
+                element.value(),
+                "object",
+            )),
         })
         .collect()
 }

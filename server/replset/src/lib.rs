@@ -9,7 +9,6 @@
 
 pub mod config;
 pub mod election;
-mod fields;
 pub mod hello;
 mod host_port;
 pub mod membership;

@@ -3,9 +3,8 @@
 //! Drivers choose the member; a server only asks whether a secondary would have been right. Owns
 //! reading `$readPreference` and the refusals of members that may not serve.
 
-use crate::fields::saturating_i64;
 use crate::state::MemberState;
-use quire_bson::{Number, RawDoc, RawValue};
+use quire_bson::{Number, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 
 /// Less could not be told from the delay of heartbeats.
@@ -49,19 +48,11 @@ impl ReadPreference {
                 "maxStalenessSeconds" => has_staleness = check_staleness(value)?,
                 "hedge" => hedges = check_hedge(value)?,
                 other => {
-                    return Err(CommandError::location(
-                        40415,
-                        format!("BSON field '$readPreference.{other}' is an unknown field."),
-                    ));
+                    return Err(fields::unknown(&format!("$readPreference.{other}")));
                 }
             }
         }
-        let mode = mode.ok_or_else(|| {
-            CommandError::location(
-                40414,
-                "BSON field '$readPreference.mode' is missing but a required field",
-            )
-        })?;
+        let mode = mode.ok_or_else(|| fields::missing("$readPreference.mode"))?;
         let conflicts = [
             (has_tags, "Only empty tags are allowed with primary read preference"),
             (has_staleness, "maxStalenessSeconds can not be set for the primary mode"),
@@ -94,11 +85,7 @@ fn parse_mode(value: RawValue<'_>) -> Result<ReadPreferenceMode> {
 }
 
 fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field '$readPreference.{name}' is the wrong type '{}', expected type{} '{expected}'",
-        value.type_name(),
-        if expected.starts_with('[') { "s" } else { "" },
-    ))
+    fields::wrong_type(&format!("$readPreference.{name}"), value, expected)
 }
 
 /// Whether the tags ask for anything: an empty set matches every member.
@@ -128,7 +115,7 @@ fn check_staleness(value: RawValue<'_>) -> Result<bool> {
     let Some(number) = Number::from_raw(value) else {
         return Err(wrong_type("maxStalenessSeconds", value, "[long, int, decimal, double]"));
     };
-    match saturating_i64(number) {
+    match number.to_i64_clamped() {
         ..0 => Err(CommandError::bad_value("maxStalenessSeconds must be a non-negative integer")),
         // No bound.
         0 => Ok(false),

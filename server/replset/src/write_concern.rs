@@ -7,8 +7,7 @@
 //! count members that have applied it, since clients go on to read there. `j` adds nothing.
 
 use crate::config::{Constraint, MemberConfig, MemberId, ReplicaSetConfig};
-use crate::fields::saturating_i64;
-use quire_bson::{Bson, Document, Number, RawDoc, RawValue, doc};
+use quire_bson::{Bson, Document, Number, RawDoc, RawValue, doc, fields};
 use quire_errors::{Code, CommandError, Result};
 
 /// As many copies as a set can have members.
@@ -65,10 +64,7 @@ impl WriteConcern {
                 // What servers of a sharded cluster put in.
                 "getLastError" | "wElectionId" | "wOpTime" => {}
                 other => {
-                    return Err(CommandError::location(
-                        40415,
-                        format!("BSON field 'writeConcern.{other}' is an unknown field."),
-                    ));
+                    return Err(fields::unknown(&format!("writeConcern.{other}")));
                 }
             }
         }
@@ -213,7 +209,7 @@ fn unsatisfiable(message: impl Into<String>) -> Result<()> {
 
 fn parse_w(value: RawValue<'_>) -> Result<W> {
     if let Some(number) = Number::from_raw(value) {
-        let n = saturating_i64(number);
+        let n = number.to_i64_clamped();
         return match u32::try_from(n) {
             Ok(count) if n <= W_MAX && !number.is_nan() => Ok(W::Count(count)),
             _ => Err(CommandError::failed_to_parse(format!(
@@ -242,7 +238,7 @@ fn parse_tags(tags: RawDoc<'_>) -> Result<Vec<Constraint>> {
         .map(|element| match Number::from_raw(element.value()) {
             Some(number) => Ok(Constraint {
                 key: element.key().to_owned(),
-                values_min: i32::try_from(saturating_i64(number)).unwrap_or(i32::MAX),
+                values_min: i32::try_from(number.to_i64_clamped()).unwrap_or(i32::MAX),
             }),
             None => Err(CommandError::failed_to_parse(
                 "tags must be a single level document with only number values",
@@ -257,18 +253,18 @@ fn parse_flag(name: &str, value: RawValue<'_>) -> Result<bool> {
         RawValue::Null | RawValue::Undefined => Ok(false),
         other => match Number::from_raw(other) {
             Some(number) => Ok(!number.is_zero()),
-            None => Err(CommandError::type_mismatch(format!(
-                "BSON field 'writeConcern.{name}' is the wrong type '{}', expected types '[bool, \
-                 long, int, decimal, double]'",
-                other.type_name()
-            ))),
+            None => Err(fields::wrong_type(
+                &format!("writeConcern.{name}"),
+                other,
+                "[bool, long, int, decimal, double]",
+            )),
         },
     }
 }
 
 /// What is no number counts for nothing, and so does less than nothing: both wait for ever.
 fn parse_timeout(value: RawValue<'_>) -> Result<u32> {
-    let millis = Number::from_raw(value).map_or(0, saturating_i64).max(0);
+    let millis = Number::from_raw(value).map_or(0, Number::to_i64_clamped).max(0);
     if millis > TIMEOUT_MAX_MILLIS {
         return Err(CommandError::failed_to_parse("wtimeout must be a 32-bit integer"));
     }
@@ -292,10 +288,7 @@ pub fn check_provenance(concern: &str, value: RawValue<'_>) -> Result<()> {
         RawValue::String(other) => Err(CommandError::bad_value(format!(
             "Enumeration value '{other}' for field '{concern}.provenance' is not a valid value."
         ))),
-        other => Err(CommandError::type_mismatch(format!(
-            "BSON field '{concern}.provenance' is the wrong type '{}', expected type 'string'",
-            other.type_name()
-        ))),
+        other => Err(fields::wrong_type(&format!("{concern}.provenance"), other, "string")),
     }
 }
 

@@ -1,14 +1,13 @@
 //! Answering with a cursor over documents that are all there already.
 
 use crate::access::owner;
-use crate::arguments::Arguments;
 use crate::checkouts::TransactionStatement;
 use crate::cursors::{Cursor, CursorUse};
 use crate::reply::Reply;
 use crate::reply_memory::ReplyMemory;
 use crate::server::Context;
 use quire_access::Demands;
-use quire_bson::DocBuf;
+use quire_bson::{DocBuf, FieldReader};
 use quire_errors::Result;
 use quire_execution::Query;
 use quire_memory::{MemoryCharge, MemoryUser};
@@ -18,9 +17,9 @@ use std::sync::Arc;
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
 /// Reads `cursor: {batchSize}`; without it everything that fits goes into the first batch.
-pub fn batch_size(arguments: &mut Arguments<'_>, path: &'static str) -> Result<Option<u64>> {
+pub fn batch_size(arguments: &mut FieldReader<'_>, path: &'static str) -> Result<Option<u64>> {
     let Some(cursor) = arguments.optional_doc("cursor")? else { return Ok(None) };
-    let mut cursor = Arguments::nested(path, cursor)?;
+    let mut cursor = FieldReader::arguments(path, cursor)?;
     let size = cursor.optional_count("batchSize")?;
     cursor.finish()?;
     Ok(size)

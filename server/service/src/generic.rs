@@ -4,7 +4,8 @@
 
 use crate::arguments::{integer, is_true};
 use crate::stable_api::Declared;
-use quire_bson::{Bson, DocBuf, RawDoc, RawValue, Timestamp, as_exact_i64};
+use quire_bson::fields::is_absent;
+use quire_bson::{Bson, DocBuf, RawDoc, RawValue, Timestamp, as_exact_i64, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::read_preference::ReadPreference;
 use std::time::Duration;
@@ -109,13 +110,13 @@ impl GenericArguments {
                 b"lsid" => generic.lsid = Some(document("lsid", value)?.into()),
                 b"txnNumber" => {
                     let number = value.is_number().then(|| integer(value)).flatten();
-                    let wrong = || mismatch("txnNumber", value, "long");
+                    let wrong = || fields::wrong_type("txnNumber", value, "long");
                     generic.transaction_number = Some(number.ok_or_else(wrong)?);
                 }
                 b"maxTimeMS" => generic.max_time_millis = Some(max_time(value)?),
                 b"comment" => generic.comment = Some(value.to_bson()),
                 b"collectionUUID" => {
-                    let wrong = || mismatch("collectionUUID", value, "binData");
+                    let wrong = || fields::wrong_type("collectionUUID", value, "binData");
                     generic.collection_uuid = Some(uuid(value).ok_or_else(wrong)?);
                 }
                 b"help" => generic.asks_for_help = is_true(value),
@@ -184,17 +185,9 @@ impl GenericArguments {
 fn cluster_time(gossip: RawDoc<'_>) -> Result<Timestamp> {
     match gossip.get("clusterTime") {
         Some(RawValue::Timestamp { time, increment }) => Ok(Timestamp { time, increment }),
-        Some(wrong) => Err(mismatch("$clusterTime.clusterTime", wrong, "timestamp")),
-        None => Err(CommandError::location(
-            40414,
-            "BSON field '$clusterTime.clusterTime' is missing but a required field",
-        )),
+        Some(wrong) => Err(fields::wrong_type("$clusterTime.clusterTime", wrong, "timestamp")),
+        None => Err(fields::missing("$clusterTime.clusterTime")),
     }
-}
-
-/// Whether an argument counts as one that was not given.
-pub fn is_absent(value: RawValue<'_>) -> bool {
-    matches!(value, RawValue::Null | RawValue::Undefined)
 }
 
 fn uuid(value: RawValue<'_>) -> Option<[u8; 16]> {
@@ -205,25 +198,16 @@ fn uuid(value: RawValue<'_>) -> Option<[u8; 16]> {
 }
 
 fn flag(name: &str, value: RawValue<'_>) -> Result<bool> {
-    value.as_bool().ok_or_else(|| mismatch(name, value, "bool"))
+    value.as_bool().ok_or_else(|| fields::wrong_type(name, value, "bool"))
 }
 
 fn document<'a>(name: &str, value: RawValue<'a>) -> Result<RawDoc<'a>> {
-    value.as_document().ok_or_else(|| mismatch(name, value, "object"))
-}
-
-/// The error for a generic argument of the wrong type.
-pub fn mismatch(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field '{name}' is the wrong type '{}', expected type{} '{expected}'",
-        value.type_name(),
-        if expected.starts_with('[') { "s" } else { "" },
-    ))
+    value.as_document().ok_or_else(|| fields::wrong_type(name, value, "object"))
 }
 
 fn max_time(value: RawValue<'_>) -> Result<u64> {
     if !value.is_number() {
-        return Err(mismatch("maxTimeMS", value, "[long, int, decimal, double]"));
+        return Err(fields::wrong_type("maxTimeMS", value, "[long, int, decimal, double]"));
     }
     let Some(millis) = as_exact_i64(value) else {
         return Err(CommandError::failed_to_parse(format!(

@@ -61,7 +61,6 @@ pub mod views;
 pub mod write_block;
 
 pub use access::{AccessControl, MemberKeys};
-pub use arguments::Arguments;
 pub use audit::{AuditFormat, AuditLog, AuditSink};
 pub use client::{Client, RemoteEnd};
 pub use clock_dial::{ClockDial, ClockSetting};

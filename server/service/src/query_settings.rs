@@ -4,8 +4,7 @@
 
 pub mod kept;
 
-use crate::arguments::Arguments;
-use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
 
@@ -24,7 +23,7 @@ pub struct QuerySettings {
 impl QuerySettings {
     /// Reads what a command sets.
     pub fn parse(given: RawDoc<'_>) -> Result<QuerySettings> {
-        let mut arguments = Arguments::nested("setQuerySettings.settings", given)?;
+        let mut arguments = FieldReader::arguments("setQuerySettings.settings", given)?;
         let mut settings = DocBuilder::new();
         if let Some(hints) = arguments.take(HINTS) {
             let hints = match hints {
@@ -117,8 +116,8 @@ fn read_hints<'h>(given: impl Iterator<Item = RawValue<'h>>) -> Result<DocBuf> {
                 hint.type_name()
             )));
         };
-        let mut arguments = Arguments::nested("indexHints", hint)?;
-        let mut place = Arguments::nested("ns", arguments.doc("ns")?)?;
+        let mut arguments = FieldReader::arguments("indexHints", hint)?;
+        let mut place = FieldReader::arguments("ns", arguments.doc("ns")?)?;
         let mut named = Vec::new();
         for (part, code) in [("db", 8_727_500), ("coll", 8_727_501)] {
             let why = format!("invalid index hint: 'ns.{part}' field is missing");

@@ -4,6 +4,7 @@
 //! takes one argument.
 
 use crate::access::AccessControl;
+use crate::arguments::read_arguments;
 use crate::audit::AuditLog;
 use crate::chance::QueryChance;
 use crate::change_streams::ChangeFeed;
@@ -28,8 +29,8 @@ use crate::profiling::Profiling;
 use crate::query_stats::QueryStats;
 use crate::raft_group::RaftGroup;
 use crate::sessions::{Changes, SessionKey, Sessions};
-use crate::{Arguments, topology::Topology};
-use quire_bson::{ObjectId, RawDoc, RawValue};
+use crate::topology::Topology;
+use quire_bson::{FieldReader, ObjectId, RawDoc, RawValue};
 use quire_documents::{Catalog, Namespace, NamespaceError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::Builders;
@@ -346,8 +347,8 @@ impl<'a> Context<'a> {
     }
 
     /// The command's own fields.
-    pub fn arguments(&self) -> Result<Arguments<'a>> {
-        Arguments::read(self.operation.command.name, self.body())
+    pub fn arguments(&self) -> Result<FieldReader<'a>> {
+        read_arguments(self.operation.command.name, self.body())
     }
 
     /// The value of the command's first field.

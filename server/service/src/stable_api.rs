@@ -12,10 +12,9 @@ mod tests;
 pub use usage::ApiUsage;
 
 use crate::command::CommandProperties;
-use crate::generic::mismatch;
 use crate::parameters::Parameters;
 use crate::persona::Persona;
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::{Vocabulary, pipeline};
 use std::fmt;
@@ -60,11 +59,12 @@ impl Declared {
     /// Takes one of the three generic arguments.
     pub fn read(&mut self, name: &str, value: RawValue<'_>) -> Result<()> {
         let flag = |value: RawValue<'_>| {
-            value.as_bool().ok_or_else(|| mismatch(name, value, "bool")).map(Some)
+            value.as_bool().ok_or_else(|| fields::wrong_type(name, value, "bool")).map(Some)
         };
         match name {
             "apiVersion" => {
-                let text = value.as_str().ok_or_else(|| mismatch(name, value, "string"))?;
+                let text =
+                    value.as_str().ok_or_else(|| fields::wrong_type(name, value, "string"))?;
                 self.version = Some(ApiVersion::of(text));
             }
             "apiStrict" => self.strict = flag(value)?,

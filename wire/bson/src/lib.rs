@@ -11,6 +11,7 @@ pub mod compare;
 pub mod decimal;
 pub mod difference;
 mod duplicates;
+pub mod fields;
 mod layout;
 pub mod number;
 mod raw;
@@ -31,6 +32,7 @@ pub use compare::{
 };
 pub use decimal::Decimal;
 pub use duplicates::first_duplicate;
+pub use fields::FieldReader;
 pub use layout::key_word;
 pub use number::{Number, as_exact_i64};
 pub use raw::{Elements, RawDoc, RawElement, RawValue};

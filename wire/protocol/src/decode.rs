@@ -15,7 +15,7 @@ use crate::rejection::{MessageRefusal, Rejected};
 use crate::reply::ReplyTo;
 use crate::request::{Request, RequestKind};
 use crate::violation::Violation;
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result as CommandResult};
 use std::ops::Range;
 
@@ -173,8 +173,7 @@ fn database(message: &[u8], sections: &Sections) -> CommandResult<Range<usize>> 
             continue;
         }
         if found.is_some() {
-            let message = "BSON field '$db' is a duplicate field";
-            return Err(CommandError::location(40413, message));
+            return Err(fields::duplicate("$db"));
         }
         let RawValue::String(text) = field.value() else {
             let type_name = field.value().type_name();

@@ -2,10 +2,9 @@
 
 use quire_access::{EXTERNAL, UserName};
 use quire_auth::X509;
-use quire_bson::DocBuilder;
+use quire_bson::{DocBuilder, FieldReader};
 use quire_errors::{Code, CommandError, Result};
 use quire_service::access::enter_by_certificate;
-use quire_service::arguments::Arguments;
 use quire_service::command::{Authorization, Command, DataUse, Handler};
 use quire_service::reply::Reply;
 use quire_service::server::Context;
@@ -30,7 +29,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 /// Reads whom a client takes itself to be, and lets it in.
 pub fn log_in(
     context: &Context<'_>,
-    arguments: &mut Arguments<'_>,
+    arguments: &mut FieldReader<'_>,
     database: &str,
     is_speculative: bool,
 ) -> Result<UserName> {

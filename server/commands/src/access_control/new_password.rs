@@ -6,10 +6,9 @@
 use parking_lot::Mutex;
 use quire_access::{EXTERNAL, UserName, append_credentials};
 use quire_auth::{ScramCredentials, ScramFault, ScramMechanism, Zeroizing};
-use quire_bson::{DocBuilder, Document, RawDoc, RawValue};
+use quire_bson::{DocBuilder, Document, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_service::access::salt;
-use quire_service::arguments::Arguments;
 use quire_service::server::Context;
 use std::sync::Arc;
 
@@ -22,7 +21,7 @@ pub struct NewPassword {
 }
 
 impl NewPassword {
-    pub fn take(arguments: &mut Arguments<'_>) -> Result<NewPassword> {
+    pub fn take(arguments: &mut FieldReader<'_>) -> Result<NewPassword> {
         let text = arguments.optional_str("pwd")?.map(|text| Zeroizing::new(text.to_owned()));
         let is_digested = !arguments.optional_flag("digestPassword")?.unwrap_or(true);
         let mechanisms =

@@ -4,10 +4,10 @@ use super::authenticate;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_access::EXTERNAL;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_service::access::{self, SaslMessage, SaslReply};
-use quire_service::arguments::{Arguments, integer};
+use quire_service::arguments::{integer, read_arguments};
 use quire_service::command::{Authorization, Command, DataUse, Handler};
 use quire_service::reply::Reply;
 use quire_service::server::Context;
@@ -47,7 +47,7 @@ async fn start(context: &Context<'_>) -> Result<Reply> {
 /// Reads what a client begins with, and begins.
 fn begin(
     context: &Context<'_>,
-    arguments: &mut Arguments<'_>,
+    arguments: &mut FieldReader<'_>,
     database: &str,
     is_speculative: bool,
 ) -> Result<SaslReply> {
@@ -67,7 +67,7 @@ fn begin(
 pub fn speculate(context: &Context<'_>, command: RawDoc<'_>) -> Option<DocBuf> {
     let names = [START.properties.name, authenticate::COMMAND.properties.name];
     let name = names.into_iter().find(|name| command.nth(0).is_some_and(|e| e.key() == *name))?;
-    let mut arguments = Arguments::read(name, command).ok()?;
+    let mut arguments = read_arguments(name, command).ok()?;
     // Some drivers leave out where users of certificates are, for there is only one place.
     let database = arguments.optional_str("db").ok()?;
     let mut told = DocBuilder::new();
@@ -94,7 +94,7 @@ async fn proceed(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Binary data, or the text that stands for it.
-fn payload(arguments: &mut Arguments<'_>) -> Result<Vec<u8>> {
+fn payload(arguments: &mut FieldReader<'_>) -> Result<Vec<u8>> {
     match arguments.take("payload") {
         Some(RawValue::Binary { bytes, .. }) => Ok(bytes.to_vec()),
         Some(RawValue::String(text)) => {

@@ -2,7 +2,7 @@
 //!
 //! Owns the table of them, and what each does.
 
-use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp, doc};
+use quire_bson::{DocBuf, Document, FieldReader, RawDoc, RawValue, Timestamp, doc, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::reply::Reply;
@@ -89,11 +89,7 @@ fn find(name: &str) -> Result<&'static Parameter> {
 
 fn get(context: &Context<'_>) -> Result<Reply> {
     let wrong_type = |value: RawValue<'_>| {
-        CommandError::type_mismatch(format!(
-            "BSON field 'getClusterParameter.getClusterParameter' is the wrong type '{}', expected \
-             types '[string, array]'",
-            value.type_name()
-        ))
+        fields::wrong_type("getClusterParameter.getClusterParameter", value, "[string, array]")
     };
     let asked = match context.target() {
         RawValue::String("*") => PARAMETERS.to_vec(),
@@ -161,10 +157,10 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
 }
 
 fn read_change_streams(value: RawDoc<'_>) -> Result<Document> {
-    let mut arguments = quire_service::Arguments::nested("changeStreamOptions", value)?;
+    let mut arguments = FieldReader::arguments("changeStreamOptions", value)?;
     let images = arguments.doc(IMAGES)?;
     arguments.finish()?;
-    let mut images = quire_service::Arguments::nested("preAndPostImages", images)?;
+    let mut images = FieldReader::arguments("preAndPostImages", images)?;
     let expiry = images.take(EXPIRY).ok_or_else(|| images.missing(EXPIRY))?;
     images.finish()?;
     let expiry = match (expiry, quire_bson::as_exact_i64(expiry)) {
@@ -181,7 +177,7 @@ fn read_change_streams(value: RawDoc<'_>) -> Result<Document> {
 }
 
 fn read_max_time(value: RawDoc<'_>) -> Result<Document> {
-    let mut arguments = quire_service::Arguments::nested("defaultMaxTimeMS", value)?;
+    let mut arguments = FieldReader::arguments("defaultMaxTimeMS", value)?;
     let millis = arguments.i64(READS)?;
     arguments.finish()?;
     if !(0..=i64::from(i32::MAX)).contains(&millis) {

@@ -1,6 +1,6 @@
 //! `logRotate`: the log files are renamed and new ones begin.
 
-use quire_bson::RawValue;
+use quire_bson::{RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::reply::Reply;
@@ -26,10 +26,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         }
         value if value.is_number() || value.as_bool().is_some() => (true, audit_log),
         wrong => {
-            return Err(CommandError::type_mismatch(format!(
-                "BSON field 'logRotate' is the wrong type '{}', expected types '[string, int]'",
-                wrong.type_name()
-            )));
+            return Err(fields::wrong_type("logRotate", wrong, "[string, int]"));
         }
     };
     let failed = |why| CommandError::new(Code::FileRenameFailed, why);

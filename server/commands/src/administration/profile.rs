@@ -1,6 +1,6 @@
 //! `profile`: which operations of a database are recorded, and when one counts as slow.
 
-use quire_bson::RawValue;
+use quire_bson::{RawValue, fields};
 use quire_errors::{CommandError, Result};
 use quire_service::arguments::{integer, number};
 use quire_service::command::{
@@ -101,11 +101,9 @@ fn sample_rate(value: Option<RawValue<'_>>) -> Result<Option<f64>> {
         Some(_) => {
             Err(CommandError::bad_value("'sampleRate' must be between 0.0 and 1.0 inclusive"))
         }
-        None => Err(CommandError::type_mismatch(format!(
-            "BSON field 'profile.sampleRate' is the wrong type '{}', expected types \
-             '[double, int, long, decimal]'",
-            value.type_name()
-        ))),
+        None => {
+            Err(fields::wrong_type("profile.sampleRate", value, "[double, int, long, decimal]"))
+        }
     }
 }
 

@@ -3,9 +3,9 @@
 //! Owns their names and the answers clients tell them from unknown commands by: what needs a search
 //! service.
 
+use quire_bson::FieldReader;
 use quire_errors::Result;
 use quire_query::pipeline::no_search_service;
-use quire_service::arguments::Arguments;
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::reply::Reply;
 use quire_service::server::Context;
@@ -57,7 +57,7 @@ fn refuse_creation(context: &Context<'_>) -> Result<Reply> {
         let index = index.value().as_document().ok_or_else(|| {
             arguments.wrong_type(&format!("indexes.{n}"), index.value(), "object")
         })?;
-        let mut index = Arguments::nested("createSearchIndexes.indexes", index)?;
+        let mut index = FieldReader::arguments("createSearchIndexes.indexes", index)?;
         index.doc("definition")?;
         index.optional_str("name")?;
         index.optional_str("type")?;
@@ -78,7 +78,7 @@ fn refuse_named(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Refuses what names one index.
-fn refuse(mut arguments: Arguments<'_>) -> Result<Reply> {
+fn refuse(mut arguments: FieldReader<'_>) -> Result<Reply> {
     arguments.optional_str("name")?;
     arguments.optional_str("id")?;
     arguments.finish()?;

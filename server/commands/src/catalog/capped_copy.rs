@@ -5,12 +5,12 @@
 
 use super::create::{append_whole, capped_size};
 use crate::crud::PipelineDocuments;
-use quire_bson::{DocBuf, DocBuilder, RawDoc};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
 use quire_documents::{Collection, Layout, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::WriteContext;
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
-use quire_service::arguments::{Arguments, integer};
+use quire_service::arguments::integer;
 use quire_service::command::PrivilegeAction;
 use quire_service::server::Context;
 use quire_service::views::{self, Resolved};
@@ -19,7 +19,7 @@ use quire_service::views::{self, Resolved};
 const DROPPED: [&str; 5] = ["capped", "size", "max", "clusteredIndex", "expireAfterSeconds"];
 
 /// Takes the `size` that the new collection is to have.
-pub(super) fn take_size(arguments: &mut Arguments<'_>) -> Result<i64> {
+pub(super) fn take_size(arguments: &mut FieldReader<'_>) -> Result<i64> {
     let size = arguments.take("size").and_then(integer).filter(|size| *size > 0);
     capped_size(size.ok_or_else(|| {
         CommandError::new(Code::InvalidOptions, "invalid command spec: 'size' has to be positive")

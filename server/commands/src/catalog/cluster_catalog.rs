@@ -1,10 +1,9 @@
 //! The `$listClusterCatalog` stage: the collections and views of one database, or on `admin` of all.
 
 use super::list_collections::entries;
-use quire_bson::{DocBuf, DocBuilder, RawValue};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_service::access::may;
-use quire_service::arguments::Arguments;
 use quire_service::command::{AccessTarget, PrivilegeAction};
 use quire_service::server::Context;
 
@@ -13,7 +12,7 @@ pub fn stage(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>
     let RawValue::Document(options) = options else {
         return Err(CommandError::location(9_621_302, "$listClusterCatalog must take an object"));
     };
-    let mut arguments = Arguments::nested("$listClusterCatalog", options)?;
+    let mut arguments = FieldReader::arguments("$listClusterCatalog", options)?;
     let with_shards = arguments.optional_bool("shards")?.unwrap_or(false);
     let with_tracked = arguments.optional_bool("tracked")?.unwrap_or(false);
     arguments.optional_bool("balancingConfiguration")?;

@@ -6,6 +6,7 @@ mod index;
 use super::view_definition;
 use collection::CollectionChange;
 use index::IndexChange;
+use quire_bson::fields::is_absent;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::{Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
@@ -14,7 +15,6 @@ use quire_service::command::{
     AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
 };
 use quire_service::computed::oplog::Modification;
-use quire_service::generic::is_absent;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
 use quire_service::stable_api::{Api, not_stable};

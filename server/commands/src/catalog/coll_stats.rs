@@ -2,10 +2,9 @@
 
 use super::sizes::{self, Sizes};
 use super::{collection_usage, target};
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::Arguments;
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::computed::oplog;
 use quire_service::reply::Reply;
@@ -80,7 +79,7 @@ pub fn stage(
             ),
         ));
     };
-    let mut arguments = Arguments::nested("$collStats", options)?;
+    let mut arguments = FieldReader::arguments("$collStats", options)?;
     let latencies = arguments.optional_doc("latencyStats")?;
     let storage = arguments.optional_doc("storageStats")?;
     let count = arguments.optional_doc("count")?;
@@ -150,7 +149,7 @@ fn refuse_view(collection: Option<&Collection>, what: &str) -> Result<()> {
 }
 
 fn scale_of(storage: RawDoc<'_>) -> Result<u64> {
-    let mut arguments = Arguments::nested("$collStats.storageStats", storage)?;
+    let mut arguments = FieldReader::arguments("$collStats.storageStats", storage)?;
     let scale = sizes::scale(&mut arguments)?;
     arguments.flag("verbose")?;
     arguments.flag("waitForLock")?;

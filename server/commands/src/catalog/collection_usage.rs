@@ -1,15 +1,14 @@
 //! How a collection is used, as the `$collStats` stage tells it: latencies, and queries that read all of it.
 
-use quire_bson::{DocBuilder, RawDoc};
+use quire_bson::{DocBuilder, FieldReader, RawDoc};
 use quire_errors::Result;
-use quire_service::arguments::Arguments;
 use quire_service::counters::LATENCY_BOUNDS_MICROS;
 use quire_service::top::{CollectionUsage, SpreadUsage};
 
 /// Whether `latencyStats` asks for histograms. It may say other things: the exporter for Prometheus does,
 /// and MongoDB looks at none of them.
 pub fn wants_histograms(latency_stats: RawDoc<'_>) -> Result<bool> {
-    Arguments::nested("$collStats.latencyStats", latency_stats)?.flag("histograms")
+    FieldReader::arguments("$collStats.latencyStats", latency_stats)?.flag("histograms")
 }
 
 pub fn append_latencies(b: &mut DocBuilder, usage: &CollectionUsage, histograms: bool) {

@@ -3,9 +3,10 @@
 //! The store does that all the time in the background; this does it at once, on a thread of its own.
 
 use super::{sizes, target};
+use quire_bson::FieldReader;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
-use quire_service::arguments::{Arguments, number};
+use quire_service::arguments::number;
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::own_thread::on_a_thread;
 use quire_service::reply::Reply;
@@ -53,7 +54,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// The megabytes that have to be gained for it to be worth while.
-pub fn free_space_target(arguments: &mut Arguments<'_>) -> Result<Option<f64>> {
+pub fn free_space_target(arguments: &mut FieldReader<'_>) -> Result<Option<f64>> {
     let target = arguments.take("freeSpaceTargetMB");
     if let Some(wrong) = target.filter(|target| !target.is_number()) {
         return Err(arguments.wrong_type(

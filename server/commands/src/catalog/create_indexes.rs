@@ -6,7 +6,7 @@ mod on_buckets;
 
 use super::{index_spec, listed, target};
 use index_spec::Conflict;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, fields};
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, IndexId, IndexSpec, IndexState, Namespace,
 };
@@ -198,12 +198,9 @@ fn of_clustered(
 }
 
 fn document(n: usize, value: RawValue<'_>) -> Result<RawDoc<'_>> {
-    value.as_document().ok_or_else(|| {
-        CommandError::type_mismatch(format!(
-            "BSON field 'createIndexes.indexes.{n}' is the wrong type '{}', expected type 'object'",
-            value.type_name()
-        ))
-    })
+    value
+        .as_document()
+        .ok_or_else(|| fields::wrong_type(&format!("createIndexes.indexes.{n}"), value, "object"))
 }
 
 /// Two indexes of one request may not be in each other's way.

@@ -1,7 +1,8 @@
 //! `dbStats`: the size of a database.
 
 use super::sizes::{self, Sizes};
-use quire_errors::{CommandError, Result};
+use quire_bson::fields;
+use quire_errors::Result;
 use quire_service::arguments::number;
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::reply::Reply;
@@ -60,11 +61,11 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let shows_free = arguments.flag("freeStorage")?;
     arguments.finish()?;
     if number(context.target()).is_none() && context.target().as_bool().is_none() {
-        return Err(CommandError::type_mismatch(format!(
-            "BSON field 'dbStats.dbStats' is the wrong type '{}', expected types '[bool, long, \
-             int, decimal, double]'",
-            context.target().type_name()
-        )));
+        return Err(fields::wrong_type(
+            "dbStats.dbStats",
+            context.target(),
+            "[bool, long, int, decimal, double]",
+        ));
     }
     let totals = Totals::of(context)?;
     let scaled = |bytes: u64| bytes as f64 / scale as f64;

@@ -1,7 +1,7 @@
 //! `dropIndexes`: indexes by name, by key pattern, or all but that on `_id`.
 
 use super::{index_spec, listed, target};
-use quire_bson::{RawDoc, RawValue, shell_text};
+use quire_bson::{RawDoc, RawValue, fields, shell_text};
 use quire_documents::{Collection, Effect, Index};
 use quire_errors::{Code, CommandError, Result};
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
@@ -71,11 +71,7 @@ fn picked(collection: &Collection, wanted: RawValue<'_>) -> Result<Vec<Arc<Index
 }
 
 fn wrong_type(value: RawValue<'_>) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field 'dropIndexes.index' is the wrong type '{}', expected types '[string, object, \
-         array]'",
-        value.type_name()
-    ))
+    fields::wrong_type("dropIndexes.index", value, "[string, object, array]")
 }
 
 fn by_name(collection: &Collection, name: &str) -> Result<Arc<Index>> {

@@ -3,11 +3,10 @@
 //! Owns the figures behind `collStats`, `dbStats`, `dataSize` and `$collStats`. Counts and bytes of
 //! documents are exact; what is stored is the engine's estimate of the compressed bytes.
 
-use quire_bson::DocBuilder;
+use quire_bson::{DocBuilder, FieldReader};
 use quire_documents::{Collection, IndexState, ReadView};
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
-use quire_service::arguments::Arguments;
 use quire_service::computed::oplog;
 use quire_service::server::Server;
 
@@ -59,7 +58,7 @@ impl Sizes {
 }
 
 /// Reads `scale`: by what sizes are divided.
-pub fn scale(arguments: &mut Arguments<'_>) -> Result<u64> {
+pub fn scale(arguments: &mut FieldReader<'_>) -> Result<u64> {
     let Some(scale) = arguments.optional_i64("scale")? else { return Ok(1) };
     u64::try_from(scale).ok().filter(|scale| *scale >= 1).ok_or_else(|| {
         CommandError::bad_value(format!(

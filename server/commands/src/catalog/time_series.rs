@@ -3,10 +3,10 @@
 //! How long the buckets are in which MongoDB keeps measurements changes nothing here, where each is a row. It
 //! is kept all the same, because clients see it again and `collMod` has rules for it.
 
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{IndexSpec, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::{Arguments, integer};
+use quire_service::arguments::integer;
 
 /// What `granularity` may be. With it go the seconds to which the time is rounded where a bucket begins, and
 /// those that it spans.
@@ -36,7 +36,7 @@ pub struct AskedSpan {
 
 impl AskedSpan {
     /// Reads what `create` and `collMod` have in common. `path` is where it stands.
-    pub fn read(path: &str, given: &mut Arguments<'_>) -> Result<AskedSpan> {
+    pub fn read(path: &str, given: &mut FieldReader<'_>) -> Result<AskedSpan> {
         let granularity = given.optional_str("granularity")?;
         let granularity = granularity.map(|asked| known(path, asked)).transpose()?;
         let mut seconds = |name: &str| {
@@ -160,7 +160,7 @@ fn append_seconds(b: &mut DocBuilder, name: &str, seconds: i64) {
 
 /// Reads the option as it is shown again. `path` is where it stands.
 pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
-    let mut given = Arguments::nested(path, given)?;
+    let mut given = FieldReader::arguments(path, given)?;
     let time_field = given.str("timeField")?;
     let meta_field = given.optional_str("metaField")?;
     let span = AskedSpan::read(path, &mut given)?;

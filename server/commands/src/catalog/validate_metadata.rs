@@ -1,11 +1,10 @@
 //! `validateDBMetadata`: what of the catalogue a client of the Stable API could not have made.
 
 use super::create_indexes::check_stable_index;
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::Vocabulary;
-use quire_service::arguments::Arguments;
 use quire_service::command::{
     AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
     PrivilegeAction, Resource,
@@ -65,7 +64,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 fn check_api(parameters: RawDoc<'_>) -> Result<()> {
-    let mut arguments = Arguments::nested("validateDBMetadata.apiParameters", parameters)?;
+    let mut arguments = FieldReader::arguments("validateDBMetadata.apiParameters", parameters)?;
     let version = arguments.str("version")?;
     arguments.optional_flag("strict")?;
     arguments.optional_flag("deprecationErrors")?;

@@ -13,11 +13,11 @@ mod tests;
 use super::batch::{CursorOptions, ReplyBatch, open_cursor, reply};
 use super::reading::{PreparedQuery, hint, prepare_resolved};
 use super::{collation, explain};
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::pipeline::{Pipeline, fills_sink};
 use quire_query::{Constants, ValueOrder, Vocabulary};
-use quire_service::arguments::Arguments;
+use quire_service::arguments::read_arguments;
 use quire_service::change_streams::are_watched;
 use quire_service::command::{
     AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, ReadLevels,
@@ -124,7 +124,7 @@ impl Planned {
 impl<'a> AggregateRequest<'a> {
     /// Reads the command; `explained` when it is inside of an `explain`.
     pub fn read(body: RawDoc<'a>, explained: bool) -> Result<AggregateRequest<'a>> {
-        let mut arguments = Arguments::read("aggregate", body)?;
+        let mut arguments = read_arguments("aggregate", body)?;
         let pipeline = match arguments.take("pipeline") {
             Some(RawValue::Array(stages)) => stages,
             Some(_) => {
@@ -157,7 +157,7 @@ impl<'a> AggregateRequest<'a> {
 }
 
 /// An argument that is true or false where it is given, and never null.
-fn flag(arguments: &mut Arguments<'_>, name: &'static str) -> Result<Option<bool>> {
+fn flag(arguments: &mut FieldReader<'_>, name: &'static str) -> Result<Option<bool>> {
     match arguments.take(name) {
         None => Ok(None),
         Some(RawValue::Boolean(flag)) => Ok(Some(flag)),
@@ -168,7 +168,7 @@ fn flag(arguments: &mut Arguments<'_>, name: &'static str) -> Result<Option<bool
 fn batch_size(cursor: Option<RawValue<'_>>, explained: bool) -> Result<Option<u64>> {
     match cursor {
         Some(RawValue::Document(cursor)) => {
-            let mut arguments = Arguments::nested("cursor", cursor)?;
+            let mut arguments = FieldReader::arguments("cursor", cursor)?;
             let size = arguments.optional_count("batchSize")?;
             arguments.finish()?;
             Ok(size)

@@ -1,15 +1,14 @@
 //! The `collation` of commands and their statements, and what holds where none is given.
 
-use quire_bson::RawDoc;
+use quire_bson::{FieldReader, RawDoc};
 use quire_documents::Namespace;
 use quire_errors::Result;
 use quire_query::{Constants, ValueOrder};
-use quire_service::arguments::Arguments;
 use quire_service::server::Context;
 use std::sync::Arc;
 
 /// Takes the `collation` of a command or statement; `None` leaves it to the collection.
-pub fn take(arguments: &mut Arguments<'_>) -> Result<Option<ValueOrder>> {
+pub fn take(arguments: &mut FieldReader<'_>) -> Result<Option<ValueOrder>> {
     read(arguments.optional_doc("collation")?)
 }
 

@@ -11,6 +11,7 @@ use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_query::{Constants, ValueOrder};
+use quire_service::arguments::read_arguments;
 use quire_service::command::{
     Authorization, Command, DataUse, Handler, PrivilegeAction, ReadLevels, Resource,
 };
@@ -42,7 +43,7 @@ pub struct CountRequest<'a> {
 
 impl<'a> CountRequest<'a> {
     pub fn read(body: RawDoc<'a>) -> Result<CountRequest<'a>> {
-        let mut arguments = quire_service::Arguments::read("count", body)?;
+        let mut arguments = read_arguments("count", body)?;
         let limit = arguments.optional_i64("limit")?.unwrap_or(0);
         if limit == i64::MIN {
             return Err(CommandError::bad_value("Limit value for count cannot be min long"));

@@ -2,12 +2,11 @@
 
 use super::write_batch::{StatementBatch, is_ordered};
 use super::{collation, statements, write_reply};
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, as_exact_i64, shell_value};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue, as_exact_i64, shell_value};
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, DeleteStatement, Selection, WriteContext};
 use quire_query::ValueOrder;
-use quire_service::arguments::Arguments;
 use quire_service::command::{
     Authorization, Command, DataUse, Handler, OperationClass, PrivilegeAction, Resource,
 };
@@ -44,7 +43,7 @@ pub(super) struct DeleteArguments<'a> {
 
 impl<'a> DeleteArguments<'a> {
     fn read(doc: RawDoc<'a>) -> Result<DeleteArguments<'a>> {
-        let mut arguments = Arguments::nested("delete.deletes", doc)?;
+        let mut arguments = FieldReader::arguments("delete.deletes", doc)?;
         let filter = arguments.doc("q")?;
         let limit = arguments.peek("limit");
         arguments.i64("limit")?;

@@ -12,6 +12,7 @@ use quire_memory::MemoryBudget;
 use quire_query::interruption::checkpoint;
 use quire_query::path::array_position;
 use quire_query::{Constants, ValueOrder};
+use quire_service::arguments::read_arguments;
 use quire_service::command::{
     Authorization, Command, DataUse, Handler, PrivilegeAction, ReadLevels, Resource,
 };
@@ -47,7 +48,7 @@ pub struct DistinctRequest<'a> {
 
 impl<'a> DistinctRequest<'a> {
     pub fn read(body: RawDoc<'a>) -> Result<DistinctRequest<'a>> {
-        let mut arguments = quire_service::Arguments::read("distinct", body)?;
+        let mut arguments = read_arguments("distinct", body)?;
         let request = DistinctRequest {
             key: arguments.str("key")?,
             filter: arguments.optional_doc("query")?.unwrap_or(RawDoc::EMPTY),

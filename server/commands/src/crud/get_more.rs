@@ -5,17 +5,16 @@ mod tests;
 
 use super::batch::{ReplyBatch, fill, reply};
 use super::parking::put_aside;
-use quire_bson::RawValue;
+use quire_bson::fields::is_absent;
+use quire_bson::{FieldReader, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::Query;
 use quire_execution::wait::{Either, race};
 use quire_service::access::may_go_on;
-use quire_service::arguments::Arguments;
 use quire_service::checkouts::TransactionStatement;
 use quire_service::command::{Authorization, Command, DataUse, Handler, OperationClass};
 use quire_service::computed::oplog;
 use quire_service::cursors::Cursor;
-use quire_service::generic::is_absent;
 use quire_service::reply::Reply;
 use quire_service::scripts::check;
 use quire_service::server::Context;
@@ -68,10 +67,10 @@ impl Request {
 }
 
 /// Members of a MongoDB set say how far they know the log; here nobody reads it by cursors.
-fn check_log_position(arguments: &mut Arguments<'_>) -> Result<()> {
+fn check_log_position(arguments: &mut FieldReader<'_>) -> Result<()> {
     check_long(arguments, "term")?;
     let Some(known) = arguments.optional_doc("lastKnownCommittedOpTime")? else { return Ok(()) };
-    let mut known = Arguments::nested("OpTimeBase", known)?;
+    let mut known = FieldReader::arguments("OpTimeBase", known)?;
     match known.take("ts").filter(|time| !is_absent(*time)) {
         Some(RawValue::Timestamp { .. }) => check_long(&mut known, "t"),
         Some(other) => Err(known.wrong_type("ts", other, "timestamp")),
@@ -79,7 +78,7 @@ fn check_log_position(arguments: &mut Arguments<'_>) -> Result<()> {
     }
 }
 
-fn check_long(arguments: &mut Arguments<'_>, name: &str) -> Result<()> {
+fn check_long(arguments: &mut FieldReader<'_>, name: &str) -> Result<()> {
     match arguments.take(name).filter(|value| !is_absent(*value)) {
         None | Some(RawValue::Int64(_)) => Ok(()),
         Some(other) => Err(arguments.wrong_type(name, other, "long")),

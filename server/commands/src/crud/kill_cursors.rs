@@ -1,13 +1,13 @@
 //! `killCursors`: forgets cursors that nobody will read on.
 
-use quire_bson::{ArrayBuilder, RawDoc, RawValue};
+use quire_bson::fields::is_absent;
+use quire_bson::{ArrayBuilder, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_protocol::RequestKind;
 use quire_service::access::{is_own, may};
 use quire_service::command::{
     AccessTarget, Authorization, Command, DataUse, Handler, PrivilegeAction, Resource, own_things,
 };
-use quire_service::generic::is_absent;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
 use quire_service::stable_api::Api;
@@ -72,10 +72,7 @@ fn read_ids(cursors: RawDoc<'_>) -> Result<Vec<i64>> {
     let id = |(n, value): (usize, RawValue<'_>)| match value {
         RawValue::Int64(id) => Some(Ok(id)),
         value if is_absent(value) => None,
-        other => Some(Err(CommandError::type_mismatch(format!(
-            "BSON field 'killCursors.cursors.{n}' is the wrong type '{}', expected type 'long'",
-            other.type_name()
-        )))),
+        other => Some(Err(fields::wrong_type(&format!("killCursors.cursors.{n}"), other, "long"))),
     };
     cursors.iter().map(|element| element.value()).enumerate().filter_map(id).collect()
 }

@@ -2,7 +2,7 @@
 
 use super::distinct::DistinctRequest;
 use super::find::FindRequest;
-use quire_bson::{DocBuf, RawDoc, RawValue, shell_text};
+use quire_bson::{DocBuf, RawDoc, RawValue, fields, shell_text};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::QueryShape;
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
@@ -152,10 +152,7 @@ fn shape_of(query: RawDoc<'_>) -> Result<QueryShape> {
     match name {
         "find" => drop(FindRequest::read(query)?),
         "aggregate" if query.get("pipeline").and_then(RawValue::as_array).is_some() => {}
-        "aggregate" => {
-            let why = "BSON field 'aggregate.pipeline' is missing but a required field";
-            return Err(CommandError::location(40414, why));
-        }
+        "aggregate" => return Err(fields::missing("aggregate.pipeline")),
         "distinct" => drop(DistinctRequest::read(query)?),
         _ => {
             return Err(CommandError::location(
@@ -165,10 +162,7 @@ fn shape_of(query: RawDoc<'_>) -> Result<QueryShape> {
         }
     }
     let Some(RawValue::String(database)) = query.get("$db") else {
-        return Err(CommandError::location(
-            40414,
-            format!("BSON field '{name}CommandRequest.$db' is missing but a required field"),
-        ));
+        return Err(fields::missing(&format!("{name}CommandRequest.$db")));
     };
     let shape = QueryShape::of(query, database);
     shape.ok_or_else(|| CommandError::bad_value(format!("{name} names no collection")))

@@ -1,15 +1,14 @@
 //! The statements of a write command: in an array of the body, or in a sequence beside it.
 
-use quire_bson::{DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::Arguments;
 use quire_service::facts::WRITE_BATCH_MAX;
 use quire_service::server::Context;
 
 /// All statements of the command, whose field and sequence have this name.
 pub fn read<'a>(
     context: &Context<'a>,
-    arguments: &mut Arguments<'a>,
+    arguments: &mut FieldReader<'a>,
     name: &str,
 ) -> Result<Vec<RawDoc<'a>>> {
     refuse_sequences_but(context, &[name])?;
@@ -23,10 +22,7 @@ pub fn refuse_sequences_but(context: &Context<'_>, known: &[&str]) -> Result<()>
     let mut sequences = context.request.sequences();
     if let Some(unknown) = sequences.find(|sequence| !known.contains(&sequence.name)) {
         let command = context.operation.command.name;
-        return Err(CommandError::new(
-            Code::Location(40415),
-            format!("BSON field '{command}.{}' is an unknown field.", unknown.name),
-        ));
+        return Err(fields::unknown(&format!("{command}.{}", unknown.name)));
     }
     Ok(())
 }
@@ -34,7 +30,7 @@ pub fn refuse_sequences_but(context: &Context<'_>, known: &[&str]) -> Result<()>
 /// The documents of a field or sequence of this name, however many there are.
 pub fn list<'a>(
     context: &Context<'a>,
-    arguments: &mut Arguments<'a>,
+    arguments: &mut FieldReader<'a>,
     name: &str,
 ) -> Result<Vec<RawDoc<'a>>> {
     // The protocol refuses a sequence whose name is also a field of the body.
@@ -46,12 +42,9 @@ pub fn list<'a>(
 
 fn documents<'a>(array: RawDoc<'a>, command: &str, name: &str) -> Result<Vec<RawDoc<'a>>> {
     let document = |(n, value): (usize, RawValue<'a>)| {
-        value.as_document().ok_or_else(|| {
-            CommandError::type_mismatch(format!(
-                "BSON field '{command}.{name}.{n}' is the wrong type '{}', expected type 'object'",
-                value.type_name()
-            ))
-        })
+        value
+            .as_document()
+            .ok_or_else(|| fields::wrong_type(&format!("{command}.{name}.{n}"), value, "object"))
     };
     array.iter().map(|element| element.value()).enumerate().map(document).collect()
 }
@@ -69,7 +62,7 @@ pub fn check_count(statements: usize) -> Result<()> {
 }
 
 /// Takes the index that a statement is to use: its name, or its key.
-pub fn hint<'a>(arguments: &mut Arguments<'a>) -> Result<Option<RawValue<'a>>> {
+pub fn hint<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawValue<'a>>> {
     match arguments.take("hint") {
         None => Ok(None),
         Some(hint @ (RawValue::String(_) | RawValue::Document(_))) => Ok(Some(hint)),
@@ -78,7 +71,7 @@ pub fn hint<'a>(arguments: &mut Arguments<'a>) -> Result<Option<RawValue<'a>>> {
 }
 
 /// Takes the filters that tell which elements of arrays an update means.
-pub fn array_filters<'a>(arguments: &mut Arguments<'a>) -> Result<Option<RawDoc<'a>>> {
+pub fn array_filters<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawDoc<'a>>> {
     let filters = arguments.optional_array("arrayFilters")?;
     for filter in filters.into_iter().flatten() {
         if filter.value().as_document().is_none() {

@@ -3,14 +3,13 @@
 use super::write_batch::{StatementBatch, WriteReport, is_ordered};
 use super::write_demands::{demand_bypass, demand_update, update_actions};
 use super::{collation, statements, write_reply};
-use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{Bson, DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, Selection, UpdateStatement, Updated, WriteContext};
 use quire_query::pipeline::check_stage_names;
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
 use quire_query::{Constants, ValueOrder, Vocabulary};
-use quire_service::arguments::Arguments;
 use quire_service::command::{
     AccessRequest, Authorization, Command, DataUse, Demands, Handler, OperationClass,
     PrivilegeAction, Resource,
@@ -61,7 +60,7 @@ pub(super) struct UpdateArguments<'a> {
 
 impl<'a> UpdateArguments<'a> {
     pub(super) fn read(vocabulary: Vocabulary, doc: RawDoc<'a>) -> Result<UpdateArguments<'a>> {
-        let mut arguments = Arguments::nested("update.updates", doc)?;
+        let mut arguments = FieldReader::arguments("update.updates", doc)?;
         let filter = arguments.doc("q")?;
         let update = take_modification(&mut arguments, "u")?;
         // MongoDB tells of an unknown stage before any statement runs; of other faults, each
@@ -131,7 +130,7 @@ impl<'a> UpdateArguments<'a> {
 
 /// Takes what an update does: operators or a replacement, or a pipeline.
 pub(super) fn take_modification<'a>(
-    arguments: &mut Arguments<'a>,
+    arguments: &mut FieldReader<'a>,
     name: &str,
 ) -> Result<RawValue<'a>> {
     let update = arguments.take(name).ok_or_else(|| arguments.missing(name))?;

@@ -4,11 +4,10 @@
 //! thread ends early when nobody waits for it any more.
 
 use md5::{Digest, Md5};
-use quire_bson::RawValue;
+use quire_bson::{FieldReader, RawValue};
 use quire_documents::{Collection, EngineError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
-use quire_service::arguments::Arguments;
 use quire_service::command::{
     AccessTarget, Authorization, Command, DataUse, Handler, PrivilegeAction, Resource,
 };
@@ -56,7 +55,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// The names asked for; none asks for all. MongoDB looks at nothing else.
-fn wanted(mut arguments: Arguments<'_>) -> Result<BTreeSet<String>> {
+fn wanted(mut arguments: FieldReader<'_>) -> Result<BTreeSet<String>> {
     let mut wanted = BTreeSet::new();
     let names = arguments.take("collections").and_then(RawValue::as_array);
     for element in names.into_iter().flatten() {

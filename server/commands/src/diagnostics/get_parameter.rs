@@ -1,10 +1,11 @@
 //! `getParameter`: server parameters by name, or all of them.
 
-use quire_bson::{DocBuilder, RawDoc, RawValue};
+use quire_bson::fields::is_absent;
+use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_service::arguments::is_true;
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::generic::{is_absent, is_generic, mismatch};
+use quire_service::generic::is_generic;
 use quire_service::parameters::ShownParameter;
 use quire_service::reply::Reply;
 use quire_service::server::Context;
@@ -91,10 +92,7 @@ fn options_of(options: RawDoc<'_>) -> Result<Selection> {
                 selection.all = true;
             }
             unknown => {
-                return Err(CommandError::location(
-                    40415,
-                    format!("BSON field 'getParameter.{unknown}' is an unknown field."),
-                ));
+                return Err(fields::unknown(&format!("getParameter.{unknown}")));
             }
         }
     }
@@ -102,7 +100,7 @@ fn options_of(options: RawDoc<'_>) -> Result<Selection> {
 }
 
 fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
-    mismatch(&format!("getParameter.{name}"), value, expected)
+    fields::wrong_type(&format!("getParameter.{name}"), value, expected)
 }
 
 fn append(b: &mut DocBuilder, parameter: &ShownParameter, details: bool) {

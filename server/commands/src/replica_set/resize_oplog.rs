@@ -1,10 +1,9 @@
 //! `replSetResizeOplog`: how much of the past is kept.
 
 use parking_lot::Mutex;
-use quire_bson::RawValue;
+use quire_bson::{FieldReader, RawValue};
 use quire_consensus::Retention;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::Arguments;
 use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
 use quire_service::reply::Reply;
 use quire_service::server::Context;
@@ -79,7 +78,7 @@ fn changed(before: Retention, megabytes: Option<f64>, hours: Option<f64>) -> Ret
 
 /// A field that must be a double, whole or not.
 fn double(
-    arguments: &mut Arguments<'_>,
+    arguments: &mut FieldReader<'_>,
     name: &str,
     least: f64,
     most: Option<f64>,

@@ -2,7 +2,7 @@
 //!
 //! Owns reading the arrays of sessions, users and patterns that the session commands take.
 
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_service::access::session_of;
 use quire_service::server::Context;
@@ -42,11 +42,7 @@ fn documents<'a>(context: &Context<'a>) -> Result<Vec<RawDoc<'a>>> {
     let mut documents = Vec::new();
     for item in items {
         documents.push(item.value().as_document().ok_or_else(|| {
-            let (place, kind) = (item.key(), item.value().type_name());
-            CommandError::type_mismatch(format!(
-                "BSON field '{name}.{name}.{place}' is the wrong type '{kind}', expected type \
-                 'object'"
-            ))
+            fields::wrong_type(&format!("{name}.{name}.{}", item.key()), item.value(), "object")
         })?);
     }
     Ok(documents)
@@ -98,17 +94,14 @@ fn pattern(doc: RawDoc<'_>) -> Result<SessionPattern> {
                     "uid" => "binData",
                     _ => "array",
                 };
-                return Err(CommandError::type_mismatch(format!(
-                    "BSON field 'KillAllSessionsByPattern.{name}' is the wrong type '{}', \
-                     expected type '{expected}'",
-                    wrong.type_name()
-                )));
+                return Err(fields::wrong_type(
+                    &format!("KillAllSessionsByPattern.{name}"),
+                    wrong,
+                    expected,
+                ));
             }
             (unknown, _) => {
-                return Err(CommandError::location(
-                    40415,
-                    format!("BSON field 'KillAllSessionsByPattern.{unknown}' is an unknown field."),
-                ));
+                return Err(fields::unknown(&format!("KillAllSessionsByPattern.{unknown}")));
             }
         }
     }
@@ -130,13 +123,7 @@ fn no_digest(bytes: usize) -> CommandError {
 fn name<'a>(doc: RawDoc<'a>, path: &str, name: &str) -> Result<&'a str> {
     match doc.get(name) {
         Some(RawValue::String(text)) => Ok(text),
-        Some(wrong) => Err(CommandError::type_mismatch(format!(
-            "BSON field '{path}.{name}' is the wrong type '{}', expected type 'string'",
-            wrong.type_name()
-        ))),
-        None => Err(CommandError::location(
-            40414,
-            format!("BSON field '{path}.{name}' is missing but a required field"),
-        )),
+        Some(wrong) => Err(fields::wrong_type(&format!("{path}.{name}"), wrong, "string")),
+        None => Err(fields::missing(&format!("{path}.{name}"))),
     }
 }

@@ -3,7 +3,7 @@
 //! Owns reading it, with the refusals and words that clients know, and filling in what it leaves
 //! open. What a collation does is `quire_collation`'s.
 
-use quire_bson::{Number, RawDoc, RawElement, RawValue};
+use quire_bson::{Number, RawDoc, RawElement, RawValue, fields};
 use quire_collation::{
     Alternate, CaseFirst, Collation, CollationError, CollationSettings, MaxVariable, locale,
 };
@@ -38,10 +38,7 @@ pub fn collation(spec: RawDoc<'_>) -> Result<Option<Arc<Collation>>> {
         }
     }
     let Some(name) = given.locale else {
-        return Err(CommandError::location(
-            40414,
-            "BSON field 'collation.locale' is missing but a required field",
-        ));
+        return Err(fields::missing("collation.locale"));
     };
     if name == "simple" {
         // Whatever else it says changes nothing about comparing bytes.
@@ -71,29 +68,22 @@ fn read<'a>(element: RawElement<'a>, given: &mut Given<'a>) -> Result<()> {
         "backwards" => given.backwards = Some(flag(element)?),
         "version" => check_version(text(element)?)?,
         unknown => {
-            return Err(CommandError::location(
-                40415,
-                format!("BSON field 'collation.{unknown}' is an unknown field."),
-            ));
+            return Err(fields::unknown(&format!("collation.{unknown}")));
         }
     }
     Ok(())
 }
 
 fn wrong_type(element: RawElement<'_>, expected: &str) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field 'collation.{}' is the wrong type '{}', expected type{expected}",
-        element.key(),
-        element.value().type_name()
-    ))
+    fields::wrong_type(&format!("collation.{}", element.key()), element.value(), expected)
 }
 
 fn text(element: RawElement<'_>) -> Result<&str> {
-    element.value().as_str().ok_or_else(|| wrong_type(element, " 'string'"))
+    element.value().as_str().ok_or_else(|| wrong_type(element, "string"))
 }
 
 fn flag(element: RawElement<'_>) -> Result<bool> {
-    element.value().as_bool().ok_or_else(|| wrong_type(element, " 'bool'"))
+    element.value().as_bool().ok_or_else(|| wrong_type(element, "bool"))
 }
 
 fn named<T>(element: RawElement<'_>, find: fn(&str) -> Option<T>) -> Result<T> {
@@ -109,7 +99,7 @@ fn named<T>(element: RawElement<'_>, find: fn(&str) -> Option<T>) -> Result<T> {
 fn strength(element: RawElement<'_>) -> Result<u8> {
     let value = element.value();
     let Some(number) = Number::from_raw(value) else {
-        return Err(wrong_type(element, "s '[long, int, decimal, double]'"));
+        return Err(wrong_type(element, "[long, int, decimal, double]"));
     };
     let whole = u8::try_from(number.to_i64_clamped()).ok();
     whole.filter(|n| (1..=5).contains(n)).ok_or_else(|| {

@@ -8,7 +8,7 @@ use super::parser::Parser;
 use super::summary::gather;
 use super::syntax::{Family, Syntax};
 use super::value::{Value, show};
-use quire_bson::{Bson, Number, RawValue};
+use quire_bson::{Bson, Number, RawValue, fields};
 use quire_errors::{CommandError, Result};
 
 pub(super) const TABLE: Family = &[
@@ -62,10 +62,7 @@ impl<'v> PercentileOperands<'v> {
         operand: RawValue<'v>,
         not_an_object: i32,
     ) -> Result<PercentileOperands<'v>> {
-        let unknown = |field: &str| {
-            let text = format!("BSON field '{name}.{field}' is an unknown field.");
-            CommandError::location(40415, text)
-        };
+        let unknown = |field: &str| fields::unknown(&format!("{name}.{field}"));
         let [input, method, shares] = named(
             operand,
             ["input", "method", "p"],
@@ -76,10 +73,7 @@ impl<'v> PercentileOperands<'v> {
             unknown,
         )?;
         let required = |value: Option<RawValue<'v>>, field: &str| {
-            value.ok_or_else(|| {
-                let text = format!("BSON field '{name}.{field}' is missing but a required field");
-                CommandError::location(40414, text)
-            })
+            value.ok_or_else(|| fields::missing(&format!("{name}.{field}")))
         };
         let shares = match (name, shares) {
             ("$median", Some(_)) => return Err(unknown("p")),
@@ -98,10 +92,7 @@ fn check_method(name: &str, method: RawValue<'_>) -> Result<()> {
         Some(_) => Err(CommandError::bad_value(
             "Currently only 'approximate' can be used as percentile 'method'.",
         )),
-        None => Err(CommandError::type_mismatch(format!(
-            "BSON field '{name}.method' is the wrong type '{}', expected type 'string'",
-            method.type_name()
-        ))),
+        None => Err(fields::wrong_type(&format!("{name}.method"), method, "string")),
     }
 }
 

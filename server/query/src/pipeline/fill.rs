@@ -1,14 +1,14 @@
 //! `$fill`: values for fields that are null or missing. What comes from the documents around is a
 //! `$setWindowFields`, and what the client gives an `$addFields` behind it.
 
-use super::options::StageOptions;
 use super::stage::StageSpec;
 use super::{add_fields, set_window_fields};
 use crate::Constants;
 use crate::expression::Expression;
 use crate::field_path;
+use crate::pipeline::parse::stage_options;
 use crate::sort::SortPattern;
-use quire_bson::{DocBuilder, RawDoc, RawElement, RawValue};
+use quire_bson::{DocBuilder, FieldReader, RawDoc, RawElement, RawValue, fields};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
@@ -17,13 +17,13 @@ pub(super) fn parse(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let mut options = StageOptions::of(name, spec)?;
-    let partition_by = options.take("partitionBy");
-    let partition_fields = options.array("partitionByFields")?;
-    let sort = options.document("sortBy")?;
-    let output = options.document("output")?;
+    let mut options = stage_options(name, spec)?;
+    let partition_by = options.optional_value("partitionBy");
+    let partition_fields = options.optional_array("partitionByFields")?;
+    let sort = options.optional_doc("sortBy")?;
+    let output = options.optional_doc("output")?;
     options.finish()?;
-    let output = output.ok_or_else(|| StageOptions::missing(name, "output"))?;
+    let output = output.ok_or_else(|| fields::missing(&format!("{name}.output")))?;
     if output.is_empty() {
         return Err(CommandError::location(
             6_050_203,
@@ -118,9 +118,9 @@ fn read_filling<'a>(
     let RawValue::Document(filling) = field.value() else {
         return Err(not_one_field());
     };
-    let mut options = StageOptions::read(name, filling);
-    let method = options.string("method")?;
-    options.take("value");
+    let mut options = FieldReader::without_duplicate_check(name, filling);
+    let method = options.optional_str("method")?;
+    options.optional_value("value");
     options.finish()?;
     Ok((method, filling.get("value")))
 }
@@ -138,10 +138,7 @@ fn append_partition(
     fields: Option<RawDoc<'_>>,
 ) -> Result<()> {
     let wrong_type = |field: &str, found: RawValue<'_>, expected: &str| {
-        Err(CommandError::type_mismatch(format!(
-            "BSON field '$fill.{field}' is the wrong type '{}', expected {expected}",
-            found.type_name()
-        )))
+        Err(fields::wrong_type(&format!("$fill.{field}"), found, expected))
     };
     match (expression, fields) {
         (Some(_), Some(_)) => Err(CommandError::location(
@@ -152,14 +149,14 @@ fn append_partition(
             windows.append("partitionBy", expression);
             Ok(())
         }
-        (Some(other), None) => wrong_type("partitionBy", other, "types '[string, object]'"),
+        (Some(other), None) => wrong_type("partitionBy", other, "[string, object]"),
         (None, None) => Ok(()),
         (None, Some(fields)) => {
             // An object's own names may not have points, so the fields are numbered.
             let mut partition = DocBuilder::new();
             for field in fields {
                 let Some(path) = field.value().as_str() else {
-                    return wrong_type("partitionByFields", field.value(), "type 'string'");
+                    return wrong_type("partitionByFields", field.value(), "string");
                 };
                 field_path::components(path)?;
                 partition.append_str(&format!("field{}", field.key()), &format!("${path}"));

@@ -40,7 +40,6 @@ mod match_filter;
 mod memory;
 mod nested_field;
 mod optimise;
-mod options;
 mod order;
 mod parse;
 mod parsed;

@@ -13,7 +13,7 @@ use super::table::{self, StagePosition};
 use crate::vocabulary::Vocabulary;
 use crate::working_memory::WorkingMemory;
 use crate::{Constants, RowDetail};
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
@@ -208,4 +208,18 @@ fn not_first(name: &str) -> CommandError {
 
 fn not_last(name: &str) -> CommandError {
     CommandError::location(40601, format!("{name} can only be the final stage in the pipeline"))
+}
+
+/// Returns a reader for the options of a stage whose specification must be an object.
+pub(super) fn stage_options<'a>(
+    stage: &'static str,
+    spec: RawValue<'a>,
+) -> Result<FieldReader<'a>> {
+    match spec {
+        RawValue::Document(options) => Ok(FieldReader::without_duplicate_check(stage, options)),
+        other => Err(CommandError::failed_to_parse(format!(
+            "the {stage} stage specification must be an object, but found {}",
+            other.type_name()
+        ))),
+    }
 }

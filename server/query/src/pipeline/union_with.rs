@@ -3,7 +3,6 @@
 use super::flow::{Flow, Output, Stage, Stopped};
 use super::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
 use super::inner::{self, Inner};
-use super::options::StageOptions;
 use super::parsed::Pipeline;
 use super::stage::{AskingStage, Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
@@ -11,7 +10,7 @@ use crate::expression::Variables;
 use crate::field_set::FieldSet;
 use crate::filter::Filter;
 use crate::row::PipelineRow;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
@@ -145,8 +144,8 @@ pub(super) fn parse(
     let (from, stages) = match spec {
         RawValue::String(from) => (Some(from), None),
         RawValue::Document(fields) => {
-            let mut options = StageOptions::read(name, fields);
-            let read = (options.string("coll")?, options.array("pipeline")?);
+            let mut options = FieldReader::without_duplicate_check(name, fields);
+            let read = (options.optional_str("coll")?, options.optional_array("pipeline")?);
             options.finish()?;
             read
         }

@@ -3,7 +3,7 @@
 use crate::Constants;
 use crate::filter::Filter;
 use crate::name_map::NameMap;
-use quire_bson::{DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
@@ -27,12 +27,8 @@ impl ArrayFilters {
         let mut parsed = ArrayFilters::default();
         for element in filters {
             let RawValue::Document(spec) = element.value() else {
-                let found = element.value().type_name();
-                return Err(CommandError::type_mismatch(format!(
-                    "BSON field 'arrayFilters.{}' is the wrong type '{found}', expected type \
-                     'object'",
-                    element.key()
-                )));
+                let path = format!("arrayFilters.{}", element.key());
+                return Err(fields::wrong_type(&path, element.value(), "object"));
             };
             let filter = Filter::parse_of_element(spec, constants).map_err(in_array_filter)?;
             let identifier = identifier_of(spec)?;

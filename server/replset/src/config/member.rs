@@ -3,9 +3,8 @@
 //! Owns the rules that concern a single member; those between members stand in `validate`.
 
 use super::NewlyAdded;
-use crate::fields::{ConfigFields, bounded};
 use crate::host_port::HostPort;
-use quire_bson::{Bson, Document, RawDoc, doc};
+use quire_bson::{Bson, Document, FieldReader, RawDoc, doc, fields};
 use quire_errors::{CommandError, Result};
 use std::collections::HashSet;
 
@@ -72,21 +71,22 @@ impl MemberConfig {
     }
 
     pub(super) fn parse(doc: RawDoc<'_>) -> Result<MemberConfig> {
-        let mut fields = ConfigFields::read("MemberConfig", doc)?;
-        let id = fields.required_integer("_id", 0..=ID_MAX)?;
-        let host = HostPort::parse(fields.required_text("host")?)?;
+        let mut fields = FieldReader::new("MemberConfig", doc)?;
+        let id = fields.i64_in("_id", 0..=ID_MAX)?;
+        let host = HostPort::parse(fields.str("host")?)?;
         let mut member = MemberConfig::new(i32::try_from(id).unwrap_or(i32::MAX), host);
-        member.arbiter_only = fields.flag("arbiterOnly")?.unwrap_or(false);
-        member.build_indexes = fields.flag("buildIndexes")?.unwrap_or(true);
-        member.hidden = fields.flag("hidden")?.unwrap_or(false);
-        member.priority = fields.double("priority")?.unwrap_or(1.0);
-        bounded("priority", member.priority, 0.0, PRIORITY_MAX)?;
-        member.tags = fields.doc("tags")?.map(parse_tags).transpose()?.unwrap_or_default();
-        let horizons = fields.doc("horizons")?.map(parse_horizons).transpose()?;
+        member.arbiter_only = fields.optional_flag("arbiterOnly")?.unwrap_or(false);
+        member.build_indexes = fields.optional_flag("buildIndexes")?.unwrap_or(true);
+        member.hidden = fields.optional_flag("hidden")?.unwrap_or(false);
+        member.priority = fields.optional_f64("priority")?.unwrap_or(1.0);
+        fields::bounded("priority", member.priority, 0.0, PRIORITY_MAX)?;
+        member.tags = fields.optional_doc("tags")?.map(parse_tags).transpose()?.unwrap_or_default();
+        let horizons = fields.optional_doc("horizons")?.map(parse_horizons).transpose()?;
         member.horizons = horizons.unwrap_or_default();
-        member.delay_secs = fields.integer("secondaryDelaySecs", 0..=DELAY_SECS_MAX)?.unwrap_or(0);
-        member.has_vote = fields.integer("votes", 0..=1)?.unwrap_or(1) == 1;
-        member.newly_added = fields.flag("newlyAdded")?.unwrap_or(false);
+        member.delay_secs =
+            fields.optional_i64_in("secondaryDelaySecs", 0..=DELAY_SECS_MAX)?.unwrap_or(0);
+        member.has_vote = fields.optional_i64_in("votes", 0..=1)?.unwrap_or(1) == 1;
+        member.newly_added = fields.optional_flag("newlyAdded")?.unwrap_or(false);
         fields.finish()?;
         member.settle()?;
         Ok(member)

@@ -4,7 +4,6 @@
 //! the write. Owns reading, writing and counting them.
 
 use super::MemberConfig;
-use crate::fields::saturating_i64;
 use quire_bson::{Bson, Document, Number, RawDoc};
 use quire_errors::{CommandError, Result};
 use std::collections::HashSet;
@@ -58,7 +57,7 @@ fn parse_constraints(mode: &str, doc: RawDoc<'_>) -> Result<Vec<Constraint>> {
     for element in doc {
         let path = format!("settings.getLastErrorModes.{mode}.{}", element.key());
         let value = element.value();
-        let Some(count) = Number::from_raw(value).map(saturating_i64) else {
+        let Some(count) = Number::from_raw(value).map(Number::to_i64_clamped) else {
             return Err(CommandError::type_mismatch(format!(
                 "Expected {path} to be a number, not {}",
                 value.type_name()

@@ -2,8 +2,7 @@
 
 use super::modes::WriteMode;
 use super::number;
-use crate::fields::{ConfigFields, saturating_i64};
-use quire_bson::{Bson, Document, Number, ObjectId, RawDoc, RawValue, doc};
+use quire_bson::{Bson, Document, FieldReader, Number, ObjectId, RawDoc, RawValue, doc};
 use quire_errors::{CommandError, Result};
 
 /// How long a primary may be silent. A tenth of MongoDB's: heartbeats here are cheap, and a failover
@@ -44,7 +43,7 @@ impl Default for ReplicaSetSettings {
 
 impl ReplicaSetSettings {
     pub(super) fn parse(doc: RawDoc<'_>) -> Result<ReplicaSetSettings> {
-        let mut fields = ConfigFields::read("ReplSetConfigSettings", doc)?;
+        let mut fields = FieldReader::new("ReplSetConfigSettings", doc)?;
         let mut settings = ReplicaSetSettings::default();
         let numbers = [
             ("heartbeatIntervalMillis", 1, &mut settings.heartbeat_interval_millis),
@@ -54,15 +53,15 @@ impl ReplicaSetSettings {
             ("catchUpTakeoverDelayMillis", -1, &mut settings.catch_up_takeover_delay_millis),
         ];
         for (name, min, target) in numbers {
-            if let Some(n) = fields.integer(name, min..=MILLIS_MAX)? {
+            if let Some(n) = fields.optional_i64_in(name, min..=MILLIS_MAX)? {
                 *target = n;
             }
         }
-        settings.chaining_allowed = fields.flag("chainingAllowed")?.unwrap_or(true);
-        if let Some(modes) = fields.doc("getLastErrorModes")? {
+        settings.chaining_allowed = fields.optional_flag("chainingAllowed")?.unwrap_or(true);
+        if let Some(modes) = fields.optional_doc("getLastErrorModes")? {
             settings.write_modes = WriteMode::parse_all(modes)?;
         }
-        if let Some(defaults) = fields.doc("getLastErrorDefaults")? {
+        if let Some(defaults) = fields.optional_doc("getLastErrorDefaults")? {
             check_defaults(defaults)?;
         }
         settings.replica_set_id = match fields.take("replicaSetId") {
@@ -102,7 +101,7 @@ impl ReplicaSetSettings {
 /// set by `setDefaultRWConcern`.
 fn check_defaults(doc: RawDoc<'_>) -> Result<()> {
     let is_shown = doc.iter().all(|element| {
-        let number = Number::from_raw(element.value()).map(saturating_i64);
+        let number = Number::from_raw(element.value()).map(Number::to_i64_clamped);
         match element.key() {
             "w" => number == Some(1),
             "wtimeout" => number == Some(0),

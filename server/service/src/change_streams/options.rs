@@ -2,8 +2,7 @@
 
 use super::STAGE;
 use super::resume_token::{ResumeToken, catch_up_of};
-use crate::arguments::Arguments;
-use quire_bson::{DocBuf, RawValue};
+use quire_bson::{DocBuf, FieldReader, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 
@@ -74,7 +73,7 @@ impl StreamOptions {
                 "$changeStream stage expects a document as argument",
             ));
         };
-        let mut arguments = Arguments::nested(STAGE, options)?;
+        let mut arguments = FieldReader::arguments(STAGE, options)?;
         let parsed = StreamOptions {
             catch_up: catch_up(&mut arguments)?,
             start: start(&mut arguments)?,
@@ -104,7 +103,7 @@ const PRE_IMAGES: &[(&str, PreImage)] = &[
 ];
 
 fn choice<T: Copy + Default>(
-    arguments: &mut Arguments<'_>,
+    arguments: &mut FieldReader<'_>,
     name: &str,
     known: &[(&str, T)],
 ) -> Result<T> {
@@ -118,7 +117,7 @@ fn choice<T: Copy + Default>(
 }
 
 /// To be read before the token is.
-fn catch_up(arguments: &mut Arguments<'_>) -> Result<Option<DocBuf>> {
+fn catch_up(arguments: &mut FieldReader<'_>) -> Result<Option<DocBuf>> {
     let token = |name| arguments.peek(name)?.as_document();
     let token = ["resumeAfter", "startAfter"].into_iter().find_map(token);
     let is_asked = arguments.optional_bool(CATCH_UP)?.unwrap_or(false)
@@ -127,7 +126,7 @@ fn catch_up(arguments: &mut Arguments<'_>) -> Result<Option<DocBuf>> {
     Ok(token.and_then(catch_up_of).or_else(|| is_asked.then(DocBuf::new)))
 }
 
-fn start(arguments: &mut Arguments<'_>) -> Result<StreamStart> {
+fn start(arguments: &mut FieldReader<'_>) -> Result<StreamStart> {
     let resume_after =
         arguments.optional_doc("resumeAfter")?.map(ResumeToken::parse).transpose()?;
     let start_after = arguments.optional_doc("startAfter")?.map(ResumeToken::parse).transpose()?;

@@ -1,6 +1,6 @@
 //! The levels of read concern.
 
-use quire_bson::RawValue;
+use quire_bson::{RawValue, fields};
 use quire_errors::{CommandError, Result};
 
 /// How sure a reader wants to be.
@@ -42,8 +42,5 @@ impl ReadConcernLevel {
 
 /// The error for a field of a read concern that has another type.
 pub(super) fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field 'readConcern.{name}' is the wrong type '{}', expected type '{expected}'",
-        value.type_name()
-    ))
+    fields::wrong_type(&format!("readConcern.{name}"), value, expected)
 }

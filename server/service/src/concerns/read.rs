@@ -7,10 +7,10 @@
 use super::defaults;
 use super::level::{ReadConcernLevel, wrong_type};
 use crate::command::{CommandProperties, DataUse};
-use crate::generic::is_absent;
 use crate::persona::Behaviour;
 use crate::server::Server;
-use quire_bson::{RawDoc, RawValue, Timestamp};
+use quire_bson::fields::is_absent;
+use quire_bson::{RawDoc, RawValue, Timestamp, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::ReplicaSet;
 use quire_replset::write_concern::check_provenance;
@@ -76,10 +76,7 @@ impl ReadConcern {
                 "atClusterTime" => read.at = Some(time("atClusterTime", value)?),
                 "provenance" => check_provenance("readConcern", value)?,
                 other => {
-                    return Err(CommandError::location(
-                        40415,
-                        format!("BSON field 'readConcern.{other}' is an unknown field."),
-                    ));
+                    return Err(fields::unknown(&format!("readConcern.{other}")));
                 }
             }
         }

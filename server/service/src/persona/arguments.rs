@@ -4,7 +4,7 @@
 //! would not know is refused before, with the words that it had for unknown fields.
 
 use super::{Behaviour, Persona, ServerVersion};
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_protocol::Request;
 
@@ -104,7 +104,7 @@ pub fn check(persona: Persona, command: &str, request: &Request) -> Result<()> {
     let body = request.body();
     for (field, _) in OF_ALL.iter().filter(|(_, known)| !persona.has(*known)) {
         if body.get(field).is_some() {
-            return Err(unknown(&format!("{command}.{field}")));
+            return Err(fields::unknown(&format!("{command}.{field}")));
         }
     }
     for row in ROWS.iter().filter(|row| row.command == command && !persona.has(row.known)) {
@@ -163,7 +163,7 @@ impl Row {
             (None, "createIndexes") => CommandError::bad_value(format!(
                 "Invalid field specified for {command} command: {field}"
             )),
-            (None, _) => unknown(&format!("{command}.{field}")),
+            (None, _) => fields::unknown(&format!("{command}.{field}")),
         };
         Err(words)
     }
@@ -178,11 +178,7 @@ impl Row {
                     statement.to_document()
                 ),
             ),
-            _ => unknown(&format!("{command}.{list}.{field}")),
+            _ => fields::unknown(&format!("{command}.{list}.{field}")),
         }
     }
-}
-
-fn unknown(path: &str) -> CommandError {
-    CommandError::location(40415, format!("BSON field '{path}' is an unknown field."))
 }

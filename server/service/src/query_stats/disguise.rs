@@ -1,10 +1,9 @@
 //! Names told by words that say nothing to who has not the key, and are the same for the same name.
 
-use crate::arguments::Arguments;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit, Mac};
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use sha2::Sha256;
 
@@ -22,7 +21,7 @@ pub struct Disguise {
 impl Disguise {
     /// Reads the option `transformIdentifiers`.
     pub fn parse(given: RawDoc<'_>) -> Result<Disguise> {
-        let mut arguments = Arguments::nested("$queryStats.transformIdentifiers", given)?;
+        let mut arguments = FieldReader::arguments("$queryStats.transformIdentifiers", given)?;
         let algorithm = arguments.str("algorithm")?;
         if algorithm != ALGORITHM {
             return Err(CommandError::bad_value(format!(

@@ -3,7 +3,7 @@
 use crate::arguments::integer;
 use crate::server::Context;
 use crate::sessions::session_key;
-use quire_bson::RawValue;
+use quire_bson::{RawValue, fields};
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::StatementIds;
@@ -28,7 +28,9 @@ pub fn statement_ids(context: &Context<'_>, statements: usize) -> Result<Stateme
     let body = context.body();
     let one = body.get("stmtId").map(|value| statement_id("stmtId", value)).transpose()?;
     let Some(each) = body.get("stmtIds") else { return Ok(StatementIds::From(one.unwrap_or(0))) };
-    let RawValue::Array(each) = each else { return Err(wrong_type("stmtIds", each, "array")) };
+    let RawValue::Array(each) = each else {
+        return Err(fields::wrong_type("stmtIds", each, "array"));
+    };
     if one.is_some() {
         return Err(CommandError::new(
             Code::InvalidOptions,
@@ -52,12 +54,5 @@ pub fn statement_ids(context: &Context<'_>, statements: usize) -> Result<Stateme
 
 fn statement_id(name: &str, value: RawValue<'_>) -> Result<i32> {
     let id = integer(value).and_then(|id| i32::try_from(id).ok());
-    id.ok_or_else(|| wrong_type(name, value, "int"))
-}
-
-fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field '{name}' is the wrong type '{}', expected type '{expected}'",
-        value.type_name()
-    ))
+    id.ok_or_else(|| fields::wrong_type(name, value, "int"))
 }

@@ -3,7 +3,9 @@
 //! Owns what their options mean, and the form in which a session is shown.
 
 use super::lsid::{SessionKey, whole_of};
-use quire_bson::{Binary, BinarySubtype, Bson, DateTime, DocBuf, Document, RawDoc, RawValue, doc};
+use quire_bson::{
+    Binary, BinarySubtype, Bson, DateTime, DocBuf, Document, RawDoc, RawValue, doc, fields,
+};
 use quire_errors::{Code, CommandError, Result};
 use sha2::{Digest, Sha256};
 
@@ -51,10 +53,7 @@ impl Listing {
                     return Err(wrong_type(stage, name, wrong, expected));
                 }
                 (unknown, _) => {
-                    return Err(CommandError::location(
-                        40415,
-                        format!("BSON field '{stage}.{unknown}' is an unknown field."),
-                    ));
+                    return Err(fields::unknown(&format!("{stage}.{unknown}")));
                 }
             }
         }
@@ -102,10 +101,7 @@ fn digests(stage: &str, users: RawDoc<'_>) -> Result<Vec<[u8; 32]>> {
         let field = |field: &str| match user.get(field) {
             Some(RawValue::String(text)) => Ok(text.to_owned()),
             Some(wrong) => Err(wrong_type(stage, &format!("{name}.{field}"), wrong, "string")),
-            None => Err(CommandError::location(
-                40414,
-                format!("BSON field '{stage}.{name}.{field}' is missing but a required field"),
-            )),
+            None => Err(fields::missing(&format!("{stage}.{name}.{field}"))),
         };
         Ok(digest_of(&field("user")?, &field("db")?))
     };
@@ -118,8 +114,5 @@ pub fn digest_of(user: &str, database: &str) -> [u8; 32] {
 }
 
 fn wrong_type(stage: &str, name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field '{stage}.{name}' is the wrong type '{}', expected type '{expected}'",
-        value.type_name()
-    ))
+    fields::wrong_type(&format!("{stage}.{name}"), value, expected)
 }

@@ -4,7 +4,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc};
+use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, fields};
 use quire_errors::{Code, CommandError, Result};
 
 pub use quire_documents::SessionKey;
@@ -34,27 +34,16 @@ pub fn session_key(lsid: RawDoc<'_>) -> Result<SessionKey> {
             }
             _ => {
                 let unknown = element.key();
-                return Err(CommandError::location(
-                    40415,
-                    format!(
-                        "BSON field 'OperationSessionInfo.lsid.{unknown}' is an unknown field."
-                    ),
-                ));
+                return Err(fields::unknown(&format!("OperationSessionInfo.lsid.{unknown}")));
             }
         }
     }
-    let id = id.ok_or_else(|| {
-        CommandError::location(
-            40414,
-            "BSON field 'OperationSessionInfo.lsid.id' is missing but a required field",
-        )
-    })?;
+    let id = id.ok_or_else(|| fields::missing("OperationSessionInfo.lsid.id"))?;
     Ok(SessionKey { id, user: user.unwrap_or(NOBODY) })
 }
 
 fn twice(name: &str) -> CommandError {
-    let message = format!("BSON field 'OperationSessionInfo.lsid.{name}' is a duplicate field");
-    CommandError::location(40413, message)
+    fields::duplicate(&format!("OperationSessionInfo.lsid.{name}"))
 }
 
 fn uuid(value: RawValue<'_>) -> Result<[u8; 16]> {
@@ -88,11 +77,7 @@ fn digest(value: RawValue<'_>) -> Result<[u8; 32]> {
 }
 
 fn wrong_type(name: &str, value: RawValue<'_>) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field 'OperationSessionInfo.lsid.{name}' is the wrong type '{}', expected type \
-         'binData'",
-        value.type_name()
-    ))
+    fields::wrong_type(&format!("OperationSessionInfo.lsid.{name}"), value, "binData")
 }
 
 fn subtype_name(subtype: u8) -> &'static str {

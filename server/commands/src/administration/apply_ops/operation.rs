@@ -4,7 +4,7 @@
 //! and by whose session is left aside: here it is another write.
 
 use super::views::ViewOperation;
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{RawDoc, RawValue, fields};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_service::arguments::is_true;
@@ -64,10 +64,7 @@ fn collect<'a>(
     }
     for (n, element) in operations.iter().enumerate() {
         let entry = element.value().as_document().ok_or_else(|| {
-            CommandError::type_mismatch(format!(
-                "BSON field 'applyOps.applyOps.{n}' is the wrong type '{}', expected type 'object'",
-                element.value().type_name()
-            ))
+            fields::wrong_type(&format!("applyOps.applyOps.{n}"), element.value(), "object")
         })?;
         let kind = match text(entry, "op")? {
             "n" => continue,
@@ -150,15 +147,9 @@ fn document<'a>(entry: RawDoc<'a>, name: &str) -> Result<RawDoc<'a>> {
 }
 
 fn missing(name: &str) -> CommandError {
-    CommandError::location(
-        40414,
-        format!("BSON field 'OplogEntry.{name}' is missing but a required field"),
-    )
+    fields::missing(&format!("OplogEntry.{name}"))
 }
 
 fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field 'OplogEntry.{name}' is the wrong type '{}', expected type '{expected}'",
-        value.type_name()
-    ))
+    fields::wrong_type(&format!("OplogEntry.{name}"), value, expected)
 }

@@ -7,11 +7,10 @@ use super::super::create::{
 use super::super::time_series;
 use super::super::view_definition::{self, ViewDefinition};
 use super::invalid;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Catalog, Collection, Effect, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_query::Constants;
-use quire_service::arguments::Arguments;
 use quire_service::server::Server;
 use std::sync::Arc;
 
@@ -49,7 +48,7 @@ impl CollectionChange {
 
     pub fn read(
         namespace: &Namespace,
-        arguments: &mut Arguments<'_>,
+        arguments: &mut FieldReader<'_>,
         constants: &Arc<Constants>,
     ) -> Result<CollectionChange> {
         let text = |value: Option<&str>| value.map(str::to_owned);
@@ -265,7 +264,7 @@ impl CollectionChange {
 }
 
 fn read_span(given: RawDoc<'_>) -> Result<time_series::AskedSpan> {
-    let mut given = Arguments::nested("collMod.timeseries", given)?;
+    let mut given = FieldReader::arguments("collMod.timeseries", given)?;
     let span = time_series::AskedSpan::read("collMod.timeseries", &mut given)?;
     given.finish()?;
     Ok(span)

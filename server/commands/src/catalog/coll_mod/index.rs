@@ -2,13 +2,12 @@
 
 use super::super::index_spec::{expire_after, same_pattern};
 use super::invalid;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, shell_text};
+use quire_bson::fields::is_absent;
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue, shell_text};
 use quire_documents::{Collection, Effect, Index};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{Duplicate, find_duplicates};
 use quire_execution::local_failure;
-use quire_service::arguments::Arguments;
-use quire_service::generic::is_absent;
 use quire_service::server::Context;
 use std::sync::Arc;
 
@@ -35,7 +34,7 @@ pub struct IndexChange {
 
 impl IndexChange {
     pub fn read(given: RawDoc<'_>) -> Result<IndexChange> {
-        let mut arguments = Arguments::nested("collMod.index", given)?;
+        let mut arguments = FieldReader::arguments("collMod.index", given)?;
         let name = arguments.optional_str("name")?;
         let key = arguments.optional_doc("keyPattern")?;
         let expire = arguments.take("expireAfterSeconds").filter(|value| !is_absent(*value));

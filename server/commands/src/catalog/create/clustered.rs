@@ -2,13 +2,13 @@
 //! has no other index there, and its documents can expire by it.
 
 use super::options::{AskedCap, invalid};
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::{Arguments, number};
+use quire_service::arguments::number;
 
 /// Reads the option as it is shown again, and refuses what does not go with it.
 pub(super) fn read(
-    arguments: &mut Arguments<'_>,
+    arguments: &mut FieldReader<'_>,
     cap: &AskedCap,
     is_view: bool,
 ) -> Result<Option<DocBuf>> {
@@ -38,7 +38,7 @@ pub(super) fn read(
 }
 
 fn describe(option: RawDoc<'_>) -> Result<DocBuf> {
-    let mut option = Arguments::nested("create.clusteredIndex", option)?;
+    let mut option = FieldReader::arguments("create.clusteredIndex", option)?;
     let key = option.doc("key")?;
     let unique = option.optional_flag("unique")?.ok_or_else(|| option.missing("unique"))?;
     let name = option.optional_str("name")?.unwrap_or("_id_");

@@ -2,17 +2,16 @@
 //! else is wrong with its wish.
 
 use super::options::{AskedCap, unsupported};
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
-use quire_service::arguments::Arguments;
 
 /// The subtype of binary data that are a UUID.
 const UUID: u8 = 4;
 
 /// Reads the option; true where it is given.
-pub(super) fn read(arguments: &mut Arguments<'_>) -> Result<bool> {
+pub(super) fn read(arguments: &mut FieldReader<'_>) -> Result<bool> {
     let Some(option) = arguments.optional_doc("encryptedFields")? else { return Ok(false) };
-    let mut option = Arguments::nested("create.encryptedFields", option)?;
+    let mut option = FieldReader::arguments("create.encryptedFields", option)?;
     option.optional_str("escCollection")?;
     option.optional_str("ecocCollection")?;
     for field in option.array("fields")? {
@@ -26,7 +25,7 @@ pub(super) fn read(arguments: &mut Arguments<'_>) -> Result<bool> {
 }
 
 fn check_field(field: RawDoc<'_>) -> Result<()> {
-    let mut field = Arguments::nested("create.encryptedFields.fields", field)?;
+    let mut field = FieldReader::arguments("create.encryptedFields.fields", field)?;
     match field.take("keyId").ok_or_else(|| field.missing("keyId"))? {
         RawValue::Binary { subtype: UUID, .. } => {}
         other => return Err(field.wrong_type("keyId", other, "UUID")),

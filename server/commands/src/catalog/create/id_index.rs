@@ -3,17 +3,17 @@
 
 use super::super::index_spec;
 use super::options::invalid;
-use quire_bson::{RawDoc, RawValue, as_exact_i64, shell_text};
+use quire_bson::{FieldReader, RawDoc, RawValue, as_exact_i64, shell_text};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::{Constants, ValueOrder};
-use quire_service::arguments::{Arguments, number};
+use quire_service::arguments::number;
 use std::sync::Arc;
 
 /// What such an index may say.
 const OPTIONS: [&str; 5] = ["v", "key", "name", "ns", "collation"];
 
 pub(super) fn check(
-    arguments: &mut Arguments<'_>,
+    arguments: &mut FieldReader<'_>,
     is_there: bool,
     order: &ValueOrder,
 ) -> Result<()> {

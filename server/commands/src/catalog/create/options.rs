@@ -7,14 +7,13 @@ use super::super::index_spec::expire_after;
 use super::super::view_definition::ViewDefinition;
 use super::super::{engine_settings, time_series};
 use super::{clustered, encrypted_fields, id_index};
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::fields::is_absent;
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Collection, Layout, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::BUCKETS;
 use quire_query::filter::Filter;
 use quire_query::{Constants, ValueOrder, Vocabulary};
-use quire_service::arguments::Arguments;
-use quire_service::generic::is_absent;
 use std::sync::Arc;
 
 /// The most bytes a capped collection may have: a petabyte.
@@ -35,7 +34,7 @@ pub struct CreateOptions {
 impl CreateOptions {
     pub fn read(
         namespace: &Namespace,
-        mut arguments: Arguments<'_>,
+        mut arguments: FieldReader<'_>,
         constants: &Arc<Constants>,
         in_a_set: bool,
     ) -> Result<CreateOptions> {
@@ -137,7 +136,7 @@ pub(super) fn unsupported(what: &str) -> CommandError {
     CommandError::new(Code::CommandNotSupported, format!("{what} are not supported yet"))
 }
 
-fn read_view(arguments: &mut Arguments<'_>) -> Result<Option<ViewDefinition>> {
+fn read_view(arguments: &mut FieldReader<'_>) -> Result<Option<ViewDefinition>> {
     let view_on = arguments.optional_str("viewOn")?;
     let pipeline = arguments.optional_array("pipeline")?;
     match (view_on, pipeline) {
@@ -153,9 +152,9 @@ fn read_view(arguments: &mut Arguments<'_>) -> Result<Option<ViewDefinition>> {
 
 /// Whether documents are to be kept for change streams as they were before each change; `None` where
 /// nothing is said of it.
-pub fn read_images(arguments: &mut Arguments<'_>) -> Result<Option<bool>> {
+pub fn read_images(arguments: &mut FieldReader<'_>) -> Result<Option<bool>> {
     let Some(images) = arguments.optional_doc(Collection::IMAGES)? else { return Ok(None) };
-    let mut images = Arguments::nested(Collection::IMAGES, images)?;
+    let mut images = FieldReader::arguments(Collection::IMAGES, images)?;
     let enabled = images.optional_bool("enabled")?.ok_or_else(|| images.missing("enabled"))?;
     images.finish()?;
     Ok(Some(enabled))
@@ -174,7 +173,7 @@ pub(super) struct AskedCap {
 }
 
 impl AskedCap {
-    fn read(arguments: &mut Arguments<'_>) -> Result<AskedCap> {
+    fn read(arguments: &mut FieldReader<'_>) -> Result<AskedCap> {
         let capped = arguments.flag("capped")?;
         let size = arguments.optional_i64("size")?.map(capped_size).transpose()?;
         let max = arguments.optional_i64("max")?;
@@ -226,7 +225,7 @@ pub fn append_whole(b: &mut DocBuilder, name: &str, value: i64) {
 }
 
 /// Options with which `listCollections` shows the buckets of a time series. Who copies them gives them back.
-fn ignore_of_buckets(arguments: &mut Arguments<'_>) {
+fn ignore_of_buckets(arguments: &mut FieldReader<'_>) {
     if matches!(arguments.peek("clusteredIndex"), Some(RawValue::Boolean(true))) {
         arguments.ignore("clusteredIndex");
     }
@@ -234,7 +233,7 @@ fn ignore_of_buckets(arguments: &mut Arguments<'_>) {
 }
 
 /// Options that change nothing: every collection has an index on `_id`.
-fn read_ignored(arguments: &mut Arguments<'_>) -> Result<()> {
+fn read_ignored(arguments: &mut FieldReader<'_>) -> Result<()> {
     if arguments.optional_flag("autoIndexId")? == Some(false) {
         return Err(invalid("collections without an index on _id are not supported"));
     }
@@ -245,7 +244,7 @@ fn read_ignored(arguments: &mut Arguments<'_>) -> Result<()> {
 
 /// After how many seconds documents go: those of a time series, or of a clustered collection whose `_id`s are
 /// dates.
-fn read_expiry(arguments: &mut Arguments<'_>, expires: bool) -> Result<Option<i64>> {
+fn read_expiry(arguments: &mut FieldReader<'_>, expires: bool) -> Result<Option<i64>> {
     let given = arguments.take("expireAfterSeconds").filter(|value| !is_absent(*value));
     let Some(value) = given else { return Ok(None) };
     if !value.is_number() {
@@ -291,14 +290,14 @@ pub fn expiry(
 }
 
 /// Settings of MongoDB's storage engines have no meaning here and are shown as they were given.
-fn read_storage(arguments: &mut Arguments<'_>, b: &mut DocBuilder) -> Result<()> {
+fn read_storage(arguments: &mut FieldReader<'_>, b: &mut DocBuilder) -> Result<()> {
     let own = arguments.optional_doc("storageEngine")?;
     let of_indexes = arguments.optional_doc("indexOptionDefaults")?;
     if let Some(settings) = own {
         engine_settings::check(settings)?;
     }
     if let Some(defaults) = of_indexes {
-        let mut arguments = Arguments::nested("create.indexOptionDefaults", defaults)?;
+        let mut arguments = FieldReader::arguments("create.indexOptionDefaults", defaults)?;
         arguments.optional_doc("storageEngine")?.map_or(Ok(()), engine_settings::check)?;
         arguments.finish()?;
     }
@@ -325,7 +324,7 @@ pub fn actions(vocabulary: Vocabulary) -> &'static [&'static str] {
 /// Appends the validator with its level and action; true when there is any of them.
 fn read_validation(
     namespace: &Namespace,
-    arguments: &mut Arguments<'_>,
+    arguments: &mut FieldReader<'_>,
     b: &mut DocBuilder,
     constants: &Arc<Constants>,
 ) -> Result<bool> {

@@ -3,9 +3,9 @@
 //! Every check there is is always made, and nobody waits for it, so most options change nothing. They
 //! are held against each other all the same: who combines them wrongly means something else.
 
-use quire_bson::RawValue;
+use quire_bson::{FieldReader, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::{Arguments, is_true};
+use quire_service::arguments::is_true;
 use quire_service::server::Context;
 
 /// Whether there is a set, which decides what may be asked.
@@ -39,7 +39,7 @@ pub(super) enum Repair {
 impl Repair {
     /// Reads the options. As in MongoDB any value that is not false is true, and a field that nobody
     /// knows is passed over.
-    pub(super) fn read(arguments: &mut Arguments<'_>, set: SetMembership) -> Result<Repair> {
+    pub(super) fn read(arguments: &mut FieldReader<'_>, set: SetMembership) -> Result<Repair> {
         let in_a_set = set == SetMembership::Member;
         let mut given = |name| arguments.take(name);
         let [conformance, multikey] = ["checkBSONConformance", "fixMultikey"].map(&mut given);
@@ -98,7 +98,7 @@ fn not_supported(code: Code, what: &str) -> CommandError {
 mod tests {
     use super::{Repair, SetMembership};
     use quire_bson::{DocBuf, Document, doc};
-    use quire_service::arguments::Arguments;
+    use quire_service::arguments::read_arguments;
 
     #[test]
     fn options_that_exclude_each_other_are_refused_together() {
@@ -106,7 +106,7 @@ mod tests {
             let mut command = doc! {"validate": "c"};
             command.extend(options.clone());
             let command = DocBuf::from(&command);
-            let mut arguments = Arguments::read("validate", command.as_raw()).unwrap();
+            let mut arguments = read_arguments("validate", command.as_raw()).unwrap();
             Repair::read(&mut arguments, set).map_or_else(|error| error.code().number(), |_| 0)
         };
         for (options, alone, in_a_set) in [

@@ -1,8 +1,7 @@
 //! `$queryStats`: what queries have taken on this member, by their shape.
 
-use quire_bson::{DocBuf, RawValue};
+use quire_bson::{DocBuf, FieldReader, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::Arguments;
 use quire_service::command::{AccessTarget, PrivilegeAction};
 use quire_service::query_stats::Disguise;
 use quire_service::server::Context;
@@ -14,7 +13,7 @@ pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<Doc
             options.type_name()
         )));
     };
-    let mut arguments = Arguments::nested("$queryStats", options)?;
+    let mut arguments = FieldReader::arguments("$queryStats", options)?;
     let disguise = match arguments.take("transformIdentifiers") {
         None => None,
         Some(RawValue::Document(given)) => Some(Disguise::parse(given)?),

@@ -4,14 +4,13 @@
 
 use super::query_stats;
 use crate::crud::reading::PreparedQuery;
-use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawElement, RawValue, doc};
+use quire_bson::{DateTime, DocBuf, DocBuilder, FieldReader, RawDoc, RawElement, RawValue, doc};
 use quire_documents::{Catalog, Collection, IndexUses, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{PlanCacheEntry, plans_of};
 use quire_query::Constants;
 use quire_query::pipeline::{self, Endpoint, Pipeline, fills_sink};
 use quire_service::access::own_digest;
-use quire_service::arguments::Arguments;
 use quire_service::change_streams::{STAGE, are_watched};
 use quire_service::command::{AccessTarget, PrivilegeAction};
 use quire_service::concerns::ReadConcernLevel;
@@ -281,7 +280,7 @@ fn query_settings(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
         let why = format!("{name} stage expects a document as argument");
         return Err(CommandError::location(7_746_800, why));
     };
-    let mut arguments = Arguments::nested("$querySettings", options)?;
+    let mut arguments = FieldReader::arguments("$querySettings", options)?;
     let with_shapes = match arguments.take("showDebugQueryShape") {
         None => false,
         Some(RawValue::Boolean(shown)) => shown,

@@ -7,10 +7,9 @@ use super::results::ResultDetail;
 use crate::crud::write_batch::is_ordered;
 use crate::crud::write_reply::is_unacknowledged;
 use crate::crud::{collation, delete, statements, update};
-use quire_bson::{RawDoc, shell_text};
+use quire_bson::{FieldReader, RawDoc, fields, shell_text};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::Arguments;
 use quire_service::first_batch;
 use quire_service::server::Context;
 use quire_service::transactions;
@@ -89,7 +88,7 @@ impl<'a> BulkWriteRequest<'a> {
 
 /// The name in an entry of `nsInfo`.
 fn name(entry: RawDoc<'_>) -> Result<&str> {
-    let mut arguments = Arguments::nested("bulkWrite.nsInfo", entry)?;
+    let mut arguments = FieldReader::arguments("bulkWrite.nsInfo", entry)?;
     let name = arguments.optional_str("ns")?;
     let missing = arguments.missing("ns");
     arguments.finish()?;
@@ -113,7 +112,7 @@ fn no_namespace(operation: RawDoc<'_>) -> CommandError {
 }
 
 /// How an operation of a kind is read, behind the field that names kind and namespace.
-type Read = for<'a, 'd> fn(&'d mut Arguments<'a>, RawDoc<'a>) -> Result<Action<'a>>;
+type Read = for<'a, 'd> fn(&'d mut FieldReader<'a>, RawDoc<'a>) -> Result<Action<'a>>;
 
 /// The kinds of operations by their first fields.
 const KINDS: &[(&str, Read)] = &[("insert", insert), ("update", update), ("delete", delete)];
@@ -122,12 +121,9 @@ impl<'a> BulkOperation<'a> {
     fn read(source: RawDoc<'a>) -> Result<BulkOperation<'a>> {
         let first = source.nth(0).map_or("", |element| element.key());
         let Some((kind, read)) = KINDS.iter().find(|(kind, _)| *kind == first) else {
-            return Err(CommandError::location(
-                40415,
-                format!("BSON field 'bulkWrite.{first}' is an unknown field."),
-            ));
+            return Err(fields::unknown(&format!("bulkWrite.{first}")));
         };
-        let mut arguments = Arguments::nested("bulkWrite.ops", source)?;
+        let mut arguments = FieldReader::arguments("bulkWrite.ops", source)?;
         let index = arguments.i64(kind)?;
         let target = usize::try_from(index).map_err(|_| {
             let message = format!("BSON field '{kind}' value must be >= 0, actual value '{index}'");
@@ -148,11 +144,11 @@ impl<'a> BulkOperation<'a> {
     }
 }
 
-fn insert<'a>(arguments: &mut Arguments<'a>, _: RawDoc<'a>) -> Result<Action<'a>> {
+fn insert<'a>(arguments: &mut FieldReader<'a>, _: RawDoc<'a>) -> Result<Action<'a>> {
     Ok(Action::Insert(arguments.doc("document")?))
 }
 
-fn update<'a>(arguments: &mut Arguments<'a>, source: RawDoc<'a>) -> Result<Action<'a>> {
+fn update<'a>(arguments: &mut FieldReader<'a>, source: RawDoc<'a>) -> Result<Action<'a>> {
     Ok(Action::Update(update::UpdateArguments {
         source,
         filter: arguments.doc("filter")?,
@@ -167,7 +163,7 @@ fn update<'a>(arguments: &mut Arguments<'a>, source: RawDoc<'a>) -> Result<Actio
     }))
 }
 
-fn delete<'a>(arguments: &mut Arguments<'a>, source: RawDoc<'a>) -> Result<Action<'a>> {
+fn delete<'a>(arguments: &mut FieldReader<'a>, source: RawDoc<'a>) -> Result<Action<'a>> {
     Ok(Action::Delete(delete::DeleteArguments {
         source,
         filter: arguments.doc("filter")?,

@@ -1,10 +1,10 @@
 //! A find as the client wrote it.
 
 use super::super::collation;
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_query::ValueOrder;
-use quire_service::arguments::{Arguments, number};
+use quire_service::arguments::{number, read_arguments};
 
 /// The options of `find`.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ pub struct FindRequest<'a> {
 
 impl<'a> FindRequest<'a> {
     pub fn read(body: RawDoc<'a>) -> Result<FindRequest<'a>> {
-        let mut arguments = Arguments::read("FindCommandRequest", body)?;
+        let mut arguments = read_arguments("FindCommandRequest", body)?;
         let request = FindRequest {
             filter: document(&mut arguments, "filter")?.unwrap_or(RawDoc::EMPTY),
             projection: document(&mut arguments, "projection")?.unwrap_or(RawDoc::EMPTY),
@@ -114,7 +114,7 @@ fn has_wrong_natural(sort: RawDoc<'_>) -> bool {
 }
 
 /// Unlike in other commands a null is not as good as none: who loses a filter would get everything.
-fn document<'a>(arguments: &mut Arguments<'a>, name: &str) -> Result<Option<RawDoc<'a>>> {
+fn document<'a>(arguments: &mut FieldReader<'a>, name: &str) -> Result<Option<RawDoc<'a>>> {
     match arguments.take(name) {
         None => Ok(None),
         Some(RawValue::Document(doc)) => Ok(Some(doc)),

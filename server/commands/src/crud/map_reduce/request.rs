@@ -1,10 +1,10 @@
 //! The command as the client wrote it.
 
 use crate::crud::collation;
-use quire_bson::{Number, RawDoc, RawValue};
+use quire_bson::{FieldReader, Number, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::ValueOrder;
-use quire_service::arguments::Arguments;
+use quire_service::arguments::read_arguments;
 
 /// What becomes of a result whose key is there already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(super) struct MapReduceRequest<'a> {
 
 impl<'a> MapReduceRequest<'a> {
     pub(super) fn read(body: RawDoc<'a>) -> Result<MapReduceRequest<'a>> {
-        let mut arguments = Arguments::read("mapReduce", body)?;
+        let mut arguments = read_arguments("mapReduce", body)?;
         let map = script(&mut arguments, "map")?.ok_or_else(|| arguments.missing("map"))?;
         let reduce =
             script(&mut arguments, "reduce")?.ok_or_else(|| arguments.missing("reduce"))?;
@@ -64,7 +64,7 @@ impl<'a> MapReduceRequest<'a> {
 }
 
 /// The source of a function. `finalize` alone may be null.
-fn script<'a>(arguments: &mut Arguments<'a>, name: &str) -> Result<Option<&'a str>> {
+fn script<'a>(arguments: &mut FieldReader<'a>, name: &str) -> Result<Option<&'a str>> {
     match arguments.take(name) {
         None => Ok(None),
         Some(RawValue::Null) if name == "finalize" => Ok(None),
@@ -77,7 +77,7 @@ fn refused<T>(message: impl Into<String>) -> Result<T> {
     Err(CommandError::bad_value(message))
 }
 
-fn target<'a>(arguments: &mut Arguments<'a>) -> Result<MapReduceTarget<'a>> {
+fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
     let out = match arguments.take("out").ok_or_else(|| arguments.missing("out"))? {
         RawValue::String(name) => {
             let meeting = OutputAction::Replace;

@@ -7,7 +7,7 @@
 use super::parse::{bson_type, must_be};
 use super::{Test, nested_schemas};
 use crate::filter::element::TypeSet;
-use quire_bson::{RawDoc, RawElement, RawValue};
+use quire_bson::{RawDoc, RawElement, RawValue, fields};
 use quire_errors::{CommandError, Result};
 
 const UUID_SUBTYPE: u8 = 4;
@@ -87,9 +87,7 @@ fn check_key_option(keyword: RawElement<'_>, option: RawElement<'_>) -> Result<(
         ("keyId", RawValue::String(pointer)) if is_json_pointer(pointer) => Ok(()),
         ("keyId", RawValue::Array(keys)) if keys.iter().all(|key| is_uuid(key.value())) => Ok(()),
         ("keyId", _) => invalid("a JSON pointer or an array of UUIDs"),
-        _ => {
-            Err(CommandError::location(40415, format!("BSON field '{field}' is an unknown field.")))
-        }
+        _ => Err(fields::unknown(&format!("{field}"))),
     }
 }
 

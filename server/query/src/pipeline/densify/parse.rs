@@ -4,10 +4,10 @@ use super::range::{DenseBounds, DenseRange};
 use super::{Densify, Spec};
 use crate::Constants;
 use crate::field_path;
-use crate::pipeline::options::StageOptions;
+use crate::pipeline::parse::stage_options;
 use crate::pipeline::stage::{StageKind, StageSpec};
 use crate::sort::SortPattern;
-use quire_bson::{DocBuilder, RawValue};
+use quire_bson::{DocBuilder, RawValue, fields};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
@@ -16,20 +16,20 @@ pub(in crate::pipeline) fn parse(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let mut options = StageOptions::of(name, spec)?;
-    let field = options.string("field")?;
-    let partition_by = options.array("partitionByFields")?;
-    let range = options.document("range")?;
+    let mut options = stage_options(name, spec)?;
+    let field = options.optional_str("field")?;
+    let partition_by = options.optional_array("partitionByFields")?;
+    let range = options.optional_doc("range")?;
     options.finish()?;
-    let field = field.ok_or_else(|| StageOptions::missing(name, "field"))?;
-    let range = range.ok_or_else(|| StageOptions::missing(name, "range"))?;
+    let field = field.ok_or_else(|| fields::missing(&format!("{name}.field")))?;
+    let range = range.ok_or_else(|| fields::missing(&format!("{name}.range")))?;
     let partition_by = partition_by.into_iter().flatten().map(|path| match path.value() {
         RawValue::String(text) => Ok(text),
-        other => Err(CommandError::type_mismatch(format!(
-            "BSON field '{name}.partitionByFields.{}' is the wrong type '{}', expected type 'string'",
-            path.key(),
-            other.type_name()
-        ))),
+        other => Err(fields::wrong_type(
+            &format!("{name}.partitionByFields.{}", path.key()),
+            other,
+            "string",
+        )),
     });
     let partition_by: Vec<&str> = partition_by.collect::<Result<_>>()?;
     let range = DenseRange::parse(range)?;

@@ -1,9 +1,8 @@
 //! What a client writes as the `range` of a `$densify`: from where to where, and in which steps.
 
 use crate::expression::TimeUnit;
-use crate::pipeline::options::StageOptions;
 use crate::pipeline::place::Place;
-use quire_bson::{Number, RawDoc, RawValue};
+use quire_bson::{FieldReader, Number, RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result};
 
 #[derive(Clone, Copy, Debug)]
@@ -29,10 +28,14 @@ const MIXED_BOUNDS: &str = "A bounding array must contain either both dates or b
 
 impl DenseRange {
     pub(super) fn parse(range: RawDoc<'_>) -> Result<DenseRange> {
-        let mut options = StageOptions::read(NAME, range);
-        let step = options.take("step").ok_or_else(|| StageOptions::missing(NAME, "step"))?;
-        let bounds = options.take("bounds").ok_or_else(|| StageOptions::missing(NAME, "bounds"))?;
-        let unit = options.string("unit")?;
+        let mut options = FieldReader::without_duplicate_check(NAME, range);
+        let step = options
+            .optional_value("step")
+            .ok_or_else(|| fields::missing(&format!("{NAME}.step")))?;
+        let bounds = options
+            .optional_value("bounds")
+            .ok_or_else(|| fields::missing(&format!("{NAME}.bounds")))?;
+        let unit = options.optional_str("unit")?;
         options.finish()?;
         let number = Number::from_raw(step).filter(|step| step.compare(Number::Int32(0)).is_gt());
         let Some(number) = number else {

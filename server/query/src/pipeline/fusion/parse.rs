@@ -9,12 +9,11 @@ use crate::field_path;
 use crate::filter::Filter;
 use crate::interruption::checkpoint;
 use crate::pipeline::inner::within;
-use crate::pipeline::options::StageOptions;
-use crate::pipeline::parse::{single_field, unrecognized};
+use crate::pipeline::parse::{single_field, stage_options, unrecognized};
 use crate::pipeline::stage::{StageKind, StageSpec};
 use crate::pipeline::{Pipeline, table};
 use memchr::memmem;
-use quire_bson::{DocBuilder, Number, RawDoc, RawValue};
+use quire_bson::{DocBuilder, FieldReader, Number, RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
@@ -51,20 +50,24 @@ const OF_SCORES: Refusals = Refusals {
 
 /// What both stages take.
 struct Written<'a> {
-    input: StageOptions<'a>,
+    input: FieldReader<'a>,
     combination: Option<RawDoc<'a>>,
     tells_details: bool,
 }
 
 impl<'a> Written<'a> {
     fn read(name: &'static str, spec: RawValue<'a>) -> Result<Written<'a>> {
-        let mut options = StageOptions::of(name, spec)?;
-        let input = options.document("input")?;
-        let combination = options.document("combination")?;
-        let tells_details = options.boolean("scoreDetails")?.unwrap_or(false);
+        let mut options = stage_options(name, spec)?;
+        let input = options.optional_doc("input")?;
+        let combination = options.optional_doc("combination")?;
+        let tells_details = options.optional_bool("scoreDetails")?.unwrap_or(false);
         options.finish()?;
-        let input = input.ok_or_else(|| StageOptions::missing(name, "input"))?;
-        Ok(Written { input: StageOptions::read("input", input), combination, tells_details })
+        let input = input.ok_or_else(|| fields::missing(&format!("{name}.input")))?;
+        Ok(Written {
+            input: FieldReader::without_duplicate_check("input", input),
+            combination,
+            tells_details,
+        })
     }
 }
 
@@ -75,16 +78,16 @@ pub(in crate::pipeline) fn parse_rank_fusion(
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
     let Written { mut input, combination, tells_details } = Written::read(name, spec)?;
-    let pipelines = input.document("pipelines")?;
+    let pipelines = input.optional_doc("pipelines")?;
     input.finish()?;
-    let pipelines = pipelines.ok_or_else(|| StageOptions::missing("input", "pipelines"))?;
+    let pipelines = pipelines.ok_or_else(|| fields::missing("input.pipelines"))?;
     let weights = match combination {
         None => RawDoc::EMPTY,
         Some(combination) => {
-            let mut combination = StageOptions::read("combination", combination);
-            let weights = combination.document("weights")?;
+            let mut combination = FieldReader::without_duplicate_check("combination", combination);
+            let weights = combination.optional_doc("weights")?;
             combination.finish()?;
-            weights.ok_or_else(|| StageOptions::missing("combination", "weights"))?
+            weights.ok_or_else(|| fields::missing("combination.weights"))?
         }
     };
     let pipelines = read_pipelines(name, pipelines, &OF_RANKS, constants)?;
@@ -105,17 +108,17 @@ pub(in crate::pipeline) fn parse_score_fusion(
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
     let Written { mut input, combination, tells_details } = Written::read(name, spec)?;
-    let pipelines = input.document("pipelines")?;
+    let pipelines = input.optional_doc("pipelines")?;
     let normalization = normalization(&mut input)?;
     input.finish()?;
-    let pipelines = pipelines.ok_or_else(|| StageOptions::missing("input", "pipelines"))?;
-    let normalization =
-        normalization.ok_or_else(|| StageOptions::missing("input", "normalization"))?;
+    let pipelines = pipelines.ok_or_else(|| fields::missing("input.pipelines"))?;
+    let normalization = normalization.ok_or_else(|| fields::missing("input.normalization"))?;
     let pipelines = read_pipelines(name, pipelines, &OF_SCORES, constants)?;
-    let mut combination = StageOptions::read("combination", combination.unwrap_or(RawDoc::EMPTY));
-    let weights = combination.document("weights")?;
-    let method = combination.string("method")?;
-    let expression = combination.take("expression");
+    let mut combination =
+        FieldReader::without_duplicate_check("combination", combination.unwrap_or(RawDoc::EMPTY));
+    let weights = combination.optional_doc("weights")?;
+    let method = combination.optional_str("method")?;
+    let expression = combination.optional_value("expression");
     combination.finish()?;
     let combination = match (method, expression) {
         (None | Some("avg"), None) => Combination::Average,
@@ -144,8 +147,8 @@ pub(in crate::pipeline) fn parse_score_fusion(
     stages(spec, parsed)
 }
 
-pub(super) fn normalization(options: &mut StageOptions<'_>) -> Result<Option<Normalization>> {
-    let Some(name) = options.string("normalization")? else { return Ok(None) };
+pub(super) fn normalization(options: &mut FieldReader<'_>) -> Result<Option<Normalization>> {
+    let Some(name) = options.optional_str("normalization")? else { return Ok(None) };
     match Normalization::parse(name) {
         Some(normalization) => Ok(Some(normalization)),
         None => Err(unknown_value("normalization", name)),
@@ -245,10 +248,7 @@ fn read_pipelines(
 }
 
 fn wrong_type(pipeline: &str, found: RawValue<'_>, expected: &str) -> CommandError {
-    CommandError::type_mismatch(format!(
-        "BSON field 'pipelines.{pipeline}' is the wrong type '{}', expected type '{expected}'",
-        found.type_name()
-    ))
+    fields::wrong_type(&format!("pipelines.{pipeline}"), found, expected)
 }
 
 /// Refuses a pipeline that does more than to choose documents and to put them in order, or less.

@@ -8,11 +8,11 @@ use crate::expression::{Env, Expression, Variables};
 use crate::field_set::FieldSet;
 use crate::pipeline::flow::{EVERYTHING, Flow, Output, Stage};
 use crate::pipeline::foreign::ForeignCollections;
-use crate::pipeline::options::StageOptions;
+use crate::pipeline::parse::stage_options;
 use crate::pipeline::sorter::Sorter;
 use crate::pipeline::stage::{Definition, Rows, StageKind, StageSpec};
 use crate::row::PipelineRow;
-use quire_bson::{Bson, Number, RawValue, ScratchBuffer};
+use quire_bson::{Bson, Number, RawValue, ScratchBuffer, fields};
 use quire_errors::Result;
 use std::sync::Arc;
 
@@ -138,13 +138,13 @@ pub(in crate::pipeline) fn parse(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let mut options = StageOptions::of(name, spec)?;
-    let score = options.take("score");
+    let mut options = stage_options(name, spec)?;
+    let score = options.optional_value("score");
     let normalization = normalization(&mut options)?.unwrap_or_default();
-    let weight = between_0_and_1(options.take("weight"))?;
-    let tells_details = options.boolean("scoreDetails")?.unwrap_or(false);
+    let weight = between_0_and_1(options.optional_value("weight"))?;
+    let tells_details = options.optional_bool("scoreDetails")?.unwrap_or(false);
     options.finish()?;
-    let score = score.ok_or_else(|| StageOptions::missing(name, "score"))?;
+    let score = score.ok_or_else(|| fields::missing(&format!("{name}.score")))?;
     let definition = ScoreSpec {
         score: Expression::parse_in_pipeline(score, constants)?,
         written: score.to_bson(),

@@ -7,9 +7,9 @@ use crate::expression::{Expression, check_variable_name};
 use crate::field_path;
 use crate::path::FieldPath;
 use crate::pipeline::inner::{self, Inner};
-use crate::pipeline::options::StageOptions;
+use crate::pipeline::parse::stage_options;
 use crate::pipeline::stage::{StageKind, StageSpec};
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
@@ -18,15 +18,15 @@ pub(in crate::pipeline) fn parse(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let mut options = StageOptions::of(name, spec)?;
-    let from = options.string("from")?;
-    let into = options.string("as")?;
-    let local = options.string("localField")?.filter(|path| !path.is_empty());
-    let foreign = options.string("foreignField")?.filter(|path| !path.is_empty());
-    let variables = options.document("let")?;
-    let stages = options.array("pipeline")?;
+    let mut options = stage_options(name, spec)?;
+    let from = options.optional_str("from")?;
+    let into = options.optional_str("as")?;
+    let local = options.optional_str("localField")?.filter(|path| !path.is_empty());
+    let foreign = options.optional_str("foreignField")?.filter(|path| !path.is_empty());
+    let variables = options.optional_doc("let")?;
+    let stages = options.optional_array("pipeline")?;
     options.finish()?;
-    let into = into.ok_or_else(|| StageOptions::missing(name, "as"))?;
+    let into = into.ok_or_else(|| fields::missing(&format!("{name}.as")))?;
     let into = field_path::names(into)?;
     let join = match (local, foreign) {
         (Some(local), Some(foreign)) => {

@@ -3,8 +3,8 @@
 use super::call::{WindowCall, refuse};
 use super::gathering::{Gathering, WindowFunctionSpec};
 use crate::Vocabulary;
-use quire_bson::{Number, RawValue};
-use quire_errors::{CommandError, Result};
+use quire_bson::{Number, RawValue, fields};
+use quire_errors::Result;
 
 type ReadCall = fn(&WindowCall<'_>) -> Result<WindowFunctionSpec>;
 
@@ -34,8 +34,7 @@ fn scaled(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
     };
     let known = |name: &str| matches!(name, "input" | "min" | "max");
     if let Some(unknown) = options.iter().find(|option| !known(option.key())) {
-        let text = format!("BSON field '$minMaxScaler.{}' is an unknown field.", unknown.key());
-        return Err(CommandError::location(40415, text));
+        return Err(fields::unknown(&format!("$minMaxScaler.{}", unknown.key())));
     }
     let number = |value| match call.expression(value)?.as_constant() {
         Some(Some(constant)) if let Some(number) = Number::from_bson(constant) => Ok(number),

@@ -5,11 +5,11 @@ use super::{SetWindowFields, Spec, table};
 use crate::Constants;
 use crate::expression::Expression;
 use crate::pipeline::add_fields::AssignedFields;
-use crate::pipeline::options::StageOptions;
+use crate::pipeline::parse::stage_options;
 use crate::pipeline::sort;
 use crate::pipeline::stage::{StageKind, StageSpec};
 use crate::sort::SortPattern;
-use quire_bson::{DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
@@ -18,12 +18,12 @@ pub(in crate::pipeline) fn parse(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let mut options = StageOptions::of(name, spec)?;
-    let partition_by = options.take("partitionBy");
-    let sort_by = options.document("sortBy")?;
-    let output = options.document("output")?;
+    let mut options = stage_options(name, spec)?;
+    let partition_by = options.optional_value("partitionBy");
+    let sort_by = options.optional_doc("sortBy")?;
+    let output = options.optional_doc("output")?;
     options.finish()?;
-    let output = output.ok_or_else(|| StageOptions::missing(name, "output"))?;
+    let output = output.ok_or_else(|| fields::missing(&format!("{name}.output")))?;
     let partition_by = partition_by.map(|value| read_partition(value, constants)).transpose()?;
     let sort = sort_by.map(|pattern| sort::read_pattern(pattern, constants)).transpose()?;
     let assigned = read_fields(output, constants)?;

@@ -2,12 +2,11 @@
 
 use super::{PipelineDocuments, Sink, SinkContext, refuse_special, refuse_view, target};
 use crate::catalog::describe_series;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Collection, Layout, Namespace, TimeSeries};
 use quire_errors::{CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{CollectionShape, Replacement, Watch};
-use quire_service::arguments::Arguments;
 use quire_service::command::PrivilegeAction;
 
 const STAGE: &str = "$out";
@@ -41,7 +40,7 @@ pub(super) fn parse(asked: &SinkContext<'_>, options: RawValue<'_>) -> Result<Bo
 type Target<'o> = ((Option<&'o str>, &'o str), Option<DocBuf>);
 
 fn read(options: RawDoc<'_>) -> Result<Target<'_>> {
-    let mut arguments = Arguments::nested(STAGE, options)?;
+    let mut arguments = FieldReader::arguments(STAGE, options)?;
     let (database, collection) = (arguments.str("db")?, arguments.str("coll")?);
     let series = arguments.optional_doc("timeseries")?;
     arguments.finish()?;

@@ -2,11 +2,10 @@
 
 use super::on::On;
 use super::{SinkContext, refuse_special, target};
-use quire_bson::{DocBuf, RawDoc, RawValue};
+use quire_bson::{DocBuf, FieldReader, RawDoc, RawValue, fields};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::expression::{Expression, check_variable_name};
-use quire_service::arguments::Arguments;
 
 pub(super) const STAGE: &str = "$merge";
 
@@ -62,7 +61,7 @@ impl MergeSpec {
     }
 
     fn read(asked: &SinkContext<'_>, options: RawDoc<'_>) -> Result<MergeSpec> {
-        let mut arguments = Arguments::nested(STAGE, options)?;
+        let mut arguments = FieldReader::arguments(STAGE, options)?;
         let target = into(asked, arguments.take("into").unwrap_or(RawValue::Undefined))?;
         let on = arguments.take("on").map_or(Ok(On::the_id()), On::parse)?;
         let variables = arguments.optional_doc("let")?;
@@ -95,7 +94,7 @@ fn into(asked: &SinkContext<'_>, into: RawValue<'_>) -> Result<Namespace> {
         }
         RawValue::String(collection) => (None, collection),
         RawValue::Document(into) => {
-            let mut arguments = Arguments::nested("$merge.into", into)?;
+            let mut arguments = FieldReader::arguments("$merge.into", into)?;
             let (db, coll) = (arguments.optional_str("db")?, arguments.optional_str("coll")?);
             arguments.finish()?;
             let Some(coll) = coll else {
@@ -107,10 +106,7 @@ fn into(asked: &SinkContext<'_>, into: RawValue<'_>) -> Result<Namespace> {
             (db, coll)
         }
         RawValue::Undefined => {
-            return Err(CommandError::location(
-                40414,
-                "BSON field '$merge.into' is missing but a required field",
-            ));
+            return Err(fields::missing("$merge.into"));
         }
         other => {
             return Err(CommandError::location(
@@ -162,10 +158,7 @@ fn modes(
         Some(RawValue::String("fail")) => WhenNotMatched::Fail,
         Some(RawValue::String(other)) => return Err(no_mode("whenNotMatched", other)),
         Some(other) => {
-            return Err(CommandError::type_mismatch(format!(
-                "BSON field '$merge.whenNotMatched' is the wrong type '{}', expected type 'string'",
-                other.type_name()
-            )));
+            return Err(fields::wrong_type("$merge.whenNotMatched", other, "string"));
         }
     };
     let needs_insert = matches!(when_matched, WhenMatched::KeepExisting | WhenMatched::Fail);

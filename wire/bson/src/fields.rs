@@ -1,0 +1,254 @@
+//! Strict parsing of a document's fields, with the errors of MongoDB's IDL parser.
+//!
+//! The caller takes each field that it knows from a [`FieldReader`] and then calls
+//! [`FieldReader::finish`], which rejects the rest. Parsers that match on field names themselves
+//! build the same errors with [`wrong_type`], [`missing`], [`unknown`] and [`duplicate`].
+
+use crate::{Number, RawDoc, RawElement, RawValue, first_duplicate};
+use quire_errors::{CommandError, Result};
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+
+const NUMERIC_TYPES: &str = "[long, int, decimal, double]";
+
+/// The fields of one document that have not been taken yet, in document order.
+#[derive(Debug)]
+pub struct FieldReader<'a> {
+    /// The name of the document in error messages.
+    path: &'static str,
+    /// Names are kept as bytes, which avoids validating them as UTF-8 again.
+    fields: Vec<(&'a [u8], RawValue<'a>)>,
+    /// In a command, an unknown `jsonSchema` field has its own error.
+    is_in_command: bool,
+}
+
+impl<'a> FieldReader<'a> {
+    /// Reads a document and rejects duplicate fields.
+    pub fn new(
+        path: &'static str,
+        fields: impl IntoIterator<Item = RawElement<'a>>,
+    ) -> Result<FieldReader<'a>> {
+        let reader = FieldReader::without_duplicate_check(path, fields);
+        match first_duplicate(reader.fields.iter().map(|(key, _)| *key)) {
+            Some(key) => Err(duplicate(&reader.path_of(key))),
+            None => Ok(reader),
+        }
+    }
+
+    /// Like [`FieldReader::new`], for a command or a document nested in one, such as a statement.
+    pub fn arguments(
+        path: &'static str,
+        fields: impl IntoIterator<Item = RawElement<'a>>,
+    ) -> Result<FieldReader<'a>> {
+        Ok(FieldReader { is_in_command: true, ..FieldReader::new(path, fields)? })
+    }
+
+    /// Reads a document in which the second occurrence of a field counts as an unknown field.
+    pub fn without_duplicate_check(
+        path: &'static str,
+        fields: impl IntoIterator<Item = RawElement<'a>>,
+    ) -> FieldReader<'a> {
+        let fields = fields.into_iter().map(|field| (field.key_bytes(), field.value())).collect();
+        FieldReader { path, fields, is_in_command: false }
+    }
+
+    fn path_of(&self, key: &[u8]) -> String {
+        format!("{}.{}", self.path, String::from_utf8_lossy(key))
+    }
+
+    /// Takes a field whatever its type.
+    pub fn take(&mut self, name: &str) -> Option<RawValue<'a>> {
+        let position = self.fields.iter().position(|(key, _)| *key == name.as_bytes())?;
+        Some(self.fields.remove(position).1)
+    }
+
+    /// Takes a field of any type, treating null and undefined as absent.
+    pub fn optional_value(&mut self, name: &str) -> Option<RawValue<'a>> {
+        self.take(name).filter(|value| !is_absent(*value))
+    }
+
+    /// A field that is taken later.
+    pub fn peek(&self, name: &str) -> Option<RawValue<'a>> {
+        self.fields.iter().find(|(key, _)| *key == name.as_bytes()).map(|(_, value)| *value)
+    }
+
+    /// Accepts a field that has no effect here.
+    pub fn ignore(&mut self, name: &str) {
+        self.take(name);
+    }
+
+    /// Takes a field that is absent, null or of the type `read` accepts.
+    pub fn optional<T>(
+        &mut self,
+        name: &str,
+        expected: &str,
+        read: impl FnOnce(RawValue<'a>) -> Option<T>,
+    ) -> Result<Option<T>> {
+        let Some(value) = self.optional_value(name) else { return Ok(None) };
+        read(value).map(Some).ok_or_else(|| self.wrong_type(name, value, expected))
+    }
+
+    /// The error for a field of the wrong type.
+    pub fn wrong_type(&self, name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
+        wrong_type(&format!("{}.{name}", self.path), value, expected)
+    }
+
+    /// The error for the value beside the command's own name.
+    pub fn wrong_target(&self, value: RawValue<'_>, expected: &str) -> CommandError {
+        match is_absent(value) {
+            true => self.missing(self.path),
+            false => self.wrong_type(self.path, value, expected),
+        }
+    }
+
+    /// The error for a required field that is not there.
+    pub fn missing(&self, name: &str) -> CommandError {
+        missing(&format!("{}.{name}", self.path))
+    }
+
+    pub fn optional_doc(&mut self, name: &str) -> Result<Option<RawDoc<'a>>> {
+        self.optional(name, "object", RawValue::as_document)
+    }
+
+    pub fn doc(&mut self, name: &str) -> Result<RawDoc<'a>> {
+        self.optional_doc(name)?.ok_or_else(|| self.missing(name))
+    }
+
+    pub fn optional_array(&mut self, name: &str) -> Result<Option<RawDoc<'a>>> {
+        self.optional(name, "array", RawValue::as_array)
+    }
+
+    pub fn array(&mut self, name: &str) -> Result<RawDoc<'a>> {
+        self.optional_array(name)?.ok_or_else(|| self.missing(name))
+    }
+
+    pub fn optional_str(&mut self, name: &str) -> Result<Option<&'a str>> {
+        self.optional(name, "string", RawValue::as_str)
+    }
+
+    pub fn str(&mut self, name: &str) -> Result<&'a str> {
+        self.optional_str(name)?.ok_or_else(|| self.missing(name))
+    }
+
+    /// A strict boolean.
+    pub fn optional_bool(&mut self, name: &str) -> Result<Option<bool>> {
+        self.optional(name, "bool", RawValue::as_bool)
+    }
+
+    /// A boolean, or a number that stands for one; false when it is not there.
+    pub fn flag(&mut self, name: &str) -> Result<bool> {
+        Ok(self.optional_flag(name)?.unwrap_or(false))
+    }
+
+    /// A boolean, or a number that stands for one.
+    pub fn optional_flag(&mut self, name: &str) -> Result<Option<bool>> {
+        const TYPES: &str = "[bool, long, int, decimal, double]";
+        self.optional(name, TYPES, |value| match value {
+            RawValue::Boolean(flag) => Some(flag),
+            other => Number::from_raw(other).map(|n| !n.is_zero()),
+        })
+    }
+
+    /// Any number, cut to an integer.
+    pub fn optional_i64(&mut self, name: &str) -> Result<Option<i64>> {
+        self.optional(name, NUMERIC_TYPES, |value| {
+            Number::from_raw(value).map(Number::to_i64_clamped)
+        })
+    }
+
+    pub fn i64(&mut self, name: &str) -> Result<i64> {
+        self.optional_i64(name)?.ok_or_else(|| self.missing(name))
+    }
+
+    /// Takes any number, truncated to an integer, and rejects it if it is outside `range`.
+    pub fn optional_i64_in(
+        &mut self,
+        name: &str,
+        range: RangeInclusive<i64>,
+    ) -> Result<Option<i64>> {
+        let Some(n) = self.optional_i64(name)? else { return Ok(None) };
+        bounded(name, n, *range.start(), *range.end())?;
+        Ok(Some(n))
+    }
+
+    pub fn i64_in(&mut self, name: &str, range: RangeInclusive<i64>) -> Result<i64> {
+        self.optional_i64_in(name, range)?.ok_or_else(|| self.missing(name))
+    }
+
+    /// A number that must not be negative. Versions before 7.1 have a code of its own for one that is
+    /// (51024).
+    pub fn optional_count(&mut self, name: &str) -> Result<Option<u64>> {
+        Ok(self.optional_i64_in(name, 0..=i64::MAX)?.map(i64::unsigned_abs))
+    }
+
+    /// Any number, as a double.
+    pub fn optional_f64(&mut self, name: &str) -> Result<Option<f64>> {
+        self.optional(name, NUMERIC_TYPES, |value| Number::from_raw(value).map(Number::to_f64))
+    }
+
+    /// Rejects the first remaining field that is not in `known`, before any value is checked.
+    pub fn only(&self, known: &[&str]) -> Result<()> {
+        let is_known = |key: &[u8]| known.iter().any(|name| name.as_bytes() == key);
+        match self.fields.iter().find(|(key, _)| !is_known(key)) {
+            None => Ok(()),
+            Some((key @ b"jsonSchema", _)) if self.is_in_command => {
+                let hint = "This command may be meant for a mongocryptd process.";
+                let error = unknown(&self.path_of(key));
+                Err(CommandError::location(4_662_500, format!("{error} {hint}")))
+            }
+            Some((key, _)) => Err(unknown(&self.path_of(key))),
+        }
+    }
+
+    /// Rejects the first field that was not taken.
+    pub fn finish(self) -> Result<()> {
+        self.only(&[])
+    }
+}
+
+/// Returns true for null and undefined, which count as an omitted field.
+pub fn is_absent(value: RawValue<'_>) -> bool {
+    matches!(value, RawValue::Null | RawValue::Undefined)
+}
+
+/// The error for a field of the wrong type. `expected` is one type name, or a list in brackets.
+pub fn wrong_type(path: &str, value: RawValue<'_>, expected: &str) -> CommandError {
+    CommandError::type_mismatch(format!(
+        "BSON field '{path}' is the wrong type '{}', expected type{} '{expected}'",
+        value.type_name(),
+        if expected.starts_with('[') { "s" } else { "" },
+    ))
+}
+
+/// The error for a required field that is absent.
+pub fn missing(path: &str) -> CommandError {
+    CommandError::location(40414, format!("BSON field '{path}' is missing but a required field"))
+}
+
+/// The error for a field that the parser does not know.
+pub fn unknown(path: &str) -> CommandError {
+    CommandError::location(40415, format!("BSON field '{path}' is an unknown field."))
+}
+
+/// The error for a field that occurs twice.
+pub fn duplicate(path: &str) -> CommandError {
+    CommandError::location(40413, format!("BSON field '{path}' is a duplicate field"))
+}
+
+/// Refuses what lies outside of the bounds, both included.
+pub fn bounded<T: PartialOrd + Display>(name: &str, value: T, min: T, max: T) -> Result<()> {
+    let (sign, bound) = if value < min {
+        (">=", min)
+    } else if value <= max {
+        return Ok(());
+    } else {
+        // NaN is neither, and no better above than below.
+        ("<=", max)
+    };
+    Err(CommandError::bad_value(format!(
+        "BSON field '{name}' value must be {sign} {bound}, actual value '{value}'"
+    )))
+}
+
+#[cfg(test)]
+mod tests;
