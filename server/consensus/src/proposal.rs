@@ -110,22 +110,13 @@ pub struct Payload {
     pub(crate) weight: usize,
     /// It does not count where there is only so much room: whoever proposes it answers for that.
     pub(crate) is_exempt: bool,
-    /// Others are about to propose too.
-    pub(crate) expects_company: bool,
 }
 
 impl Payload {
     /// Keeps so many bytes beside its own, which count where there is only so much room.
     pub fn with_more(bytes: Bytes, more: usize) -> Payload {
         let weight = bytes.len().saturating_add(more);
-        Payload { bytes, weight, is_exempt: false, expects_company: false }
-    }
-
-    /// Lets it wait a little for others, which are about to come: they share one sync then. To be said by whoever
-    /// knows that of many.
-    #[must_use]
-    pub fn expecting_company(self) -> Payload {
-        Payload { expects_company: true, ..self }
+        Payload { bytes, weight, is_exempt: false }
     }
 
     /// What it weighs, unless that counts.

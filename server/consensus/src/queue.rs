@@ -21,10 +21,6 @@ const BRIEF_BYTES_MAX: usize = 256 << 10;
 /// carries; where the members are far away, a round is not waited for.
 const GATHERED_MAX: Duration = Duration::from_millis(4);
 
-/// How long proposals wait for the company that they expect, from when the last ones were taken. A sync costs the
-/// processor as much as some tens of small writes, and while so many are on their way nobody is idle meanwhile.
-const COMPANY_AWAITED_MAX: Duration = Duration::from_millis(1);
-
 /// So much is worth a round of its own.
 const GATHERED_BYTES_MAX: usize = 256 << 10;
 
@@ -45,11 +41,8 @@ pub(crate) struct ProposalQueue {
     pub(crate) refusing: Option<LostCause>,
     /// They are not taken because of an order.
     pub(crate) held: bool,
-    /// When proposals were last taken, and how many together.
+    /// When proposals were last taken.
     taken_at: Option<Instant>,
-    taken: usize,
-    /// So many of those that wait expect nobody.
-    hurried: usize,
     /// The thread wakes up by itself when what is gathered is to go.
     pub(crate) will_be_taken: bool,
 }
@@ -111,7 +104,6 @@ impl ProposalQueue {
         let payload = &queued.proposal.payload;
         self.bytes = self.bytes.saturating_add(payload.weight);
         self.exempt_bytes = self.exempt_bytes.saturating_add(payload.exempt_bytes());
-        self.hurried += usize::from(!payload.expects_company);
         self.waiting.push_back(queued);
     }
 
@@ -123,26 +115,14 @@ impl ProposalQueue {
 
     /// How much longer proposals are to be gathered, when others are on their way.
     pub(crate) fn gathers_for(&self, now: Instant) -> Option<Duration> {
-        self.left_of(GATHERED_MAX, now)
-    }
-
-    /// How much longer proposals wait for company, when all of them expect some. Where none came the last time,
-    /// they are wrong.
-    pub(crate) fn awaits_company_for(&self, now: impl FnOnce() -> Instant) -> Option<Duration> {
-        let is_expected = self.hurried == 0 && self.taken > 1 && !self.waiting.is_empty();
-        is_expected.then(|| self.left_of(COMPANY_AWAITED_MAX, now())).flatten()
-    }
-
-    /// What is left of a pause since proposals were taken, unless there is much of them already.
-    fn left_of(&self, pause: Duration, now: Instant) -> Option<Duration> {
         let since = now.saturating_duration_since(self.taken_at?);
-        let left = pause.checked_sub(since).filter(|left| !left.is_zero());
+        let left = GATHERED_MAX.checked_sub(since).filter(|left| !left.is_zero());
         left.filter(|_| self.bytes < GATHERED_BYTES_MAX)
     }
 
     /// A proposal, or a group of them, is taken in the turn that has just begun.
     pub(crate) fn note_taken(&mut self) {
-        (self.taken_at, self.taken) = (self.busy_since, 1);
+        self.taken_at = self.busy_since;
     }
 
     pub(crate) fn take_group(&mut self, bytes_max: usize) -> Vec<Queued> {
@@ -156,24 +136,22 @@ impl ProposalQueue {
             }
             bytes = grown;
             self.exempt_bytes = self.exempt_bytes.saturating_sub(payload.exempt_bytes());
-            self.hurried = self.hurried.saturating_sub(usize::from(!payload.expects_company));
             group.extend(self.waiting.pop_front());
         }
         self.bytes = self.bytes.saturating_sub(bytes);
-        self.taken = group.len();
         group
     }
 
     /// Takes what is left, which will never be proposed.
     pub(crate) fn take_all(&mut self) -> VecDeque<Queued> {
-        (self.bytes, self.exempt_bytes, self.hurried) = (0, 0, 0);
+        (self.bytes, self.exempt_bytes) = (0, 0);
         std::mem::take(&mut self.waiting)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{COMPANY_AWAITED_MAX, GATHERED_BYTES_MAX, GATHERED_MAX, ProposalQueue};
+    use super::{GATHERED_BYTES_MAX, GATHERED_MAX, ProposalQueue};
     use crate::proposal::{Proposal, Queued, Waiter};
     use quire_log::Timestamp;
     use std::time::Instant;
@@ -196,31 +174,5 @@ mod tests {
         assert_eq!(queue.gathers_for(taken + GATHERED_MAX), None);
         queue.push(queued(GATHERED_BYTES_MAX));
         assert_eq!(queue.gathers_for(taken), None);
-    }
-
-    #[test]
-    fn who_expects_company_waits_for_it_where_it_came_the_last_time() {
-        let patient = || {
-            let mut queued = queued(1);
-            queued.proposal.payload.expects_company = true;
-            queued
-        };
-        let mut queue = ProposalQueue::new(None);
-        queue.begin();
-        queue.note_taken();
-        let taken = queue.taken_at.unwrap();
-        queue.push(patient());
-        assert_eq!(queue.awaits_company_for(|| taken), None, "the last one was alone");
-        queue.push(patient());
-        assert_eq!(queue.take_group(usize::MAX).len(), 2);
-        assert_eq!(queue.awaits_company_for(|| taken), None, "nobody waits");
-        queue.push(patient());
-        assert_eq!(queue.awaits_company_for(|| taken), Some(COMPANY_AWAITED_MAX));
-        assert_eq!(queue.awaits_company_for(|| taken + COMPANY_AWAITED_MAX), None);
-        queue.push(queued(1));
-        assert_eq!(queue.awaits_company_for(|| taken), None, "somebody is in a hurry");
-        assert_eq!(queue.take_group(usize::MAX).len(), 2);
-        queue.push(patient());
-        assert!(queue.awaits_company_for(|| taken).is_some());
     }
 }

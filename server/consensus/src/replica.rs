@@ -213,8 +213,7 @@ impl Replica {
             return Err(Lost { cause: LostCause::TooLong });
         }
         let bytes = proposal.payload.weight;
-        let may_be_inline =
-            may_be_inline && bytes <= INLINE_BYTES_MAX && !proposal.payload.expects_company;
+        let may_be_inline = may_be_inline && bytes <= INLINE_BYTES_MAX;
         let mut queue = self.shared.queue.lock();
         self.check_taken(&queue, epoch, bytes)?;
         let gathers = |queue: &ProposalQueue| self.shared.gathers_for(queue).is_some();

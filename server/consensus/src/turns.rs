@@ -275,12 +275,10 @@ impl ReplicaShared {
         (takes && queue.closed.is_none() && self.inline_pays()).then(|| self.begin_turn(&mut queue))
     }
 
-    /// How much longer what is proposed waits for what was proposed before it, or will be right behind it.
+    /// How much longer what is proposed waits for what was proposed before it.
     pub(crate) fn gathers_for(&self, queue: &ProposalQueue) -> Option<Duration> {
-        match self.awaits_others.load(Ordering::Relaxed) {
-            true => queue.gathers_for(Instant::now()),
-            false => queue.awaits_company_for(Instant::now),
-        }
+        let waits = self.awaits_others.load(Ordering::Relaxed);
+        waits.then(|| queue.gathers_for(Instant::now())).flatten()
     }
 
     /// Inline commits block the proposer's thread for one sync, which pays while syncs are quick.

@@ -72,7 +72,6 @@ const STRIDE_MAX: u32 = 16;
 #[derive(Debug)]
 pub struct TimeSlice {
     ends: Instant,
-    length: Duration,
     stride: u32,
     seen: u32,
     over: bool,
@@ -81,7 +80,7 @@ pub struct TimeSlice {
 impl TimeSlice {
     pub fn begin() -> TimeSlice {
         let length = LENGTH.get().duration();
-        TimeSlice { ends: Instant::now() + length, length, stride: 1, seen: 0, over: false }
+        TimeSlice { ends: Instant::now() + length, stride: 1, seen: 0, over: false }
     }
 
     /// True once the slice is over. Looks at the clock only every few calls.
@@ -98,19 +97,12 @@ impl TimeSlice {
         }
         self.over
     }
-
-    /// The same for work on things that were fetched together and would have to be fetched again: it may take
-    /// as long once more.
-    #[inline]
-    pub fn is_over_by_far(&mut self) -> bool {
-        self.is_over() && Instant::now() >= self.ends + self.length
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::{STRIDE_MAX, SliceLength, TimeSlice, run_in_slices};
-    use std::time::{Duration, Instant};
+    use std::time::Instant;
 
     #[test]
     fn a_slice_is_over_after_one_document_that_takes_all_of_it() {
@@ -118,16 +110,6 @@ mod tests {
         std::thread::sleep(SliceLength::Short.duration());
         assert!(slice.is_over());
         assert!(slice.is_over(), "and stays over");
-    }
-
-    #[test]
-    fn what_was_fetched_already_has_as_long_again() {
-        let hour = Duration::from_secs(3600);
-        for (length, is_over_by_far) in [(hour, false), (Duration::ZERO, true)] {
-            let mut slice = TimeSlice { ends: Instant::now(), length, ..TimeSlice::begin() };
-            assert!(slice.is_over());
-            assert_eq!(slice.is_over_by_far(), is_over_by_far);
-        }
     }
 
     #[test]

@@ -60,8 +60,6 @@ enum ProposalPace {
     AtOnce,
     /// Its writer has more before it waits.
     MoreFollows,
-    /// Many others are about to propose too, and share a sync with it.
-    InCompany,
 }
 
 /// Puts writes in order and proposes them.
@@ -264,9 +262,6 @@ impl Sequencer {
             match pace {
                 ProposalPace::AtOnce => self.replica.propose(*epoch, *timestamp, payload),
                 ProposalPace::MoreFollows => self.replica.enqueue(*epoch, *timestamp, payload),
-                ProposalPace::InCompany => {
-                    self.replica.propose(*epoch, *timestamp, payload.expecting_company())
-                }
             }
         };
         let submitted = submitted.map_err(BatchRefusal::from_lost)?;

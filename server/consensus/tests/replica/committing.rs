@@ -2,7 +2,7 @@
 
 use crate::bench::{Bench, block_on, wait_until};
 use parking_lot::Mutex;
-use quire_consensus::{Candidacy, Lost, LostCause, Payload, ReplicaOptions, Retention};
+use quire_consensus::{Candidacy, Lost, LostCause, ReplicaOptions, Retention};
 use quire_log::{LogStore, Timestamp};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -87,21 +87,6 @@ fn a_proposer_that_has_more_to_propose_never_commits_itself() {
     block_on(submitted.commit()).unwrap();
     assert_eq!(bench.replica.stats().inline_groups, 0);
     assert_eq!(bench.logged(), [b"a"]);
-}
-
-#[test]
-fn who_expects_company_is_committed_though_none_comes() {
-    let bench = Bench::new(ReplicaOptions::default());
-    let patient = |time| {
-        let payload = Payload::from(b"a".to_vec()).expecting_company();
-        bench.replica.propose(0, Timestamp(time), payload).unwrap().commit()
-    };
-    for times in [vec![2, 3, 4], vec![5], vec![6]] {
-        let tickets: Vec<_> = times.into_iter().map(patient).collect();
-        tickets.into_iter().for_each(|ticket| _ = block_on(ticket).unwrap());
-    }
-    assert_eq!(bench.replica.stats().inline_groups, 0);
-    assert_eq!(bench.logged().len(), 5);
 }
 
 #[test]

@@ -38,11 +38,6 @@ impl KeyClaims {
         self.claimants.is_empty()
     }
 
-    /// How many transactions have something.
-    pub(super) fn count(&self) -> usize {
-        self.claimants.len()
-    }
-
     pub(super) fn has(&self, id: TransactionId) -> bool {
         self.claimants.contains_key(&id)
     }
@@ -131,7 +126,7 @@ mod tests {
             (Some(first), Some(second))
         );
         assert_eq!(claims.in_collection(CollectionId(3)), Some(second));
-        assert!(claims.has(first) && claims.count() == 2);
+        assert!(claims.has(first));
         claims.release(first);
         assert!(!claims.has(first));
         assert_eq!((claims.row(collection, b"a"), claims.value(index, b"x")), (None, None));

@@ -324,11 +324,10 @@ impl WalkContext<'_> {
         self.after_showing(shows, hit, show)
     }
 
-    /// What an index names often is looked at once. Others were looked up with it, and would be again.
+    /// What an index names often is looked at once.
     fn offer_looked_up(&mut self, hit: Hit<'_>, show: &mut ShowHit<'_>) -> Result<Option<Stopped>> {
         let shows = self.part.has(hit) && self.is_new(hit.row_key)? && self.matches(hit.row.doc)?;
-        let stopped = if shows { offer(hit, show)? } else { None };
-        Ok(stopped.or_else(|| self.slice.is_over_by_far().then_some(Stopped::Yield)))
+        self.after_showing(shows, hit, show)
     }
 
     pub(super) fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {

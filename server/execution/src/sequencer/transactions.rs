@@ -15,11 +15,6 @@ use std::sync::Arc;
 /// The commit of a transaction that keeps more than this has the lock for some milliseconds and longer.
 const SHORT_BYTES_MAX: usize = 2 << 20;
 
-/// While so many others have written and not committed yet, a commit is soon followed by more. Their clients take
-/// turns with statements in between, so few commits would meet by themselves, and each sync costs the processor as
-/// much as the commits of several.
-const COMPANY_MIN: usize = 16;
-
 /// Why what a transaction wrote is not claimed.
 pub(crate) enum ClaimRefusal {
     /// A change of the catalogue is in the log; wait past this generation.
@@ -90,12 +85,9 @@ impl Sequencer {
             long_turn = (transaction.bytes() > SHORT_BYTES_MAX).then(|| self.long_turns.begin());
             let (live, now) = (self.documents.live(), self.clock.now_millis());
             let planned = state.control.commit(&live, transaction, now);
-            let pace = match state.control.count_claimants() >= COMPANY_MIN {
-                true => ProposalPace::InCompany,
-                false => ProposalPace::AtOnce,
-            };
             let proposed = planned.and_then(|mut entry| {
-                let submitted = self.propose(&mut state.control, &mut entry, None, pace)?;
+                let submitted =
+                    self.propose(&mut state.control, &mut entry, None, ProposalPace::AtOnce)?;
                 let place = BatchPlace::Submitted(submitted);
                 let rests_on = state.control.horizon();
                 Ok(Sequenced { verdicts: Vec::new(), place, rests_on, is_expensive: false })

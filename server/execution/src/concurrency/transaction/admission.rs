@@ -150,11 +150,6 @@ impl ConcurrencyControl {
         self.claims.in_collection(collection)
     }
 
-    /// How many have written and not committed yet.
-    pub fn count_claimants(&self) -> usize {
-        self.claims.count()
-    }
-
     /// Whether a transaction has written to a collection before.
     pub fn is_in(&self, id: TransactionId, collection: CollectionId) -> bool {
         self.claims.is_in(id, collection)
