@@ -55,7 +55,6 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("storage/engine/src/rocks/pages/changes.rs", 1, "the maximum of nothing"),
     ("storage/engine/src/rocks/pages/lookup.rs", 1, "filling the cache is optional"),
     ("storage/engine/src/rocks/pages/page.rs", 3, "pads a short key; a prefetch; an empty tail"),
-    ("storage/engine/src/rocks/value_cache.rs", 1, "the constructor sets the offset"),
     ("storage/geometry/src/plane/grid.rs", 2, "a shift by 64 bits gives zero"),
     ("storage/keys/src/ordered/number.rs", 1, "the range is checked just before"),
     ("storage/log/src/segments/acknowledged.rs", 1, "a stale note errs towards reporting a gap"),

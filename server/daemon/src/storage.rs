@@ -5,7 +5,6 @@ pub(crate) mod data_directory;
 pub(crate) mod data_store;
 pub(crate) mod discarded;
 pub(crate) mod failing_disk;
-pub(crate) mod failing_files;
 pub(crate) mod oplog_size;
 pub(crate) mod spill_files;
 pub(crate) mod stores;

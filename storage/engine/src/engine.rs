@@ -6,7 +6,6 @@
 use crate::{Batch, EngineResult};
 use std::cell::Cell;
 use std::ops::{Bound, ControlFlow};
-use std::path::Path;
 use std::sync::Arc;
 
 /// One of the few key spaces of a store, by its place in the list given when the store was opened.
@@ -155,10 +154,6 @@ pub trait Engine: Read {
     /// The value of `key` that would be found after a power cut now. An engine that cannot tell makes
     /// everything durable first.
     fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>>;
-
-    /// Writes a consistent copy of the whole store, what is not durable yet included, into the new
-    /// directory `path`, whose parent must exist.
-    fn checkpoint(&self, path: &Path) -> EngineResult<()>;
 
     /// About how many bytes the keys of `range` take on disk and in memory tables.
     fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64;

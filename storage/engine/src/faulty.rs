@@ -1,7 +1,7 @@
-//! An engine whose calls fail when told to.
+//! Fault injection: an engine wrapper whose calls fail on demand.
 //!
-//! Owns the plan of what fails and the count of calls; the work is done by the engine it wraps. A
-//! failing write may or may not have taken effect, as with a real disk: the test chooses which.
+//! A [`FaultSource`] decides which calls fail: a [`FaultPlan`] in unit tests and the simulator, a fail
+//! point in the server. As with a real disk, a failed write may or may not have taken effect.
 //! Crashes are not made here but by the wrapped [`crate::MemoryEngine`].
 
 use crate::{
@@ -9,7 +9,6 @@ use crate::{
     KeyRange, Read, Space,
 };
 use parking_lot::Mutex;
-use std::path::Path;
 use std::sync::Arc;
 
 /// The kinds of calls that are counted and can fail.
@@ -18,7 +17,6 @@ pub enum EngineCall {
     /// `get_with`, `get_many`, `scan`, `get_durable`, `compact` and `verify_checksums`, of snapshots too.
     Read,
     Write,
-    /// `flush` and `checkpoint`.
     Flush,
 }
 
@@ -51,15 +49,36 @@ impl EngineFault {
     }
 }
 
+/// Decides which calls of a [`Faulty`] engine fail.
+pub trait FaultSource: Send + Sync + 'static {
+    /// If false, snapshots are not wrapped and keep the inner engine's optimised scans.
+    const FAILS_READS: bool;
+
+    /// Called before each call of the engine. Returns the error and the effect of a call that must fail.
+    fn next_fault(&self, call: EngineCall) -> Option<(EngineError, FailedCallEffect)>;
+}
+
+/// Counts calls and fails those that were scheduled with [`Faulty::fail`].
 #[derive(Default)]
-struct Plan {
+pub struct FaultPlan(Mutex<PlanState>);
+
+impl FaultSource for FaultPlan {
+    const FAILS_READS: bool = true;
+
+    fn next_fault(&self, call: EngineCall) -> Option<(EngineError, FailedCallEffect)> {
+        self.0.lock().call(call).map(|fault| (fault.error, fault.effect))
+    }
+}
+
+#[derive(Default)]
+struct PlanState {
     faults: Vec<EngineFault>,
     reads: u64,
     writes: u64,
     flushes: u64,
 }
 
-impl Plan {
+impl PlanState {
     /// Counts a call and says whether it fails.
     fn call(&mut self, call: EngineCall) -> Option<EngineFault> {
         *self.count(call) += 1;
@@ -83,9 +102,9 @@ impl Plan {
 }
 
 /// An engine, or a snapshot of one, whose calls fail as planned.
-pub struct Faulty<T: ?Sized> {
+pub struct Faulty<T: ?Sized, S = FaultPlan> {
     inner: Arc<T>,
-    plan: Arc<Mutex<Plan>>,
+    source: Arc<S>,
 }
 
 /// The engine.
@@ -94,27 +113,34 @@ pub type FaultyEngine = Faulty<dyn Engine>;
 impl<T: ?Sized> Faulty<T> {
     /// Wraps an engine; nothing fails yet.
     pub fn new(inner: Arc<T>) -> Faulty<T> {
-        Faulty { inner, plan: Arc::default() }
+        Faulty { inner, source: Arc::default() }
     }
 
     /// Plans a failure.
     pub fn fail(&self, fault: EngineFault) {
-        self.plan.lock().faults.push(fault);
+        self.source.0.lock().faults.push(fault);
     }
 
     /// Forgets every planned failure.
     pub fn heal(&self) {
-        self.plan.lock().faults.clear();
+        self.source.0.lock().faults.clear();
     }
 
     /// How many calls of this kind there were, failed ones included.
     pub fn calls(&self, call: EngineCall) -> u64 {
-        *self.plan.lock().count(call)
+        *self.source.0.lock().count(call)
+    }
+}
+
+impl<T: ?Sized, S: FaultSource> Faulty<T, S> {
+    /// Wraps an engine whose faults come from `source`.
+    pub fn with_source(inner: Arc<T>, source: S) -> Faulty<T, S> {
+        Faulty { inner, source: Arc::new(source) }
     }
 
     fn read(&self) -> EngineResult<&T> {
-        match self.plan.lock().call(EngineCall::Read) {
-            Some(fault) => Err(fault.error),
+        match self.source.next_fault(EngineCall::Read) {
+            Some((error, _)) => Err(error),
             None => Ok(&self.inner),
         }
     }
@@ -126,19 +152,19 @@ impl<T: ?Sized> Faulty<T> {
         wanted: Durability,
         work: impl FnOnce(&T, Durability) -> EngineResult<()>,
     ) -> EngineResult<()> {
-        let Some(fault) = self.plan.lock().call(call) else {
+        let Some((error, effect)) = self.source.next_fault(call) else {
             return work(&self.inner, wanted);
         };
-        match fault.effect {
+        match effect {
             FailedCallEffect::Nothing => {}
             FailedCallEffect::Unsynced => work(&self.inner, Durability::Unsynced)?,
             FailedCallEffect::Complete => work(&self.inner, wanted)?,
         }
-        Err(fault.error)
+        Err(error)
     }
 }
 
-impl<T: Read + ?Sized> Read for Faulty<T> {
+impl<T: Read + ?Sized, S: FaultSource> Read for Faulty<T, S> {
     fn get_with(
         &self,
         space: Space,
@@ -168,9 +194,14 @@ impl<T: Read + ?Sized> Read for Faulty<T> {
     }
 }
 
-impl Engine for FaultyEngine {
+impl<S: FaultSource> Engine for Faulty<dyn Engine, S> {
     fn snapshot(&self) -> Arc<dyn Read> {
-        Arc::new(Faulty { inner: self.inner.snapshot(), plan: Arc::clone(&self.plan) })
+        let inner = self.inner.snapshot();
+        if S::FAILS_READS {
+            Arc::new(Faulty { inner, source: Arc::clone(&self.source) })
+        } else {
+            inner
+        }
     }
 
     fn write(&self, batch: &Batch, durability: Durability) -> EngineResult<()> {
@@ -188,13 +219,6 @@ impl Engine for FaultyEngine {
 
     fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {
         self.read()?.get_durable(space, key)
-    }
-
-    fn checkpoint(&self, path: &Path) -> EngineResult<()> {
-        self.change(EngineCall::Flush, Durability::Synced, |inner, durability| match durability {
-            Durability::Synced => inner.checkpoint(path),
-            Durability::Unsynced => Ok(()),
-        })
     }
 
     fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64 {

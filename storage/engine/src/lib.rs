@@ -21,7 +21,9 @@ pub use engine::{
     Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange, PassingVisitor, Read, Space,
 };
 pub use error::{EngineError, EngineResult};
-pub use faulty::{EngineCall, EngineFault, FailedCallEffect, Faulty, FaultyEngine};
+pub use faulty::{
+    EngineCall, EngineFault, FailedCallEffect, FaultPlan, FaultSource, Faulty, FaultyEngine,
+};
 pub use memory::MemoryEngine;
 pub use overlay::Overlay;
 #[cfg(feature = "rocks")]

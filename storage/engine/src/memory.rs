@@ -12,11 +12,7 @@ use crate::{
 use parking_lot::Mutex;
 use rpds::RedBlackTreeMapSync;
 use std::ops::Bound;
-use std::path::Path;
 use std::sync::Arc;
-
-/// The one file of a checkpoint directory.
-const CHECKPOINT_FILE: &str = "memory.checkpoint";
 
 /// Keys and values of one space. Copies share structure, which makes a snapshot free.
 type Keys = RedBlackTreeMapSync<Vec<u8>, Arc<[u8]>>;
@@ -76,21 +72,6 @@ impl MemoryEngine {
     pub fn after_crash_seeded(&self, seed: u64) -> MemoryEngine {
         let outcomes = self.unsynced_batches() as u64 + 1;
         self.after_crash((scramble(seed) % outcomes) as usize)
-    }
-
-    /// Opens the copy that [`Engine::checkpoint`] wrote.
-    pub fn open_checkpoint(path: &Path, spaces: usize) -> EngineResult<MemoryEngine> {
-        let file = path.join(CHECKPOINT_FILE);
-        let bytes = std::fs::read(&file)
-            .map_err(|error| EngineError::Io(format!("{}: {error}", file.display())))?;
-        let mut image = Image { spaces: vec![Keys::new_sync(); spaces] };
-        let mut rest = bytes.as_slice();
-        while !rest.is_empty() {
-            let entry = take_entry(&mut rest)
-                .ok_or_else(|| EngineError::Corruption(file.display().to_string()))?;
-            image.keys_mut(entry.0)?.insert_mut(entry.1.to_vec(), entry.2.into());
-        }
-        Ok(MemoryEngine::holding(image))
     }
 
     fn live(&self) -> Arc<Image> {
@@ -238,22 +219,6 @@ impl Engine for MemoryEngine {
         durable.get(space, key)
     }
 
-    fn checkpoint(&self, path: &Path) -> EngineResult<()> {
-        let mut bytes = Vec::new();
-        for (number, keys) in self.live().spaces.iter().enumerate() {
-            for (key, value) in keys.iter() {
-                bytes.push(number as u8);
-                for part in [key.as_slice(), value] {
-                    bytes.extend_from_slice(&(part.len() as u64).to_be_bytes());
-                    bytes.extend_from_slice(part);
-                }
-            }
-        }
-        std::fs::create_dir(path)
-            .and_then(|()| std::fs::write(path.join(CHECKPOINT_FILE), bytes))
-            .map_err(|error| EngineError::Io(format!("{}: {error}", path.display())))
-    }
-
     fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64 {
         let image = self.live();
         image.keys(space).map_or(0, |keys| bytes_of(in_range(keys, range)))
@@ -299,19 +264,6 @@ pub(crate) fn in_range<'a, V>(
 
 fn bytes_of<'a>(entries: impl Iterator<Item = (&'a Vec<u8>, &'a Arc<[u8]>)>) -> u64 {
     entries.map(|(key, value)| (key.len() + value.len()) as u64).sum()
-}
-
-fn take_entry<'a>(rest: &mut &'a [u8]) -> Option<(Space, &'a [u8], &'a [u8])> {
-    let (space, tail) = rest.split_first()?;
-    *rest = tail;
-    Some((Space(*space), take_part(rest)?, take_part(rest)?))
-}
-
-fn take_part<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (length, tail) = rest.split_first_chunk::<8>()?;
-    let (part, tail) = tail.split_at_checked(usize::try_from(u64::from_be_bytes(*length)).ok()?)?;
-    *rest = tail;
-    Some(part)
 }
 
 /// Spreads a seed over all bits, so that neighbouring seeds give unrelated outcomes (SplitMix64).
@@ -362,19 +314,5 @@ mod tests {
             (0..50).map(|seed| number(&engine.after_crash_seeded(seed))).collect();
         assert!((0..=3).all(|outcome| outcomes.contains(&outcome)));
         assert_eq!(number(&engine.after_crash_seeded(7)), outcomes[7]);
-    }
-
-    #[test]
-    fn a_damaged_checkpoint_is_refused() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("copy");
-        with_unsynced(1).checkpoint(&path).unwrap();
-        let file = path.join(CHECKPOINT_FILE);
-        let whole = std::fs::read(&file).unwrap();
-        for length in 1..whole.len() {
-            std::fs::write(&file, &whole[..length]).unwrap();
-            let opened = MemoryEngine::open_checkpoint(&path, 1);
-            assert!(matches!(opened, Err(EngineError::Corruption(_))), "cut at {length}");
-        }
     }
 }

@@ -19,7 +19,8 @@ pub use entry::{Entry, EntryKind, HardState, LogIndex, Term, Timestamp};
 pub use gap::Gap;
 pub use machine::{AppliedPosition, Completeness, Fatal, FatalKind, SnapshotExport, StateMachine};
 pub use segments::{
-    DiskFiles, FileDamage, FileEffect, FileFault, MemorySegments, SEGMENT_BYTES, SegmentFile,
-    SegmentFiles, SegmentLog, VOLATILE_SEGMENT_BYTES, VolatileFiles,
+    DiskFiles, FileDamage, FileEffect, FileFault, FileInterceptor, InterceptedFiles,
+    MemorySegments, SEGMENT_BYTES, SegmentFile, SegmentFiles, SegmentLog, VOLATILE_SEGMENT_BYTES,
+    VolatileFiles,
 };
 pub use store::{LogError, LogStats, LogStore};

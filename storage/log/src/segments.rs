@@ -33,6 +33,7 @@ mod acknowledged;
 mod contents;
 mod files;
 mod format;
+mod intercepted;
 mod memory;
 mod opened;
 mod preparing;
@@ -43,6 +44,7 @@ mod state;
 mod volatile;
 
 pub use files::{DiskFiles, SegmentFile, SegmentFiles};
+pub use intercepted::{FileInterceptor, InterceptedFiles};
 pub use memory::{FileDamage, FileEffect, FileFault, MemorySegments};
 pub use volatile::{VOLATILE_SEGMENT_BYTES, VolatileFiles};
 

@@ -1,120 +1,77 @@
-//! A store whose disk is slow or fails on demand, for tests of whole servers.
+//! The `quireDisk` fail point: delays or fails writes to the data store and to the log.
 //!
-//! Stands in front of an engine only where test commands are enabled. The fail point `quireDisk` says
-//! which writes are struck; what it fails has no effect, and reads go on.
+//! The wrappers are installed only when test commands are enabled. A failed write has no effect, and
+//! reads are never affected. Neither is the preallocation of log segments.
 
-use quire_engine::{
-    Batch, Direction, Durability, Engine, EngineError, EngineResult, EngineStats, EntryVisitor,
-    KeyRange, Read, Space,
-};
+use quire_engine::{Engine, EngineCall, EngineError, FailedCallEffect, FaultSource, Faulty};
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
-use std::path::Path;
+use quire_log::{FileInterceptor, InterceptedFiles, SegmentFile, SegmentFiles};
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-/// Wraps the data's store. (The log's files are struck by `failing_files`.)
-pub(crate) struct FailingDisk {
-    engine: Arc<dyn Engine>,
-    points: Arc<FailPoints>,
-}
+pub(crate) struct FailingDisk(Arc<FailPoints>);
 
 impl FailingDisk {
-    /// In front of the store, where there are fail points.
-    pub(crate) fn before(
+    /// Wraps the data store if fail points are enabled.
+    pub(crate) fn wrap_engine(
         engine: Arc<dyn Engine>,
         points: Option<&Arc<FailPoints>>,
     ) -> Arc<dyn Engine> {
         match points {
-            Some(points) => Arc::new(FailingDisk { engine, points: points.clone() }),
+            Some(points) => Arc::new(Faulty::with_source(engine, FailingDisk(points.clone()))),
             None => engine,
         }
     }
 
-    /// Lets a write pass, sooner or later, or not.
-    fn pass(&self) -> EngineResult<()> {
-        let struck = self.points.quire_disk.enter_if(|disk| disk.strikes(DiskTarget::Data));
-        match struck.map(|disk| disk.fault) {
+    /// Wraps the log's files if fail points are enabled.
+    pub(crate) fn wrap_files(
+        files: Arc<dyn SegmentFiles>,
+        points: Option<&Arc<FailPoints>>,
+    ) -> Arc<dyn SegmentFiles> {
+        match points {
+            Some(points) => {
+                Arc::new(InterceptedFiles::new(files, Arc::new(FailingDisk(points.clone()))))
+            }
+            None => files,
+        }
+    }
+
+    /// Evaluates the fail point. A delay blocks the writing thread, as a slow disk would.
+    fn before_write(&self, target: DiskTarget) -> io::Result<()> {
+        match self.0.quire_disk.enter_if(|disk| disk.strikes(target)).map(|disk| disk.fault) {
             None => Ok(()),
             Some(DiskFault::Delay(delay)) => {
-                // As a disk does it: whoever writes waits.
                 std::thread::sleep(delay);
                 Ok(())
             }
-            Some(DiskFault::Fail) => Err(EngineError::Io("a test lets the disk fail".to_owned())),
+            Some(DiskFault::Fail) => Err(io::Error::other("a test lets the disk fail")),
             Some(DiskFault::Full) => {
-                Err(EngineError::NoSpace("a test lets the disk be full".to_owned()))
+                Err(io::Error::new(ErrorKind::StorageFull, "a test lets the disk be full"))
             }
         }
     }
 }
 
-impl Read for FailingDisk {
-    fn get_with(
-        &self,
-        space: Space,
-        key: &[u8],
-        visit: &mut dyn FnMut(&[u8]),
-    ) -> EngineResult<bool> {
-        self.engine.get_with(space, key, visit)
-    }
+impl FaultSource for FailingDisk {
+    const FAILS_READS: bool = false;
 
-    fn get_many(
-        &self,
-        space: Space,
-        keys: &[&[u8]],
-        visit: &mut dyn FnMut(usize, Option<&[u8]>),
-    ) -> EngineResult<()> {
-        self.engine.get_many(space, keys, visit)
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        range: KeyRange<'_>,
-        direction: Direction,
-        visit: &mut EntryVisitor<'_>,
-    ) -> EngineResult<()> {
-        self.engine.scan(space, range, direction, visit)
+    fn next_fault(&self, call: EngineCall) -> Option<(EngineError, FailedCallEffect)> {
+        if call == EngineCall::Read {
+            return None;
+        }
+        let error = self.before_write(DiskTarget::Data).err()?;
+        let error = match error.kind() {
+            ErrorKind::StorageFull => EngineError::NoSpace(error.to_string()),
+            _ => EngineError::Io(error.to_string()),
+        };
+        Some((error, FailedCallEffect::Nothing))
     }
 }
 
-impl Engine for FailingDisk {
-    fn snapshot(&self) -> Arc<dyn Read> {
-        self.engine.snapshot()
-    }
-
-    fn write(&self, batch: &Batch, durability: Durability) -> EngineResult<()> {
-        self.pass()?;
-        self.engine.write(batch, durability)
-    }
-
-    fn flush(&self) -> EngineResult<()> {
-        self.pass()?;
-        self.engine.flush()
-    }
-
-    fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {
-        self.engine.get_durable(space, key)
-    }
-
-    fn checkpoint(&self, path: &Path) -> EngineResult<()> {
-        self.pass()?;
-        self.engine.checkpoint(path)
-    }
-
-    fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64 {
-        self.engine.approximate_bytes(space, range)
-    }
-
-    fn compact(&self, space: Space, range: KeyRange<'_>) -> EngineResult<()> {
-        self.engine.compact(space, range)
-    }
-
-    fn verify_checksums(&self) -> EngineResult<()> {
-        self.engine.verify_checksums()
-    }
-
-    fn stats(&self) -> EngineStats {
-        self.engine.stats()
+impl FileInterceptor for FailingDisk {
+    fn write_at(&self, file: &Arc<dyn SegmentFile>, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.before_write(DiskTarget::Log)?;
+        file.write_at(offset, bytes)
     }
 }
 
@@ -124,6 +81,8 @@ mod tests {
     use quire_bson::{DocBuf, doc};
     use quire_engine::{Batch, Durability, Engine, EngineError, MemoryEngine, Space};
     use quire_failpoints::{FailPointMode, FailPoints};
+    use quire_log::{DiskFiles, Entry, EntryKind, LogError, LogIndex, LogStore, SegmentLog};
+    use quire_log::{Term, Timestamp};
     use std::sync::Arc;
 
     const SPACE: Space = Space(0);
@@ -138,7 +97,7 @@ mod tests {
     fn a_full_disk_takes_nothing_and_shows_what_it_had_until_it_is_not_full() {
         let points = Arc::new(FailPoints::default());
         let memory: Arc<dyn Engine> = Arc::new(MemoryEngine::new(1));
-        let data = FailingDisk::before(memory.clone(), Some(&points));
+        let data = FailingDisk::wrap_engine(memory.clone(), Some(&points));
         put(data.as_ref(), 1).expect("no fault yet");
         let full = DocBuf::from(&doc! { "target": "data", "action": "full" });
         let point = points.find("quireDisk").expect("the point");
@@ -151,5 +110,37 @@ mod tests {
         point.configure(FailPointMode::AlwaysOn, of_the_log.as_raw()).expect("a fault");
         put(data.as_ref(), 4).expect("the other disk");
         assert_eq!(memory.get(SPACE, b"key").expect("readable"), Some(vec![4]));
+    }
+
+    fn entry(index: u64) -> Entry {
+        Entry {
+            index: LogIndex(index),
+            term: Term(1),
+            timestamp: Timestamp(index),
+            kind: EntryKind::Effects,
+            payload: vec![1; 100].into(),
+        }
+    }
+
+    #[test]
+    fn a_log_on_a_full_disk_takes_nothing_and_shows_what_it_had_until_it_is_not_full() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let points = Arc::new(FailPoints::default());
+        let files = DiskFiles::open(&directory.path().join("log")).expect("files");
+        let files = FailingDisk::wrap_files(Arc::new(files), Some(&points));
+        let log = SegmentLog::open(files, 64 << 10).expect("a log");
+        log.append(&[entry(1)], None).expect("no fault yet");
+        let full = DocBuf::from(&doc! { "target": "log", "action": "full" });
+        let point = points.find("quireDisk").expect("the point");
+        point.configure(FailPointMode::Times(2), full.as_raw()).expect("a fault");
+        assert!(matches!(log.append(&[entry(2)], None), Err(LogError::NoSpace(_))));
+        assert!(matches!(log.reopen(LogIndex(1)), Err(LogError::NoSpace(_))));
+        assert_eq!(log.read(1..=9, usize::MAX).expect("readable"), [entry(1)]);
+        log.reopen(LogIndex(1)).expect("there is space again");
+        log.append(&[entry(2)], None).expect("there is space again");
+        let of_data = DocBuf::from(&doc! { "target": "data", "action": "full" });
+        point.configure(FailPointMode::AlwaysOn, of_data.as_raw()).expect("a fault");
+        log.append(&[entry(3)], None).expect("the other disk");
+        assert_eq!(log.last_index(), LogIndex(3));
     }
 }

@@ -8,7 +8,6 @@ use crate::process::random;
 use crate::storage::data_directory::DataDirectory;
 use crate::storage::data_store;
 use crate::storage::failing_disk::FailingDisk;
-use crate::storage::failing_files::FailingFiles;
 use quire_config::exit::{NEED_DOWNGRADE, UNCAUGHT};
 use quire_config::{Storage, StorageEngine};
 use quire_consensus::{RecoveryError, Replica, Start};
@@ -49,7 +48,7 @@ impl Stores {
         let path = directory.as_ref().map(DataDirectory::path);
         let data = data_store::open(path, storage.cache_bytes)
             .map_err(|error| refused(UNCAUGHT, &error.to_string()))?;
-        let data = FailingDisk::before(data, points);
+        let data = FailingDisk::wrap_engine(data, points);
         let log = open_log(path, belonging, points)?;
         let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);
         let applied = Arc::new(Signal::default());
@@ -98,7 +97,7 @@ fn open_log(
         }
         None => (Arc::new(VolatileFiles::default()), VOLATILE_SEGMENT_BYTES),
     };
-    let files = FailingFiles::before(files, points);
+    let files = FailingDisk::wrap_files(files, points);
     let opened = match belonging {
         Start::Alone => SegmentLog::open(files, segment_bytes).map(|log| (log, None)),
         Start::InSet => SegmentLog::open_among_others(&files, segment_bytes),

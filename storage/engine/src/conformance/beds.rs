@@ -2,7 +2,6 @@
 
 use super::{Bed, SPACE_NAMES};
 use crate::{Engine, MemoryEngine};
-use std::path::Path;
 use std::sync::Arc;
 
 /// The in-memory engine. Its closing in order is a flush, since nothing of it outlives the process.
@@ -34,10 +33,6 @@ impl Bed for MemoryBed {
     fn crash(&mut self, _engine: Arc<dyn Engine>, seed: u64) -> Option<Arc<dyn Engine>> {
         Some(self.become_engine(self.current.after_crash_seeded(seed)))
     }
-
-    fn open_copy(&mut self, path: &Path) -> Arc<dyn Engine> {
-        Arc::new(MemoryEngine::open_checkpoint(path, SPACE_NAMES.len()).unwrap())
-    }
 }
 
 /// The failing engine with no failure planned.
@@ -67,17 +62,13 @@ impl Bed for FaultyBed {
     fn crash(&mut self, engine: Arc<dyn Engine>, seed: u64) -> Option<Arc<dyn Engine>> {
         self.memory.crash(engine, seed).map(faulty)
     }
-
-    fn open_copy(&mut self, path: &Path) -> Arc<dyn Engine> {
-        faulty(self.memory.open_copy(path))
-    }
 }
 
 #[cfg(feature = "rocks")]
 pub(super) mod rocks {
     use super::{Bed, Engine, SPACE_NAMES};
     use crate::{MemoryFileSystem, RocksEngine, RocksOptions};
-    use std::path::{Path, PathBuf};
+    use std::path::PathBuf;
     use std::sync::Arc;
     use tempfile::TempDir;
 
@@ -102,10 +93,6 @@ pub(super) mod rocks {
             (options.looked_up, options.rewritten) = (&["first", "second"], &["second", "third"]);
             // Small enough for a few short entries.
             Disk::with(RocksOptions { page_bytes: 64, ..options })
-        }
-
-        pub(in super::super) fn log() -> Disk {
-            Disk::with(RocksOptions::log("", SPACE_NAMES))
         }
 
         fn with(options: RocksOptions) -> Disk {
@@ -136,10 +123,6 @@ pub(super) mod rocks {
             drop(engine);
             Some(open(&self.options))
         }
-
-        fn open_copy(&mut self, path: &Path) -> Arc<dyn Engine> {
-            open(&RocksOptions { path: path.into(), ..self.options.clone() })
-        }
     }
 
     /// RocksDB in memory: closed and opened again within one process, but never cut off.
@@ -166,10 +149,6 @@ pub(super) mod rocks {
 
         fn crash(&mut self, _engine: Arc<dyn Engine>, _seed: u64) -> Option<Arc<dyn Engine>> {
             None
-        }
-
-        fn open_copy(&mut self, path: &Path) -> Arc<dyn Engine> {
-            self.disk.open_copy(path)
         }
     }
 }

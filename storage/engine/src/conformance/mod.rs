@@ -12,7 +12,6 @@ mod whole_store;
 
 use crate::{Batch, Direction, Durability, Engine, KeyRange, Read, Space};
 use std::ops::ControlFlow;
-use std::path::Path;
 use std::sync::Arc;
 
 const SPACE_NAMES: &[&str] = &["first", "second", "third"];
@@ -31,9 +30,6 @@ trait Bed {
 
     /// Opens what a power cut now would leave; nothing when the store does not outlive its process.
     fn crash(&mut self, engine: Arc<dyn Engine>, seed: u64) -> Option<Arc<dyn Engine>>;
-
-    /// Opens a checkpoint.
-    fn open_copy(&mut self, path: &Path) -> Arc<dyn Engine>;
 }
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
@@ -66,8 +62,6 @@ macro_rules! promises {
         promises!(@engine faulty, beds::FaultyBed::new(), $($module: $($promise),+;)+);
         #[cfg(feature = "rocks")]
         promises!(@engine rocks_data, beds::rocks::Disk::data(), $($module: $($promise),+;)+);
-        #[cfg(feature = "rocks")]
-        promises!(@engine rocks_log, beds::rocks::Disk::log(), $($module: $($promise),+;)+);
         #[cfg(feature = "rocks")]
         promises!(@engine rocks_in_memory, beds::rocks::InMemory::new(), $($module: $($promise),+;)+);
     };
@@ -111,8 +105,6 @@ promises! {
         a_space_can_be_emptied_and_filled_anew,
         a_store_works_on_after_a_crash;
     whole_store:
-        a_checkpoint_is_a_store_of_its_own,
-        a_checkpoint_never_overwrites,
         sizes_follow_the_data,
         a_sound_store_passes_verification,
         compacting_changes_nothing_that_is_read,

@@ -3,39 +3,6 @@
 use super::{Bed, Durability, FIRST, SECOND, everything, put};
 use crate::{Batch, KeyRange};
 
-pub(super) fn a_checkpoint_is_a_store_of_its_own(bed: &mut impl Bed) {
-    let engine = bed.open();
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("copy");
-    for key in 0..100_u8 {
-        put(&*engine, FIRST, &[key], &[key; 50], Durability::Unsynced);
-    }
-    engine.flush().unwrap();
-    put(&*engine, SECOND, b"", b"not flushed", Durability::Unsynced);
-    let before = everything(&*engine);
-    engine.checkpoint(&path).unwrap();
-
-    let mut batch = Batch::new();
-    batch.delete_range(FIRST, &[], &[200]);
-    engine.write(&batch, Durability::Synced).unwrap();
-    let copy = bed.open_copy(&path);
-    assert_eq!(everything(&*copy), before);
-    put(&*copy, FIRST, b"mine", b"", Durability::Synced);
-    assert_eq!(engine.get(FIRST, b"mine").unwrap(), None);
-}
-
-pub(super) fn a_checkpoint_never_overwrites(bed: &mut impl Bed) {
-    let engine = bed.open();
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("copy");
-    put(&*engine, FIRST, b"key", b"first", Durability::Unsynced);
-    engine.checkpoint(&path).unwrap();
-    put(&*engine, FIRST, b"key", b"second", Durability::Unsynced);
-    assert!(engine.checkpoint(&path).is_err());
-    let copy = bed.open_copy(&path);
-    assert_eq!(copy.get(FIRST, b"key").unwrap(), Some(b"first".to_vec()));
-}
-
 pub(super) fn sizes_follow_the_data(bed: &mut impl Bed) {
     let engine = bed.open();
     let first_half = KeyRange::between(&[0], &[100]);

@@ -1,15 +1,13 @@
-//! What is done to the store as a whole: copies, sizes, verification, statistics.
+//! What is done to the store as a whole: sizes, verification, statistics.
 
 use super::failure::explain;
 use super::{Store, families, tuning};
 use crate::{EngineResult, EngineStats, KeyRange, Space};
-use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BottommostLevelCompaction, Cache, ColumnFamily, CompactOptions, DB, Range, ReadOptions,
     properties::{self, PropName},
 };
 use std::ops::{Bound, ControlFlow};
-use std::path::Path;
 
 /// Stands for the end of a space where RocksDB wants a key; our keys begin with a prefix below it.
 const END_OF_SPACE: &[u8] = &[0xff; 32];
@@ -20,15 +18,6 @@ const INSPECTION_CACHE_BYTES: usize = 8 << 20;
 const INSPECTION_READAHEAD_BYTES: usize = 2 << 20;
 
 impl Store {
-    pub(super) fn checkpoint(&self, path: &Path) -> EngineResult<()> {
-        let _alone = self.maintenance.lock();
-        // What no log holds must be in files before they are linked.
-        self.flush()?;
-        Checkpoint::new(&self.db)
-            .and_then(|checkpoint| checkpoint.create_checkpoint(path))
-            .map_err(explain)
-    }
-
     pub(super) fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64 {
         let Ok(family) = self.family(space) else { return 0 };
         if range.is_empty() {
@@ -131,7 +120,7 @@ impl Store {
             name: if self.options.memory_files.is_some() { "rocksdb in memory" } else { "rocksdb" },
             disk_bytes: sum(properties::LIVE_SST_FILES_SIZE),
             memtable_bytes: sum(properties::CUR_SIZE_ALL_MEM_TABLES),
-            cache_bytes: (self.cache.get_usage() + self.pages.bytes() + self.values.bytes()) as u64,
+            cache_bytes: (self.cache.get_usage() + self.pages.bytes()) as u64,
             cache_capacity_bytes: self.options.cache_capacity() as u64,
             pending_compaction_bytes: sum(properties::ESTIMATE_PENDING_COMPACTION_BYTES),
             running_compactions: whole(properties::NUM_RUNNING_COMPACTIONS),

@@ -24,14 +24,10 @@ pub struct RocksOptions {
     /// from one version to the next, never taken away.
     pub spaces: &'static [&'static str],
     /// Those of them in which single keys are looked up all the time, most of which are not there or
-    /// rest on disk: their memory tables have a filter in front, and values that are updated are cached.
+    /// rest on disk: their memory tables have a filter in front.
     pub looked_up: &'static [&'static str],
     /// Those in which few keys are written again and again: their memory tables remember where each one is.
     pub rewritten: &'static [&'static str],
-    /// Whether batches go through RocksDB's own log; see [`super`] for what follows from it.
-    pub wal: bool,
-    /// Whether the values are worth a slower compression where they rest for long.
-    pub pack_old_data: bool,
     /// Memory for blocks read from disk, for what is not on disk yet, and for what comes with them.
     pub cache_bytes: usize,
     /// How much of that memory may hold what is not on disk yet, of all spaces together.
@@ -53,8 +49,6 @@ impl RocksOptions {
             spaces,
             looked_up: &[],
             rewritten: &[],
-            wal: false,
-            pack_old_data: true,
             cache_bytes: 256 << 20,
             memtable_bytes: MEMTABLES_LEAST,
             page_bytes: PAGE_BYTES,
@@ -74,19 +68,6 @@ impl RocksOptions {
     /// round blocks up, and compactions have buffers.
     pub(super) fn cache_capacity(&self) -> usize {
         self.cache_bytes - self.cache_bytes / 8
-    }
-
-    /// A store that keeps a log of its own: few keys, written once in order, synced often.
-    pub fn log(path: impl Into<PathBuf>, spaces: &'static [&'static str]) -> RocksOptions {
-        RocksOptions {
-            wal: true,
-            pack_old_data: false,
-            cache_bytes: 16 << 20,
-            memtable_bytes: 32 << 20,
-            page_bytes: 0,
-            open_files_max: 200,
-            ..RocksOptions::data(path, spaces)
-        }
     }
 }
 

@@ -35,7 +35,6 @@ mod walk;
 pub(super) use lookup::PageLookup;
 pub(super) use page::PageAnswer;
 
-use super::memory_shares::MemoryShares;
 use crate::{Batch, KeyRange, Space};
 use area::PageArea;
 use area_set::{AREAS, AreaSet, SPACES_MOST, area_of};
@@ -76,13 +75,18 @@ pub(super) struct PagedWrite {
 }
 
 impl PageCache {
-    /// For a store with so many spaces.
-    pub(super) fn new(page_bytes: usize, spaces: usize, memory: Arc<MemoryShares>) -> PageCache {
+    /// Pages and the block cache `blocks` share `total` bytes.
+    pub(super) fn new(
+        page_bytes: usize,
+        spaces: usize,
+        blocks: rocksdb::Cache,
+        total: usize,
+    ) -> PageCache {
         let spaces = if page_bytes == 0 { 0 } else { spaces.min(SPACES_MOST) };
         PageCache {
             page_bytes,
             areas: (0..spaces * AREAS).map(PageArea::numbered).collect(),
-            room: PageRoom::new(memory),
+            room: PageRoom::new(blocks, total),
             queue: Mutex::default(),
             without_room: AtomicUsize::new(0),
             writes: AtomicU64::new(0),

@@ -1,8 +1,8 @@
 //! Reading the live store and snapshots of it.
 //!
 //! Both go through the same three functions; they differ in the read options, and readers of snapshots may
-//! find what they look for in [`super::pages`]. A single key may be in [`super::value_cache`]. Values are shown to
-//! the caller where they are kept, in a block, memory table, page or that cache.
+//! find what they look for in [`super::pages`]. Values are shown to the caller where they are kept, in a
+//! block, memory table or page.
 
 use super::failure::explain;
 use super::pages::{PageAnswer, PageLookup};
@@ -84,22 +84,16 @@ impl Snapshot {
 }
 
 impl Store {
-    /// `as_of` is the sequence number that `reads` see, or the latest one.
     fn get_with(
         &self,
-        (reads, as_of): (&ReadOptions, u64),
+        reads: &ReadOptions,
         space: Space,
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        if let Some(cached) = self.values.get(space, key, as_of) {
-            visit(cached.value());
-        } else {
-            let stored = self.db.get_pinned_cf_opt(self.family(space)?, key, reads);
-            let Some(value) = stored.map_err(explain)? else { return Ok(false) };
-            visit(&value);
-        }
-        self.values.note_found(space, key);
+        let stored = self.db.get_pinned_cf_opt(self.family(space)?, key, reads);
+        let Some(value) = stored.map_err(explain)? else { return Ok(false) };
+        visit(&value);
         Ok(true)
     }
 
@@ -204,8 +198,7 @@ impl Read for RocksEngine {
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        let latest = self.store.db.latest_sequence_number();
-        self.store.get_with((&self.store.live_reads, latest), space, key, visit)
+        self.store.get_with(&self.store.live_reads, space, key, visit)
     }
 
     fn get_many(
@@ -256,8 +249,7 @@ impl Read for Snapshot {
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        let Moment { snapshot, reads } = self.borrow_dependent();
-        self.borrow_owner().get_with((reads, snapshot.sequence_number()), space, key, visit)
+        self.borrow_owner().get_with(&self.borrow_dependent().reads, space, key, visit)
     }
 
     fn get_many(

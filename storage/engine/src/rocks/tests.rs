@@ -1,4 +1,4 @@
-//! What is particular to RocksDB: its two ways of being durable, its files, its errors.
+//! What is particular to RocksDB: durability, its files, its errors.
 
 use super::*;
 use crate::Direction;

@@ -5,8 +5,7 @@
 
 use super::RocksOptions;
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, InfoLogger, LogLevel, Options,
-    WriteBufferManager,
+    BlockBasedOptions, Cache, DBCompressionType, InfoLogger, LogLevel, Options, WriteBufferManager,
 };
 
 /// Larger blocks scan faster (+16 % against 8 KiB) and barely slow point reads.
@@ -49,8 +48,6 @@ const MANIFEST_BYTES_MAX: usize = 16 << 20;
 /// Writes of background jobs are handed to the disk in pieces, so that one large sync at the end
 /// does not hold up the log's small ones.
 const BYTES_PER_SYNC: u64 = 1 << 20;
-/// Finished log files kept for reuse: overwriting allocated space syncs half again as fast.
-const RECYCLED_LOGS: usize = 4;
 
 /// The options of the whole instance.
 pub(super) fn database(options: &RocksOptions, cache: &Cache) -> Options {
@@ -72,14 +69,7 @@ pub(super) fn database(options: &RocksOptions, cache: &Cache) -> Options {
     database.set_log_level(LogLevel::Info);
     // Readers leave the deletion of files to the background.
     database.set_avoid_unnecessary_blocking_io(true);
-    if options.wal {
-        // A torn last record is dropped, and with it whatever follows: a prefix remains.
-        database.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-        database.set_recycle_log_file_num(RECYCLED_LOGS);
-        database.set_max_total_wal_size(2 * options.memtable_bytes as u64);
-    } else {
-        database.set_atomic_flush(true);
-    }
+    database.set_atomic_flush(true);
     database
 }
 
@@ -139,11 +129,8 @@ pub(super) fn space(
 
     let mut space = Options::default();
     space.set_block_based_table_factory(&blocks);
-    if !options.wal {
-        let named =
-            format!("{KEEP_WHAT_IS_WRITTEN};{REST_BEFORE_PACKING};{DELETED_RANGES_IN_MEMORY}");
-        space = space.get_options_from_string(named)?;
-    }
+    let named = format!("{KEEP_WHAT_IS_WRITTEN};{REST_BEFORE_PACKING};{DELETED_RANGES_IN_MEMORY}");
+    space = space.get_options_from_string(named)?;
     if options.rewritten.contains(&name) {
         space = space.get_options_from_string(REMEMBER_PLACES_OF_KEYS)?;
     }
@@ -156,12 +143,8 @@ pub(super) fn space(
         space.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_PART);
     }
     space.set_level_compaction_dynamic_level_bytes(true);
-    // What a log holds is removed long before it would repay being packed.
-    let packing = if options.wal { DBCompressionType::None } else { DBCompressionType::Lz4 };
-    space.set_compression_type(packing);
-    if options.pack_old_data {
-        // Nine tenths of the data rest in the last level: 55 bytes a document instead of 87.
-        space.set_bottommost_compression_type(DBCompressionType::Zstd);
-    }
+    space.set_compression_type(DBCompressionType::Lz4);
+    // Nine tenths of the data rest in the last level: 55 bytes a document instead of 87.
+    space.set_bottommost_compression_type(DBCompressionType::Zstd);
     Ok(space)
 }

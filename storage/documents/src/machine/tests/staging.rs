@@ -15,7 +15,6 @@ use quire_engine::{
 };
 use quire_keys::KeySpace;
 use quire_log::{Bytes, Entry, EntryKind, StateMachine, Timestamp};
-use std::path::Path;
 use std::sync::Arc;
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
@@ -254,10 +253,6 @@ impl Engine for ReadMeanwhile {
 
     fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {
         self.inner.get_durable(space, key)
-    }
-
-    fn checkpoint(&self, path: &Path) -> EngineResult<()> {
-        self.inner.checkpoint(path)
     }
 
     fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64 {

@@ -1,6 +1,7 @@
 //! How much memory pages take, and that the cache of blocks has so much less.
 
-use crate::rocks::memory_shares::{Borrower, MemoryShares};
+use parking_lot::Mutex;
+use rocksdb::Cache;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -8,8 +9,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 const PART_MOST: usize = 4;
 const PART_ALWAYS: usize = 16;
 
+/// The block cache is resized in steps of this fraction of the total, not for every page.
+const STEP_PART: usize = 64;
+
 pub(super) struct PageRoom {
-    memory: Arc<MemoryShares>,
+    blocks: Cache,
+    /// The combined limit of the block cache and the pages.
+    total: usize,
+    /// The capacity that the block cache has given up for pages.
+    lent: Mutex<usize>,
     taken: Arc<AtomicUsize>,
 }
 
@@ -26,8 +34,8 @@ impl Drop for PageCharge {
 }
 
 impl PageRoom {
-    pub(super) fn new(memory: Arc<MemoryShares>) -> PageRoom {
-        PageRoom { memory, taken: Arc::default() }
+    pub(super) fn new(blocks: Cache, total: usize) -> PageRoom {
+        PageRoom { blocks, total, lent: Mutex::new(0), taken: Arc::default() }
     }
 
     pub(super) fn taken(&self) -> usize {
@@ -36,7 +44,10 @@ impl PageRoom {
 
     /// What pages may take now.
     pub(super) fn most(&self) -> usize {
-        self.memory.total() / if self.memory.blocks_are_full() { PART_ALWAYS } else { PART_MOST }
+        let for_blocks = self.total - *self.lent.lock();
+        // The block cache starts to evict slightly below its capacity.
+        let blocks_are_full = self.blocks.get_usage() >= for_blocks - for_blocks / 16;
+        self.total / if blocks_are_full { PART_ALWAYS } else { PART_MOST }
     }
 
     pub(super) fn charge(&self, bytes: usize) -> PageCharge {
@@ -46,6 +57,12 @@ impl PageRoom {
 
     /// To be called when there are more pages or fewer: the cache of blocks gets what they leave.
     pub(super) fn share(&self) {
-        self.memory.lend(Borrower::Pages, self.taken());
+        let mut lent = self.lent.lock();
+        let step = (self.total / STEP_PART).max(1);
+        let needed = self.taken().next_multiple_of(step).min(self.total);
+        if *lent != needed {
+            *lent = needed;
+            self.blocks.clone().set_capacity(self.total - needed);
+        }
     }
 }

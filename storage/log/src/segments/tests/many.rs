@@ -22,8 +22,8 @@ fn long(count: u64) -> (Arc<MemorySegments>, Arc<WatchedFiles>, SegmentLog) {
         log.append(&[entry], Some(hard_state(1, 0))).unwrap();
     }
     drop(log);
-    let watched = WatchedFiles::over(&files);
-    let log = SegmentLog::open(Arc::clone(&watched) as _, SMALL).unwrap();
+    let watched = Arc::new(WatchedFiles::default());
+    let log = SegmentLog::open(watched.over(&files), SMALL).unwrap();
     // Until the next file is prepared.
     while watched.open_now() < ALWAYS_OPEN {
         std::thread::yield_now();
@@ -161,8 +161,8 @@ fn the_place_of_a_time_is_found_in_one_segment() {
         log.append(&[entry(index, 1, 1_500)], None).unwrap();
     }
     drop(log);
-    let watched = WatchedFiles::over(&files);
-    let log = SegmentLog::open(Arc::clone(&watched) as _, SMALL).unwrap();
+    let watched = Arc::new(WatchedFiles::default());
+    let log = SegmentLog::open(watched.over(&files), SMALL).unwrap();
     watched.take_counts();
     for index in [3, 100, 104, 110] {
         assert_eq!(log.first_since(Timestamp::new(index, 0)).unwrap().0, u64::from(index));

@@ -1,7 +1,7 @@
 //! Files that tell what is done with them, and of which only so many can be open.
 
 use super::MemorySegments;
-use crate::{SegmentFile, SegmentFiles};
+use crate::{FileInterceptor, InterceptedFiles, SegmentFile, SegmentFiles};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
@@ -11,8 +11,7 @@ type Hook = Box<dyn FnOnce(u64) + Send>;
 
 #[derive(Default)]
 pub(super) struct WatchedFiles {
-    pub(super) files: Arc<MemorySegments>,
-    counts: Arc<Counts>,
+    counts: Counts,
     /// Called before the next file is opened.
     before_open: Mutex<Option<Hook>>,
 }
@@ -27,8 +26,8 @@ struct Counts {
 }
 
 impl WatchedFiles {
-    pub(super) fn over(files: &Arc<MemorySegments>) -> Arc<WatchedFiles> {
-        Arc::new(WatchedFiles { files: Arc::clone(files), ..WatchedFiles::default() })
+    pub(super) fn over(self: &Arc<Self>, files: &Arc<MemorySegments>) -> Arc<dyn SegmentFiles> {
+        Arc::new(InterceptedFiles::new(files.clone(), Arc::clone(self)))
     }
 
     /// Files that are open now.
@@ -49,90 +48,36 @@ impl WatchedFiles {
     pub(super) fn before_open(&self, hook: impl FnOnce(u64) + Send + 'static) {
         *self.before_open.lock() = Some(Box::new(hook));
     }
+}
 
-    fn hold(
+impl FileInterceptor for WatchedFiles {
+    fn open(
         &self,
+        existing: Option<u64>,
         open: impl FnOnce() -> io::Result<Arc<dyn SegmentFile>>,
     ) -> io::Result<Arc<dyn SegmentFile>> {
+        if let Some(number) = existing {
+            let hook = self.before_open.lock().take();
+            if let Some(hook) = hook {
+                hook(number);
+            }
+            self.counts.opened.fetch_add(1, Ordering::SeqCst);
+        }
         let max = self.counts.open_max.load(Ordering::SeqCst);
         if max > 0 && self.open_now() >= max {
             return Err(rustix::io::Errno::MFILE.into());
         }
         let file = open()?;
         self.counts.open.fetch_add(1, Ordering::SeqCst);
-        Ok(Arc::new(WatchedFile { file, counts: Arc::clone(&self.counts) }))
-    }
-}
-
-impl SegmentFiles for WatchedFiles {
-    fn list(&self) -> io::Result<Vec<u64>> {
-        self.files.list()
+        Ok(file)
     }
 
-    fn open(&self, number: u64) -> io::Result<Arc<dyn SegmentFile>> {
-        let hook = self.before_open.lock().take();
-        if let Some(hook) = hook {
-            hook(number);
-        }
-        self.counts.opened.fetch_add(1, Ordering::SeqCst);
-        self.hold(|| self.files.open(number))
-    }
-
-    fn create(&self, number: u64, bytes: u64) -> io::Result<Arc<dyn SegmentFile>> {
-        self.hold(|| self.files.create(number, bytes))
-    }
-
-    fn remove(&self, number: u64) -> io::Result<()> {
-        self.files.remove(number)
-    }
-
-    fn sync_names(&self) -> io::Result<()> {
-        self.files.sync_names()
-    }
-
-    fn set_aside(&self) -> io::Result<()> {
-        self.files.set_aside()
-    }
-
-    fn is_copy(&self) -> io::Result<bool> {
-        self.files.is_copy()
-    }
-
-    fn be_original(&self) -> io::Result<()> {
-        self.files.be_original()
-    }
-
-    fn apart(&self) -> io::Result<Arc<dyn SegmentFile>> {
-        self.files.apart()
-    }
-}
-
-struct WatchedFile {
-    file: Arc<dyn SegmentFile>,
-    counts: Arc<Counts>,
-}
-
-impl Drop for WatchedFile {
-    fn drop(&mut self) {
+    fn closed(&self) {
         self.counts.open.fetch_sub(1, Ordering::SeqCst);
     }
-}
 
-impl SegmentFile for WatchedFile {
-    fn bytes(&self) -> io::Result<u64> {
-        self.file.bytes()
-    }
-
-    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+    fn read_at(&self, file: &Arc<dyn SegmentFile>, offset: u64, into: &mut [u8]) -> io::Result<()> {
         self.counts.reads.fetch_add(1, Ordering::SeqCst);
-        self.file.read_at(offset, into)
-    }
-
-    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_at(offset, bytes)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.file.sync()
+        file.read_at(offset, into)
     }
 }
