@@ -1,7 +1,5 @@
 //! The exit codes of mongod that process supervisors and test harnesses know.
 
-/// An orderly shutdown, and `--help` or `--version`.
-pub const CLEAN: i32 = 0;
 /// A file named by a setting cannot be used.
 pub const FAILURE: i32 = 1;
 /// A flag, key or value that is unknown, malformed or cannot be honoured.

@@ -86,13 +86,6 @@ fn a_log_of_a_newer_format_is_left_to_the_version_that_wrote_it() {
 }
 
 #[test]
-fn a_log_from_before_segment_files_is_left_to_the_version_that_wrote_it() {
-    let directory = stopped_store();
-    fs::write(directory.path().join("log").join("CURRENT"), "MANIFEST-000005\n").expect("written");
-    declined(directory.path(), "a version from before segment files");
-}
-
-#[test]
 fn what_is_written_by_hand_is_found_and_the_present_format_is_served() {
     let directory = stopped_store();
     put(&directory.path().join("data"), META, FORMAT_VERSION, &3_u32.to_le_bytes());

@@ -9,7 +9,6 @@ mod order;
 pub use order::CandidateOrder;
 
 use crate::config::{MemberConfig, MemberId, ReplicaSetConfig};
-use crate::optime::OpTime;
 use crate::state::MemberState;
 use std::cmp::Ordering;
 use std::fmt;
@@ -18,9 +17,6 @@ use thiserror::Error;
 /// For each electable member of higher priority a member waits a quarter of the timeout longer: more
 /// than the jitter of the timeouts, which is 15 %, so that the best of those who live is first.
 const RANK_STEP_PERCENT: u64 = 25;
-
-/// How far behind the primary a member may be that wants to take over.
-const TAKEOVER_LAG_MAX_SECS: u32 = 2;
 
 /// After so many elections without a winner a member stands that is not meant to lead: it may be the
 /// only one with the newest entries.
@@ -159,11 +155,6 @@ pub fn takeover_delay_millis(
     let base = u64::try_from(config.settings.election_timeout_millis).unwrap_or(1);
     let turns = u64::from(rank(config, own, |_| true)).saturating_add(1);
     Some(base.saturating_mul(turns))
-}
-
-/// Whether a member is close enough behind the primary for a takeover to be short.
-pub fn is_fresh_enough(own: OpTime, primary: OpTime) -> bool {
-    own >= primary || primary.ts.time.saturating_sub(own.ts.time) <= TAKEOVER_LAG_MAX_SECS
 }
 
 /// What a primary knows of another member.

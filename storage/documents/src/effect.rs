@@ -121,9 +121,7 @@ pub enum Effect {
         doc: SharedDoc,
         partial: Vec<IndexId>,
     },
-    /// A row that is there, with another document under the same row key: a replacement, or any change in
-    /// an entry from before [`Effect::UpdateRow`]. `before` is what is in its place; entries of earlier
-    /// versions do not tell.
+    /// Replaces the document of an existing row. Without `before`, applying reads the old row.
     ReplaceRow {
         collection: CollectionId,
         row_key: Vec<u8>,
@@ -143,8 +141,7 @@ pub enum Effect {
         row: UpdatedRow,
     },
     /// A row that is gone. Row keys do not tell `_id`s apart that are equal, such as `1` and `1.0`,
-    /// so the document's own goes with it, alone in a document, for the oplog's readers; entries of
-    /// the first version have none.
+    /// so the document's own goes with it, alone in a document, for the oplog's readers.
     DeleteRow {
         collection: CollectionId,
         row_key: Vec<u8>,

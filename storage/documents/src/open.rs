@@ -16,11 +16,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The format of everything in the store. A store says it once, in its first key. Those of earlier formats have
-/// nothing that this version does not read, and become stores of this one when they are opened: with format 2
-/// rows came that tell their arrival; with format 3 layers, indexes of words and places, the types of values in index
-/// entries, and time series that are packed, all of which earlier versions would misread, leave stale or fill with
-/// keys of their own.
+/// The version of the on-disk format, recorded in the first key of the store. No lower version was released.
 pub(crate) const FORMAT_VERSION: u32 = 3;
 
 /// Why a store cannot be opened.
@@ -105,8 +101,7 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
         let found = input.u32().map_err(|why| damaged("the format version", why))?;
         return match found {
             FORMAT_VERSION => Ok(()),
-            0 => Err(damaged("the format version", Malformed::Number)),
-            1..FORMAT_VERSION => write_format(engine),
+            ..FORMAT_VERSION => Err(damaged("the format version", Malformed::Number)),
             _ => Err(OpenError::Newer { found }),
         };
     }
@@ -120,14 +115,10 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
     if !empty {
         return Err(OpenError::Foreign);
     }
-    write_format(engine)
-}
-
-fn write_format(engine: &dyn Engine) -> Result<(), OpenError> {
     let mut out = ShapeWriter::default();
     out.u32(FORMAT_VERSION);
     let mut batch = Batch::new();
-    batch.put(space(KeySpace::Meta), &Key::FormatVersion.encode(), &out.finish());
+    batch.put(meta, &key, &out.finish());
     // Unsynced is enough: whatever becomes durable later stands behind this in the same order.
     engine.write(&batch, Durability::Unsynced)?;
     Ok(())

@@ -35,8 +35,7 @@ pub struct IndexEntry<'a> {
     pub fields: &'a [u8],
     /// The key of its row, which it ends in.
     pub row_key: &'a [u8],
-    /// What is noted of the values besides: see [`crate::IndexKeys::types`]. Entries from before that was done
-    /// have nothing here.
+    /// What is noted of the values besides: see [`crate::IndexKeys::types`].
     pub types: &'a [u8],
 }
 

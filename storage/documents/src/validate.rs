@@ -163,10 +163,7 @@ impl ReadView {
                 *matched.entry(*index).or_default() += u64::from(stored.is_some());
                 let why = match stored {
                     None if *is_required => "a row's entry is missing",
-                    // Those from before types were noted have none.
-                    Some(stored) if !stored.is_empty() && *stored != **types => {
-                        "an entry has other types than its row"
-                    }
+                    Some(stored) if *stored != **types => "an entry has other types than its row",
                     _ => return,
                 };
                 let is_arrival = expected.is_arrival(&chunk[n]);

@@ -195,7 +195,7 @@ impl Leader {
         Some((**id, (*key).clone(), (*row).clone()))
     }
 
-    /// What an effect tells of the row that it takes away; entries of earlier versions do not.
+    /// The optional description of the replaced row. It is omitted half of the time, to cover both paths.
     fn told_of(&self, before: &Known) -> Option<PriorRow> {
         let (bytes, arrival) = (DocBuf::from(&before.doc).as_bytes().len(), before.arrival);
         self.clock.is_multiple_of(2).then_some(PriorRow { bytes, arrival })

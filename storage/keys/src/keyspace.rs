@@ -214,11 +214,6 @@ impl<'a> Key<'a> {
         Range::of_prefix(&[COUNTS])
     }
 
-    /// The key of a session's header and those of all further parts of its record.
-    pub fn record_of(session: &[u8; SESSION_BYTES]) -> Range {
-        Range::of_prefix(session)
-    }
-
     /// The keys of all rows of a collection.
     pub fn rows_of(collection: u32) -> Range {
         Range::of_prefix(&collection.to_be_bytes())
@@ -331,15 +326,6 @@ mod tests {
         assert!(!range.contains(&row(8, b"")));
         assert!(!range.contains(&row(6, &[0xFF; 9])));
         assert!(Key::entries_of(u32::MAX).contains(&[0xFF; 12]));
-    }
-
-    #[test]
-    fn the_record_of_a_session_is_its_header_and_its_parts() {
-        let session = [7; SESSION_BYTES];
-        let range = Key::record_of(&session);
-        assert!(range.contains(&Key::Session { session: &session }.encode()));
-        assert!(range.contains(&Key::SessionPart { session: &session, part: u32::MAX }.encode()));
-        assert!(!range.contains(&Key::Session { session: &[8; SESSION_BYTES] }.encode()));
     }
 
     #[test]

@@ -21,11 +21,6 @@ impl Range {
         Range { lower: Bound::Included(prefix.to_vec()), upper: before(successor(prefix)) }
     }
 
-    /// From the first key with prefix `first` to the last key with prefix `last`.
-    pub fn of_prefixes(first: &[u8], last: &[u8]) -> Range {
-        Range { lower: Bound::Included(first.to_vec()), upper: before(successor(last)) }
-    }
-
     /// Drops the keys that start with `prefix` and all before them.
     #[must_use]
     pub fn after_prefix(mut self, prefix: &[u8]) -> Range {

@@ -158,11 +158,6 @@ pub fn compare_bson(a: &Bson, b: &Bson) -> Ordering {
     bson_at(a, b, 0)
 }
 
-/// [`compare_docs`] for decoded documents.
-pub fn compare_documents(a: &Document, b: &Document) -> Ordering {
-    documents_at(a, b, 0)
-}
-
 fn bson_at(a: &Bson, b: &Bson, depth: usize) -> Ordering {
     match (a, b) {
         (Bson::Document(a), Bson::Document(b)) => documents_at(a, b, depth),

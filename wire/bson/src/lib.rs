@@ -27,9 +27,7 @@ pub use bson::{
 };
 
 pub use build::{ArrayBuilder, DocBuf, DocBuilder, Open};
-pub use compare::{
-    canonical_type, canonical_type_of_tag, compare, compare_bson, compare_docs, compare_documents,
-};
+pub use compare::{canonical_type, canonical_type_of_tag, compare, compare_bson, compare_docs};
 pub use decimal::Decimal;
 pub use duplicates::first_duplicate;
 pub use fields::FieldReader;

@@ -170,18 +170,6 @@ fn same_options(a: RawDoc<'_>, b: RawDoc<'_>) -> bool {
         && a.iter().all(|element| {
             b.get(element.key()).is_some_and(|other| {
                 quire_bson::compare(element.value(), other) == std::cmp::Ordering::Equal
-                    || element.key() == "size" && was_rounded(element.value(), other)
             })
         })
-}
-
-/// The size of a capped collection was a multiple of this in earlier builds.
-const FORMER_STEP: u64 = 256;
-
-/// Whether a size is what an earlier build has made of the wanted one. Applications ask for their collections at
-/// each start, and mean the same.
-fn was_rounded(kept: RawValue<'_>, wanted: RawValue<'_>) -> bool {
-    let bytes = |size| integer(size).and_then(|size| u64::try_from(size).ok());
-    let rounded = bytes(wanted).and_then(|wanted| wanted.checked_next_multiple_of(FORMER_STEP));
-    rounded.is_some() && rounded == bytes(kept)
 }

@@ -37,7 +37,7 @@ impl Inherited {
     }
 }
 
-/// Closes what a data directory holds already, as an earlier version left it open to everybody. Where an
+/// Restricts the files of an existing data directory, which a copy or restore may have made readable. Where an
 /// operator said how open files are to be, they stay as they are.
 pub(crate) fn close_data(directory: &Path, mask: Option<u32>) {
     if mask != Some(SHARED_BITS) {

@@ -1,7 +1,7 @@
 //! Documents that are made of what the entries of an index tell of them.
 //!
 //! Owns the step from an entry to the part of its document that somebody looks at. An entry that does not tell
-//! it, such as one of a decimal or one from before types were noted, leads to its document.
+//! it, such as one of a decimal, leads to its document.
 
 use super::walk::WalkContext;
 use super::{Hit, ShowHit};

@@ -1,10 +1,9 @@
 use super::{
-    Abstention, CandidateStatus, ElectionReason, Follower, Stand, is_fresh_enough, rank, successor,
+    Abstention, CandidateStatus, ElectionReason, Follower, Stand, rank, successor,
     takeover_delay_millis, timeout_millis,
 };
 use crate::config::tests::{parsed, with_members};
 use crate::config::{MemberId, ReplicaSetConfig};
-use crate::optime::OpTime;
 use crate::state::MemberState;
 use quire_bson::doc;
 
@@ -116,15 +115,6 @@ fn only_a_better_member_takes_over_and_the_best_comes_first() {
     assert_eq!(delay(1, 0), None);
     assert_eq!(delay(4, 0), None);
     assert_eq!(delay(5, 0), None);
-}
-
-#[test]
-fn who_takes_over_is_at_most_two_seconds_behind() {
-    let at = |secs, term| OpTime::new(secs, 1, term);
-    assert!(is_fresh_enough(at(10, 2), at(10, 2)));
-    assert!(is_fresh_enough(at(10, 2), at(12, 2)));
-    assert!(!is_fresh_enough(at(10, 2), at(13, 2)));
-    assert!(is_fresh_enough(at(10, 3), at(90, 2)));
 }
 
 fn follower(member: MemberId, matched: u64, applied: u64) -> Follower {

@@ -119,11 +119,6 @@ impl LoginState {
         self.enter(Arc::new(LoggedIn::new(MemberKeys::name(), "", None, rights)));
     }
 
-    /// Whether this is a server: another member, or this one.
-    pub fn is_server(&self) -> bool {
-        self.current.lock().as_ref().is_some_and(|user| MemberKeys::is_name(&user.name))
-    }
-
     /// Forgets who it was, and gives that.
     pub fn leave(&self) -> Option<Arc<LoggedIn>> {
         *self.conversation.lock() = None;

@@ -12,72 +12,35 @@ use quire_bson::DocBuf;
 use quire_log::{Bytes, Timestamp};
 use std::sync::Arc;
 
-/// The version before names and deleted `_id`s.
-const FIRST_VERSION: u8 = 1;
-
-/// The version before anything was told of rows that are gone.
-const SECOND_VERSION: u8 = 2;
-
-/// The version before it was told when they had arrived.
-const THIRD_VERSION: u8 = 4;
-
-/// The last version without a checksum.
-const FOURTH_VERSION: u8 = 7;
-
-/// The bytes that are read.
-struct Payload<'a> {
-    bytes: &'a Bytes,
-    version: u8,
-}
-
-impl Payload<'_> {
-    /// A document that goes on lying where it is.
-    fn doc(&self, input: &mut ShapeReader<'_>) -> Result<SharedDoc, Malformed> {
-        Ok(SharedDoc::Read(self.bytes.slice_ref(input.doc_bytes()?)))
-    }
-}
-
 impl Effects {
     /// Reads the payload of an entry.
     pub fn decode(bytes: &Bytes) -> Result<Effects, Malformed> {
         let version = *bytes.first().ok_or(Malformed::Short)?;
-        let mut input = match version {
-            VERSION => ShapeReader::of_sealed(bytes)?,
-            FIRST_VERSION | SECOND_VERSION | THIRD_VERSION | FOURTH_VERSION => {
-                ShapeReader::new(bytes)
-            }
-            unknown => return Err(Malformed::Format(unknown)),
-        };
+        if version != VERSION {
+            return Err(Malformed::Format(version));
+        }
+        let mut input = ShapeReader::of_sealed(bytes)?;
         input.u8()?;
         let wall_millis = input.i64()?;
-        let names = match version {
-            FIRST_VERSION => {
-                if input.flag()? {
-                    input.bytes()?;
-                }
-                EntryNames::default()
-            }
-            _ => EntryNames::read(&mut input)?,
-        };
+        let names = EntryNames::read(&mut input)?;
         // the smallest effect drops a database with a name of one letter: tag, length, letter
         let count = input.count(3)?;
-        let payload = Payload { bytes, version };
-        let effects =
-            (0..count).map(|_| read(&mut input, &payload)).collect::<Result<Vec<_>, _>>()?;
+        let effects = (0..count).map(|_| read(&mut input, bytes)).collect::<Result<Vec<_>, _>>()?;
         input.end()?;
         Ok(Effects { wall_millis, names, effects })
     }
 }
 
-fn read(input: &mut ShapeReader<'_>, payload: &Payload<'_>) -> Result<Effect, Malformed> {
+fn read(input: &mut ShapeReader<'_>, payload: &Bytes) -> Result<Effect, Malformed> {
     let tag = input.u8()?;
     match tag {
         tag::INSERT_ROW | tag::REPLACE_ROW | tag::UPDATE_ROW | tag::DELETE_ROW => {
             read_row_effect(tag, input, payload)
         }
-        tag::KEEP_IMAGE => {
-            Ok(Effect::KeepImage { collection: input.collection()?, doc: payload.doc(input)? })
-        }
+        tag::KEEP_IMAGE => Ok(Effect::KeepImage {
+            collection: input.collection()?,
+            doc: read_shared(input, payload)?,
+        }),
         tag::DROP_DATABASE => {
             let name = input.text()?;
             check_database(name).map_err(|_| Malformed::Namespace)?;
@@ -117,6 +80,11 @@ fn read(input: &mut ShapeReader<'_>, payload: &Payload<'_>) -> Result<Effect, Ma
         tag::NOOP => Ok(Effect::Noop { note: input.doc()? }),
         unknown => Err(Malformed::Tag(unknown)),
     }
+}
+
+/// Reads a document without copying it out of the payload.
+fn read_shared(input: &mut ShapeReader<'_>, payload: &Bytes) -> Result<SharedDoc, Malformed> {
+    Ok(SharedDoc::Read(payload.slice_ref(input.doc_bytes()?)))
 }
 
 fn read_state_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect, Malformed> {
@@ -164,23 +132,23 @@ fn read_part(input: &mut ShapeReader<'_>) -> Result<TransactionPart, Malformed> 
 fn read_row_effect(
     tag: u8,
     input: &mut ShapeReader<'_>,
-    payload: &Payload<'_>,
+    payload: &Bytes,
 ) -> Result<Effect, Malformed> {
     let collection = input.collection()?;
     Ok(match tag {
         tag::INSERT_ROW => Effect::InsertRow {
             collection,
             revision: input.revision()?,
-            doc: payload.doc(input)?,
+            doc: read_shared(input, payload)?,
             partial: read_indexes(input)?,
         },
         tag::REPLACE_ROW => Effect::ReplaceRow {
             collection,
             row_key: input.bytes()?.to_vec(),
             revision: input.revision()?,
-            doc: payload.doc(input)?,
+            doc: read_shared(input, payload)?,
             partial: read_indexes(input)?,
-            before: read_prior(input, payload.version)?,
+            before: read_prior(input)?,
         },
         tag::UPDATE_ROW => Effect::UpdateRow {
             collection,
@@ -194,38 +162,31 @@ fn read_row_effect(
             collection,
             row_key: input.bytes()?.to_vec(),
             revision: input.revision()?,
-            id: match payload.version > FIRST_VERSION && input.flag()? {
+            id: match input.flag()? {
                 true => Some(input.doc()?),
                 false => None,
             },
-            before: read_prior(input, payload.version)?,
+            before: read_prior(input)?,
         },
         unknown => return Err(Malformed::Tag(unknown)),
     })
 }
 
-fn read_updated(
-    input: &mut ShapeReader<'_>,
-    payload: &Payload<'_>,
-) -> Result<UpdatedRow, Malformed> {
+fn read_updated(input: &mut ShapeReader<'_>, payload: &Bytes) -> Result<UpdatedRow, Malformed> {
     if !input.flag()? {
         let (seen, bytes) = (input.revision()?, input.len()?);
         return Ok(UpdatedRow::Patched { seen, bytes, id: input.doc()?, made: None });
     }
-    let doc = payload.doc(input)?;
+    let doc = read_shared(input, payload)?;
     let before = PriorRow { bytes: input.len()?, arrival: input.revision()? };
     Ok(UpdatedRow::Whole { doc, before })
 }
 
-fn read_prior(input: &mut ShapeReader<'_>, version: u8) -> Result<Option<PriorRow>, Malformed> {
-    if version <= SECOND_VERSION || !input.flag()? {
+fn read_prior(input: &mut ShapeReader<'_>) -> Result<Option<PriorRow>, Malformed> {
+    if !input.flag()? {
         return Ok(None);
     }
     let bytes = input.len()?;
-    if version == THIRD_VERSION {
-        // Without its arrival the row has to be looked at all the same.
-        return Ok(None);
-    }
     Ok(Some(PriorRow { bytes, arrival: input.revision()? }))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | part | bytes |
 //! |---|---|
-//! | version | 1, now always 8 |
+//! | version | u8, always 8 |
 //! | wall clock | i64 |
 //! | number of collections' names | `len` |
 //! | each of them | id, UUID, database and collection as `text` |
@@ -12,11 +12,7 @@
 //! | each effect | tag, then its fields in the order of [`Effect`] |
 //! | checksum | the CRC-32C of everything before it |
 //!
-//! The checksum lets every member take the documents for what the leader looked through. Version 7 had none.
-//! Of the rows that [`Effect::ReplaceRow`] and [`Effect::DeleteRow`] take away version 4 told only how
-//! long their documents were, and version 2 nothing. Version 1 also had a flag and `bytes`, always
-//! unset, in the place of the names, and no `_id` in [`Effect::DeleteRow`]. All are read and no longer
-//! written.
+//! The checksum lets every member take the documents for what the leader looked through.
 //!
 //! The shapes are those of [`crate::codec`]. Tags are listed in [`tag`].
 
@@ -46,7 +42,7 @@ pub(super) mod tag {
     pub(in crate::effect) const INDEX_READY: u8 = 10;
     pub(in crate::effect) const DROP_INDEX: u8 = 11;
     pub(in crate::effect) const MODIFY_INDEX: u8 = 12;
-    // 13 was planned for opaque records of sessions, and no log has it
+    // 13 is unused.
     pub(in crate::effect) const NOOP: u8 = 14;
     pub(in crate::effect) const RECORD_STATEMENTS: u8 = 15;
     pub(in crate::effect) const FORGET_SESSION: u8 = 16;

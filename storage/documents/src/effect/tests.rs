@@ -260,14 +260,16 @@ proptest! {
     fn damaged_effects_are_refused_or_mean_something_else(
         effects in effects(), at in any::<prop::sample::Index>(), bit in 0..8_u8,
     ) {
-        for bytes in [effects.encode().to_vec(), before_checksums(&effects)] {
-            let mut damaged = bytes;
-            let at = at.index(damaged.len());
-            damaged[at] ^= 1 << bit;
-            if let Ok(other) = Effects::decode(&Bytes::from(damaged.clone())) {
-                prop_assert_ne!(&other, &effects);
-                prop_assert_eq!(before_checksums(&other), damaged);
-            }
+        let mut damaged = effects.encode().to_vec();
+        let at = at.index(damaged.len());
+        damaged[at] ^= 1 << bit;
+        prop_assert!(Effects::decode(&Bytes::from(damaged.clone())).is_err());
+        // With a matching checksum, the damage reaches the decoder.
+        let body = damaged.len() - 4;
+        let damaged = sealed(&damaged[..body]);
+        if let Ok(other) = Effects::decode(&damaged) && at < body {
+            prop_assert_ne!(&other, &effects);
+            prop_assert_eq!(other.encode(), damaged);
         }
     }
 
@@ -275,22 +277,13 @@ proptest! {
     fn arbitrary_bytes_never_panic(bytes in bytes()) {
         let _ = Effects::decode(&Bytes::from(bytes.clone()));
         // past the version, so that the rest is reached
-        for version in [1, 2, 4, 7, 8] {
-            let mut bytes = [&[version], &bytes[..]].concat();
-            if version == 8 {
-                bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
-            }
-            let _ = Effects::decode(&Bytes::from(bytes));
-        }
+        let _ = Effects::decode(&sealed(&[&[8], &bytes[..]].concat()));
     }
 }
 
-/// The same in the version before payloads ended with their checksum.
-fn before_checksums(effects: &Effects) -> Vec<u8> {
-    let mut bytes = effects.encode().to_vec();
-    bytes.truncate(bytes.len() - 4);
-    bytes[0] = 7;
-    bytes
+/// Appends the checksum.
+fn sealed(body: &[u8]) -> Bytes {
+    [body, &crc32c::crc32c(body).to_le_bytes()].concat().into()
 }
 
 #[test]
@@ -305,8 +298,8 @@ fn a_length_beyond_the_payload_allocates_nothing() {
     const MANY: &[u8] = &[0xFF, 0xFF, 0xFF, 0xFF, 0x0F];
     // version, wall clock, no names of collections or indexes, then four thousand million effects
     for before in [&[][..], &[0], &[0, 0]] {
-        let bytes = [&[7][..], &[0; 8], before, MANY].concat();
-        assert_eq!(Effects::decode(&bytes.into()), Err(Malformed::Short));
+        let bytes = [&[8][..], &[0; 8], before, MANY].concat();
+        assert_eq!(Effects::decode(&sealed(&bytes)), Err(Malformed::Short));
     }
 }
 
@@ -325,105 +318,24 @@ fn the_bytes_of_an_effect_are_those_of_the_table() {
     };
     let id = DocBuf::from(&doc! { "_id": 5_i32 });
     let before = PriorRow { bytes: 300, arrival: Timestamp::new(2, 9) };
-    let mut effects = Effects {
+    let effects = Effects {
         wall_millis: 1,
         names: EntryNames { collections: vec![collection], indexes: Vec::new() },
-        effects: vec![deletion(Some(id.clone()), Some(before))],
+        effects: vec![deletion(Some(id), Some(before))],
     };
-    let written = |version: u8, behind: &[u8]| {
-        [
-            &[version][..],
-            &[1, 0, 0, 0, 0, 0, 0, 0],
-            &[1, 2, 0, 0, 0],
-            &[7; 16],
-            &[1, b'd', 2, b'c', b'c'],
-            &[0],
-            &[1],
-            &[3, 2, 0, 0, 0, 1, 0xAA, 4, 0, 0, 0, 3, 0, 0, 0],
-            &[1, 14, 0, 0, 0, 0x10, b'_', b'i', b'd', 0, 5, 0, 0, 0, 0],
-            behind,
-        ]
-        .concat()
-    };
-    let mut newest = written(8, &[1, 0xAC, 0x02, 9, 0, 0, 0, 2, 0, 0, 0]);
-    newest.extend(crc32c::crc32c(&newest).to_le_bytes());
-    assert_eq!(effects.encode(), newest);
-    assert!(effects.names.encoded_bytes() >= 26);
-    // The second version ends with the `_id`, the third with the length of the document.
-    effects.effects = vec![deletion(Some(id), None)];
-    assert_eq!(Effects::decode(&written(2, &[]).into()).as_ref(), Ok(&effects));
-    assert_eq!(Effects::decode(&written(4, &[1, 0xAC, 0x02]).into()), Ok(effects));
-}
-
-#[test]
-fn entries_of_the_first_version_are_read() {
     let written = [
-        &[1][..],
+        &[8][..],
         &[1, 0, 0, 0, 0, 0, 0, 0],
+        &[1, 2, 0, 0, 0],
+        &[7; 16],
+        &[1, b'd', 2, b'c', b'c'],
         &[0],
         &[1],
         &[3, 2, 0, 0, 0, 1, 0xAA, 4, 0, 0, 0, 3, 0, 0, 0],
+        &[1, 14, 0, 0, 0, 0x10, b'_', b'i', b'd', 0, 5, 0, 0, 0, 0],
+        &[1, 0xAC, 0x02, 9, 0, 0, 0, 2, 0, 0, 0],
     ]
     .concat();
-    let effects = vec![deletion(None, None)];
-    let expected = Effects { wall_millis: 1, effects, ..Effects::default() };
-    assert_eq!(Effects::decode(&written.into()), Ok(expected));
-}
-
-/// What a server wrote before updates were told and payloads had a checksum: a row comes, is changed and
-/// goes.
-#[test]
-fn entries_of_the_version_before_are_read() {
-    let recorded = "07 d087fe6a00000000 01 02000000 07070707070707070707070707070707 0164 026363 00 03 \
-        01 02000000 0100000003000000 17000000 105f6964 00 05000000 0261 00 02000000 7800 00 00 \
-        02 02000000 02 1805 0200000003000000 17000000 105f6964 00 05000000 0261 00 02000000 7900 00 \
-        01 09000000 01 17 0100000003000000 \
-        03 02000000 02 1805 0300000003000000 01 0e000000 105f6964 00 05000000 00 \
-        01 17 0100000003000000";
-    let digits: Vec<u8> = recorded.bytes().filter(u8::is_ascii_hexdigit).collect();
-    let text = |pair| std::str::from_utf8(pair).unwrap();
-    let recorded: Vec<u8> =
-        digits.chunks(2).map(|pair| u8::from_str_radix(text(pair), 16).unwrap()).collect();
-    let collection = CollectionId(2);
-    let namespace = Namespace::new("d", "cc").unwrap();
-    let (row_key, revision) = (vec![0x18, 5], |n| Timestamp::new(3, n));
-    let before = Some(PriorRow { bytes: 23, arrival: revision(1) });
-    let doc = |text: &str| DocBuf::from(&doc! { "_id": 5_i32, "a": text });
-    let effects = Effects {
-        wall_millis: 1_795_065_808,
-        names: EntryNames {
-            collections: vec![CollectionName {
-                id: collection,
-                uuid: [7; 16],
-                namespace,
-                series_fields: None,
-            }],
-            indexes: Vec::new(),
-        },
-        effects: vec![
-            Effect::InsertRow {
-                collection,
-                revision: revision(1),
-                doc: doc("x").into(),
-                partial: vec![],
-            },
-            Effect::ReplaceRow {
-                collection,
-                row_key: row_key.clone(),
-                revision: revision(2),
-                doc: doc("y").into(),
-                partial: vec![IndexId(9)],
-                before,
-            },
-            Effect::DeleteRow {
-                collection,
-                row_key,
-                revision: revision(3),
-                id: Some(DocBuf::from(&doc! { "_id": 5_i32 })),
-                before,
-            },
-        ],
-    };
-    assert_eq!(before_checksums(&effects), recorded);
-    assert_eq!(Effects::decode(&recorded.into()), Ok(effects));
+    assert_eq!(effects.encode(), sealed(&written));
+    assert!(effects.names.encoded_bytes() >= 26);
 }

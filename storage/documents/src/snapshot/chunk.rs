@@ -148,7 +148,7 @@ impl<'a> SnapshotChunk<'a> {
         let mut input = ShapeReader::new(body);
         input.u8()?;
         let store_format = input.u32()?;
-        if !(1..=FORMAT_VERSION).contains(&store_format) {
+        if store_format != FORMAT_VERSION {
             return Err(Unusable::StoreFormat(store_format));
         }
         let applied = AppliedPosition {

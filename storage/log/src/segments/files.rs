@@ -88,9 +88,6 @@ const APART_BYTES: u64 = 512;
 /// file systems keep when a file came to be, and let nobody change it.
 const BIRTH_AT: u64 = 256;
 
-/// What a log in RocksDB had, which this one took the place of before the first release.
-const MARK_OF_ROCKSDB: &str = "CURRENT";
-
 /// The name of a segment's file.
 pub(super) fn file_name(number: u64) -> String {
     format!("{number:016}{SUFFIX}")
@@ -99,13 +96,6 @@ pub(super) fn file_name(number: u64) -> String {
 impl DiskFiles {
     /// Takes a directory, which is made if it is not there.
     pub fn open(directory: &Path) -> Result<DiskFiles, LogError> {
-        if directory.join(MARK_OF_ROCKSDB).exists() {
-            return Err(LogError::Newer(format!(
-                "{} holds a log of a version from before segment files, which this one does not \
-                 read; only that version reads it",
-                directory.display()
-            )));
-        }
         std::fs::create_dir_all(directory)?;
         if let Some(parent) = directory.parent().filter(|parent| parent.is_dir()) {
             File::open(parent)?.sync_all()?;

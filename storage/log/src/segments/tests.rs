@@ -153,14 +153,6 @@ fn a_file_that_says_it_is_huge_is_damage_and_takes_no_memory() {
 }
 
 #[test]
-fn a_log_of_the_format_before_is_refused_and_left_alone() {
-    let directory = tempfile::tempdir().unwrap();
-    std::fs::write(directory.path().join("CURRENT"), "MANIFEST-000005\n").unwrap();
-    assert!(matches!(DiskFiles::open(directory.path()), Err(LogError::Newer(_))));
-    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
-}
-
-#[test]
 fn a_new_log_fills_little_with_zeros_before_it_is_open() {
     let directory = tempfile::tempdir().unwrap();
     let open = || {

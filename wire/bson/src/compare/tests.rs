@@ -123,9 +123,9 @@ fn every_pair_of_the_ladder_compares_as_its_rungs_do() {
 
 #[test]
 fn an_elements_type_outweighs_its_name_and_its_name_outweighs_its_value() {
-    let order = compare_documents(&doc! { "z": 1 }, &doc! { "a": "x" });
+    let order = compare_bson(&doc! { "z": 1 }.into(), &doc! { "a": "x" }.into());
     assert_eq!(order, Ordering::Less);
-    let order = compare_documents(&doc! { "a": 9 }, &doc! { "b": 1 });
+    let order = compare_bson(&doc! { "a": 9 }.into(), &doc! { "b": 1 }.into());
     assert_eq!(order, Ordering::Less);
 }
 

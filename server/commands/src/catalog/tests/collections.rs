@@ -46,10 +46,10 @@ fn creating_again_succeeds_only_with_the_same_options() {
         shown[0].get_document("options").unwrap(),
         &doc! {"capped": true, "size": 1000, "max": 5}
     );
-    // Earlier builds kept the next multiple of 256.
-    rig.ok("db", doc! {"create": "former", "capped": true, "size": 1024});
-    rig.ok("db", doc! {"create": "former", "capped": true, "size": 1000});
-    assert_eq!(rig.refused("db", doc! {"create": "former", "capped": true, "size": 700}).0, 48);
+    assert_eq!(
+        rig.refused("db", doc! {"create": "c", "capped": true, "size": 700, "max": 5}).0,
+        48
+    );
 }
 
 #[test]

@@ -189,7 +189,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Answering<'_, S> {
             return Err(self.refuse(second.reply_to(), reason, error).await);
         }
         let (set_name, process) = (identity.set_name.clone(), identity.process);
-        let testimony = Some(testify(&opening));
+        let testimony = testify(&opening);
         let hello = PeerHello { node: identity.node, set_name, process, status, testimony };
         let proof = identity.keys.prove(Side::Acceptor, &transcript);
         self.answer(second.reply_to(), |doc| hello.append(proof, doc)).await?;

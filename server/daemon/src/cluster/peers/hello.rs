@@ -52,8 +52,7 @@ pub(crate) struct PeerHello {
     pub(crate) set_name: String,
     pub(crate) process: ObjectId,
     pub(crate) status: PeerStatus,
-    /// `None` of a version that does not say it.
-    pub(super) testimony: Option<Testimony>,
+    pub(super) testimony: Testimony,
 }
 
 /// What a member says of the link or the node that it was asked about.
@@ -158,8 +157,7 @@ impl Challenge {
 
     pub(super) fn parse(answer: RawDoc<'_>) -> Result<Challenge> {
         let keyed = boolean(answer, "keyed")?;
-        // Members of a version that does not say so have a key when they ask for one.
-        let proves = answer.get("proves").and_then(RawValue::as_bool).unwrap_or(keyed);
+        let proves = boolean(answer, "proves")?;
         Ok(Challenge { node: node(answer)?, nonce: nonce(answer)?, keyed, proves })
     }
 }
@@ -209,10 +207,8 @@ impl PeerHello {
             });
         }
         doc.append_bool("empty", self.status.empty);
-        if let Some(Testimony { opens, names }) = self.testimony {
-            doc.append_bool("opens", opens);
-            doc.append_bool("names", names);
-        }
+        doc.append_bool("opens", self.testimony.opens);
+        doc.append_bool("names", self.testimony.names);
         doc.append_f64("ok", 1.0);
     }
 
@@ -230,9 +226,8 @@ impl PeerHello {
         };
         let status = PeerStatus { configuration, empty: boolean(answer, "empty")? };
         let set_name = text(answer, "setName", SET_NAME_BYTES_MAX)?.to_owned();
-        let said = |what| answer.get(what).and_then(RawValue::as_bool);
-        let testimony = said("opens").zip(said("names"));
-        let testimony = testimony.map(|(opens, names)| Testimony { opens, names });
+        let testimony =
+            Testimony { opens: boolean(answer, "opens")?, names: boolean(answer, "names")? };
         Ok(PeerHello { node, set_name, process, status, testimony })
     }
 }
@@ -299,7 +294,7 @@ mod tests {
         for configuration in [None, Some(ConfigurationAge { version: 3, term: -1 })] {
             let status = PeerStatus { configuration, empty: configuration.is_none() };
             let process = ObjectId::new();
-            let testimony = configuration.map(|_| Testimony { opens: true, names: false });
+            let testimony = Testimony { opens: configuration.is_some(), names: false };
             let set_name = "rs".to_owned();
             let hello = PeerHello { node: 5, set_name, process, status, testimony };
             let mut doc = DocBuilder::new();

@@ -89,8 +89,7 @@ impl LinksShared {
         };
         let call = (opening.node, opening.nonce, None);
         let called = self.ask_over(stream.ok()?, call).await.ok()?;
-        // One of an earlier version says nothing of it.
-        if called.testimony.is_some_and(|testimony| !testimony.opens) {
+        if !called.testimony.opens {
             return None;
         }
         if named.is_some() || self.is_named_elsewhere(opening).await {
@@ -135,8 +134,8 @@ impl LinksShared {
             for peer in self.registry.all() {
                 let about = Some(opening.node);
                 let answer = self.ask(&peer.host, (peer.node, opening.nonce, about)).await;
-                let testimony = answer.ok().and_then(|answer| answer.testimony);
-                if self.registry.names(peer.node) && testimony.is_some_and(|told| told.names) {
+                let is_named = answer.is_ok_and(|answer| answer.testimony.names);
+                if self.registry.names(peer.node) && is_named {
                     return true;
                 }
             }
