@@ -138,9 +138,12 @@ impl Catalog {
 
     /// To be called when states were saved or forgotten, and when collections change while there are layers.
     pub(crate) fn find_layers(&mut self) {
-        self.layers = LayerMap::of(self).map(Arc::new);
         let saved = self.saved.values().flat_map(|state| &state.collections);
-        let all = self.by_id.values().chain(saved.map(|saved| &saved.collection));
+        let saved = saved.map(|saved| &saved.collection);
+        let live_layers = self.by_id.values().map(|collection| &collection.layers);
+        let saved_layers = saved.clone().map(|collection| &collection.layers);
+        self.layers = LayerMap::of(live_layers, saved_layers).map(Arc::new);
+        let all = self.by_id.values().chain(saved);
         let series = all.filter(|collection| collection.time_series().is_some());
         self.packed = Arc::new(series.flat_map(|series| series.all_layers()).collect());
     }
@@ -167,27 +170,6 @@ impl Catalog {
         Arc::make_mut(database).collections.insert(name, Arc::clone(&collection));
         let before = self.by_id.insert(collection.id, Arc::clone(&collection));
         self.note_packed(before.as_deref(), Some(&collection));
-    }
-
-    /// Changes a collection where it stands. It is copied once for those who still look at it as it was, and not for
-    /// each of an entry's changes. `change` leaves it alone when it fails.
-    fn alter(
-        &mut self,
-        id: CollectionId,
-        change: impl FnOnce(&mut Collection) -> Result<(), CatalogError>,
-    ) -> Result<(), CatalogError> {
-        let missing = CatalogError::NoCollection;
-        let namespace = &self.by_id.get(&id).ok_or(missing)?.namespace;
-        let database = self.databases.get_mut(namespace.database()).ok_or(missing)?;
-        let collections = &mut Arc::make_mut(database).collections;
-        let named = collections.get_mut(namespace.collection()).ok_or(missing)?;
-        // Held by nobody but its name from here on, unless another catalogue has it too.
-        let before = self.by_id.remove(&id).filter(|before| before.time_series().is_some());
-        let outcome = change(Arc::make_mut(named));
-        let now = Arc::clone(named);
-        self.note_packed(before.as_deref(), Some(&now));
-        self.by_id.insert(id, now);
-        outcome
     }
 
     fn remove(&mut self, id: CollectionId) -> Option<Arc<Collection>> {

@@ -16,17 +16,15 @@ mod budget;
 mod expand;
 mod path;
 mod place;
-mod reference;
 #[cfg(test)]
 mod tests;
 mod text;
 mod wildcard;
 
 pub use budget::{KEY_COST_MAX, KeyGenerator};
-pub(crate) use reference::RowReference;
-pub use reference::{arrival_at, place_beside};
 
 use crate::Index;
+use crate::row_reference::RowReference;
 use budget::KeyBudget;
 use quire_bson::{DocBuf, RawDoc};
 use quire_geometry::GeometryError;

@@ -25,7 +25,6 @@ mod walk;
 pub(crate) use placing::place;
 pub(crate) use reader::LayeredReader;
 
-use crate::catalog::Catalog;
 use crate::engine_keys::space;
 use quire_engine::Space;
 use quire_keys::{Key, KeySpace, Range};
@@ -100,17 +99,16 @@ pub(crate) struct LayerMap {
 
 impl LayerMap {
     /// `None` where every collection lies in its own id.
-    pub(crate) fn of(catalog: &Catalog) -> Option<LayerMap> {
+    pub(crate) fn of<'a>(
+        live: impl Iterator<Item = &'a Layers>,
+        saved: impl Iterator<Item = &'a Layers>,
+    ) -> Option<LayerMap> {
         let mut map = LayerMap::default();
-        for collection in catalog.collections() {
-            map.used.extend(collection.layers.values().flatten());
-            map.layers.extend(collection.layers.iter().map(|(own, all)| (*own, all.clone())));
+        for layers in live {
+            map.used.extend(layers.values().flatten());
+            map.layers.extend(layers.iter().map(|(own, all)| (*own, all.clone())));
         }
-        for (_, state) in catalog.saved_states() {
-            for saved in &state.collections {
-                map.used.extend(saved.collection.layers.values().flatten());
-            }
-        }
+        map.used.extend(saved.flat_map(|layers| layers.values().flatten()));
         (!map.used.is_empty()).then_some(map)
     }
 

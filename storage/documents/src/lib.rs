@@ -21,8 +21,10 @@ mod open;
 mod packs;
 mod read;
 mod row;
+mod row_reference;
 mod session;
 mod snapshot;
+mod snapshot_mark;
 mod staged;
 mod validate;
 
@@ -37,19 +39,16 @@ pub use effect::{
 };
 pub use fingerprint::Fingerprint;
 pub use ids::{CollectionId, IndexId};
-pub use index::{
-    IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, arrival_at, keys_of, place_beside, values_of,
-};
+pub use index::{IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{Documents, StoredBytes, UncommittedState};
 pub use namespace::{
     DATABASE_BYTES_MAX, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, check_database,
 };
 pub use open::OpenError;
-pub use read::{IndexEntry, ReadView, VisitEntry, VisitPassed, VisitRow};
+pub use read::{IndexEntry, ReadView, SessionRecord, VisitEntry, VisitPassed, VisitRow};
 pub use row::Row;
-pub use session::{
-    SessionHeader, SessionKey, SessionRecord, ShownChange, StatementResult, Statements,
-};
+pub use row_reference::{arrival_at, place_beside};
+pub use session::{SessionHeader, SessionKey, ShownChange, StatementResult, Statements};
 pub use validate::{PartialIndexTest, ValidationReport};
 
 pub use quire_engine::{Direction, EngineError, EngineStats};

@@ -7,7 +7,7 @@ use crate::catalog::{Catalog, Collection, NextIds, SavedState};
 use crate::codec::{Malformed, ShapeReader, ShapeWriter};
 use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
-use crate::snapshot::read_mark;
+use crate::snapshot_mark::read_mark;
 use crate::staged::StagedEntries;
 use quire_engine::{Batch, Direction, Durability, Engine, EngineError, KeyRange, Read};
 use quire_keys::{Key, KeySpace, Range};

@@ -3,6 +3,10 @@
 //! Owns [`ReadView`]: a catalogue together with the keys it describes. Iteration is internal, so a
 //! view can be kept, cloned and sent between threads, and nothing borrows from the engine.
 
+mod sessions;
+
+pub use sessions::SessionRecord;
+
 use crate::CollectionId;
 use crate::catalog::{Catalog, Index, IndexPlace};
 use crate::counts::CollectionCounts;

@@ -17,7 +17,6 @@
 //! A part is the format and its statements. Statements are a `len`, and then of each the first id as
 //! u32, a `len` of how many ids, the tag of the result, and what the result holds.
 
-mod read;
 mod recent;
 #[cfg(test)]
 mod tests;
@@ -27,7 +26,6 @@ use quire_bson::DocBuf;
 use quire_keys::SESSION_BYTES;
 use quire_log::{Term, Timestamp};
 
-pub use read::SessionRecord;
 pub(crate) use recent::{RecentSessions, WrittenSessions};
 
 const FORMAT: u8 = 1;
@@ -275,7 +273,7 @@ pub(crate) fn encode_part(statements: &[Statements]) -> Vec<u8> {
     out.finish()
 }
 
-fn decode_part(bytes: &[u8]) -> Result<Vec<Statements>, Malformed> {
+pub(crate) fn decode_part(bytes: &[u8]) -> Result<Vec<Statements>, Malformed> {
     let mut input = ShapeReader::new(bytes);
     check_format(&mut input)?;
     let statements = read_statements(&mut input)?;

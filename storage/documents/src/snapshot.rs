@@ -16,12 +16,10 @@
 mod chunk;
 mod export;
 mod install;
-mod mark;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use install::InstalledSoFar;
-pub(crate) use mark::read_mark;
 
 use quire_keys::{Key, KeySpace};
 

@@ -9,7 +9,7 @@
 //! are noted as well, again and again, until none is left.
 
 use super::{Collection, Index, IndexPlace, IndexState, IndexUses};
-use crate::index::RowReference;
+use crate::row_reference::RowReference;
 use quire_keys::{IndexSpec, Range};
 use quire_log::Timestamp;
 use std::ops::Bound;

@@ -232,11 +232,12 @@ impl Catalog {
         id: CollectionId,
         edit: impl FnOnce(&mut Collection) -> Result<(), CatalogError>,
     ) -> Result<(), CatalogError> {
-        self.alter(id, |collection| {
-            edit(collection)?;
-            collection.begin_version();
-            Ok(())
-        })
+        let mut collection = self.collection(id).ok_or(CatalogError::NoCollection)?.clone();
+        let edited = Arc::make_mut(&mut collection);
+        edit(edited)?;
+        edited.begin_version();
+        self.insert(collection);
+        Ok(())
     }
 
     fn edit_index(

@@ -1,7 +1,7 @@
 use super::{Catalog, CatalogError, Collection, IndexPlace, IndexState, Layout};
 use crate::{CollectionId, Effect, IndexId, Namespace};
 use quire_bson::{DocBuf, doc};
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 fn namespace(full: &str) -> Namespace {
     Namespace::parse(full).unwrap()
@@ -142,28 +142,6 @@ fn a_copy_keeps_what_it_showed() {
     let index = after.collection(CollectionId(1)).unwrap().index(IndexId(20)).unwrap();
     assert!(index.is_field_multikey(1) && !index.is_field_multikey(0));
     assert!(!index.is_usable());
-}
-
-#[test]
-fn changes_that_come_together_copy_a_collection_once() {
-    let shown = catalog(&[create(1, "a.b", Layout::ById)]);
-    let place = |catalog: &Catalog| {
-        let (by_id, by_name) =
-            (catalog.collection(CollectionId(1)), catalog.find(&namespace("a.b")));
-        assert!(Arc::ptr_eq(by_id.unwrap(), by_name.unwrap()));
-        Arc::as_ptr(by_id.unwrap())
-    };
-    let mut next = shown.clone();
-    next.change(&create_index(1, 20, "i")).unwrap();
-    let copy = place(&next);
-    assert_ne!(copy, place(&shown), "others look at it");
-    for change in [
-        Effect::IndexReady { collection: CollectionId(1), index: IndexId(20) },
-        create_index(1, 21, "j"),
-    ] {
-        next.change(&change).unwrap();
-        assert_eq!(place(&next), copy, "{change:?}");
-    }
 }
 
 #[test]

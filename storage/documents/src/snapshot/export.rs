@@ -4,12 +4,13 @@
 //! applied meanwhile. Between two chunks there is no open iterator, only the key to go on behind.
 
 use super::chunk::{Content, PAIR_OVERHEAD_BYTES, SnapshotChunk, Totals, put_pair};
-use super::{read_mark, travels};
+use super::travels;
 use crate::Documents;
 use crate::codec::ShapeWriter;
 use crate::engine_keys::space;
 use crate::machine::{fatal, stopped};
 use crate::open::read_applied;
+use crate::snapshot_mark::read_mark;
 use quire_engine::{Direction, EngineError, KeyRange, Read};
 use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal, SnapshotExport};

@@ -5,12 +5,12 @@
 //! Chunks are believed only one behind the other, so a lost, repeated or foreign one is refused.
 
 use super::chunk::{Content, SnapshotChunk, Totals, pairs};
-use super::mark::put_mark;
 use super::travels;
 use crate::Documents;
 use crate::engine_keys::space;
 use crate::machine::{fatal, stopped};
 use crate::open::{OpenError, Stored, put_applied};
+use crate::snapshot_mark::put_mark;
 use quire_engine::{Batch, Direction, Durability, Engine, EngineError, KeyRange};
 use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal};

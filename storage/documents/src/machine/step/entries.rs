@@ -3,8 +3,9 @@
 use super::{Step, mismatch};
 use crate::catalog::{Collection, Index};
 use crate::engine_keys::space;
-use crate::index::{IndexKeys, KeyGenerator, RowReference};
+use crate::index::{IndexKeys, KeyGenerator};
 use crate::row::Row;
+use crate::row_reference::RowReference;
 use crate::{CollectionId, IndexId};
 use quire_engine::EngineError;
 use quire_keys::{Key, KeySpace};

@@ -10,7 +10,7 @@ const ARRIVING: u8 = 1;
 const ARRIVED: u8 = 2;
 
 /// Puts the mark of this completeness into a batch; a whole state has none.
-pub(super) fn put_mark(batch: &mut Batch, completeness: Completeness) {
+pub(crate) fn put_mark(batch: &mut Batch, completeness: Completeness) {
     let (meta, key) = (space(KeySpace::Meta), Key::CopyMark.encode());
     let mark = match completeness {
         Completeness::Whole => return batch.delete(meta, &key),

@@ -1,9 +1,9 @@
 //! Reading what is remembered of sessions.
 
-use super::{SessionHeader, SessionKey, StatementResult, Statements, decode_part};
-use crate::ReadView;
+use super::ReadView;
 use crate::codec::Malformed;
 use crate::engine_keys::{key_range, space};
+use crate::session::{SessionHeader, SessionKey, StatementResult, Statements, decode_part};
 use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
 use std::ops::{Bound, ControlFlow};
