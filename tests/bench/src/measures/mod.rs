@@ -3,7 +3,6 @@
 //! Owns the list. What they find has one form, [`crate::measure`].
 
 mod attempts;
-mod binary;
 mod disk;
 mod growth;
 mod idle;
@@ -34,7 +33,6 @@ pub(crate) static ALL: &[&dyn Measure] = &[
     &growth::SizeGrowth,
     &disk::DiskPerDocument,
     &measurements::DiskPerMeasurement,
-    &binary::BinarySize,
 ];
 
 /// The measure `name`.

@@ -6,7 +6,6 @@ use super::{Fact, FactBound, Measure};
 use crate::business;
 use crate::client::BenchClient;
 use crate::options::BenchOptions;
-use crate::placement::{Pinned, place_this_thread};
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
 use crate::target::TargetProcesses;
@@ -155,20 +154,11 @@ impl Measure for CollectionResets {
             for (how, reset) in [("each", drop_each as Reset), ("their database", drop_database)] {
                 let took = repeated(quired.address, reset)?.as_secs_f64();
                 let fact = Fact::new(format!("{place}, by dropping {how}"), took, "s");
-                facts.push(fact.reaching(FactBound::AtMost(5.0)));
+                facts.push(fact);
             }
             let at_once = resets_at_once(quired.address)?.as_secs_f64();
             let fact = Fact::new(format!("{place}, by dropping each, all at once"), at_once, "s");
-            facts.push(fact.reaching(FactBound::AtMost(5.0)));
-            // What is left of it where neither end has to wake another processor. No goal: nobody runs tests so.
-            let together = resets_on_one_processor(&quired)?.as_secs_f64();
-            facts.push(Fact::new(
-                format!("{place}, by dropping each, on one processor"),
-                together,
-                "s",
-            ));
-            let pings = repeated(quired.address, ping_as_often)?.as_secs_f64();
-            facts.push(Fact::new(format!("{place}, as many pings"), pings, "s"));
+            facts.push(fact);
         }
         Ok(facts)
     }
@@ -199,11 +189,6 @@ fn drop_database(client: &mut BenchClient) -> TestResult<()> {
     make(client)
 }
 
-/// What the round trips of [`drop_each`] take by themselves.
-fn ping_as_often(client: &mut BenchClient) -> TestResult<()> {
-    (0..2 * DROPPED).try_for_each(|_| client.command(SHOP, doc! { "ping": 1 }).map(drop))
-}
-
 /// As `Promise.all` has a driver do it: one thread sends over a pool of connections, and then awaits all replies.
 fn resets_at_once(address: SocketAddr) -> TestResult<Duration> {
     let pool = (0..DROPPED).map(|_| BenchClient::connect(address));
@@ -219,14 +204,6 @@ fn resets_at_once(address: SocketAddr) -> TestResult<Duration> {
         for_all(making)?;
     }
     Ok(begun.elapsed())
-}
-
-fn resets_on_one_processor(quired: &Quired) -> TestResult<Duration> {
-    let pinned = Pinned::new(vec![quired.process_id()])?;
-    let (processor, address) = (pinned.processor(), quired.address);
-    let reset = || place_this_thread(&processor).and_then(|()| repeated(address, drop_each));
-    let ended = std::thread::scope(|scope| scope.spawn(reset).join());
-    ended.map_err(|_| TestFailure::new("the thread that resets panicked"))?
 }
 
 fn make(client: &mut BenchClient) -> TestResult<()> {

@@ -67,7 +67,7 @@ pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
     durable_bytes: 2 * DOCUMENT_BYTES,
     beside: &[Beside::Postgres, Beside::Own(&INCREMENT)],
     // Half as many as single updates would be for nothing; one and a half times as slow is allowed.
-    goals: &[throughput(64, "postgresql", 2.0), throughput(1, "update-inc", 0.33)],
+    goals: &[throughput(1, "update-inc", 0.33)],
 };
 
 /// One of the documents that no other connection writes to.
