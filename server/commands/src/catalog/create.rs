@@ -16,7 +16,6 @@ use quire_execution::{
 };
 use quire_query::Vocabulary;
 use quire_service::access::target_of;
-use quire_service::arguments::integer;
 use quire_service::command::{
     AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
 };
