@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::fields::SettingFields;
 use crate::refusal::InvalidConfig;
-use crate::settings::SettingFields;
 
 /// The audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]

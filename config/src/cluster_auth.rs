@@ -2,8 +2,8 @@
 //!
 //! Owns the four ways, in the order in which a running set goes from keys to certificates, and what each needs.
 
+use crate::fields::SettingFields;
 use crate::refusal::InvalidConfig;
-use crate::settings::SettingFields;
 use crate::table::TLS_MODE;
 use crate::tls::TlsMode;
 

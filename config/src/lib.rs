@@ -12,6 +12,7 @@ mod audit;
 mod cluster_auth;
 mod environment;
 pub mod exit;
+mod fields;
 mod file;
 mod first_start;
 mod flags;

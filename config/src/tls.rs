@@ -5,9 +5,9 @@
 
 use std::path::PathBuf;
 
+use crate::fields::SettingFields;
 use crate::refusal::InvalidConfig;
 use crate::secret::SecretText;
-use crate::settings::SettingFields;
 use crate::table::TLS_MODE;
 
 /// How connections are encrypted.

@@ -1,5 +1,6 @@
 //! GeoJSON, as far as MongoDB reads it.
 
+use crate::point::out_of_bounds;
 use crate::sphere::{SpherePart, SphereShape};
 use crate::{FlatPoint, GeometryBudget, GeometryError, Result};
 use quire_bson::{RawDoc, RawValue};
@@ -84,13 +85,6 @@ pub(crate) fn search_point(doc: RawDoc<'_>) -> Result<FlatPoint> {
     }
     let found = point(doc.get("coordinates").unwrap_or(RawValue::Null))?;
     if found.is_on_sphere() { Ok(found) } else { Err(out_of_bounds(found)) }
-}
-
-pub(crate) fn out_of_bounds(point: FlatPoint) -> GeometryError {
-    GeometryError::new(format!(
-        "longitude/latitude is out of bounds, lng: {} lat: {}",
-        point.x, point.y
-    ))
 }
 
 fn collection(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {

@@ -17,6 +17,7 @@ mod geojson;
 mod location;
 mod near;
 mod plane;
+mod point;
 mod question;
 mod sphere;
 #[cfg(test)]
@@ -25,9 +26,10 @@ mod tests;
 pub use budget::GeometryBudget;
 pub use cell_check::CellCheck;
 pub use cells::CellRange;
-pub use location::{FlatPoint, Location};
+pub use location::Location;
 pub use near::{DistanceMeasure, NearQuestion};
 pub use plane::{FlatArea, FlatBounds, PlaneGrid};
+pub use point::FlatPoint;
 pub use question::{GeoQuestion, GeoRelation};
 pub use sphere::SphereShape;
 

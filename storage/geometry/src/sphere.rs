@@ -7,7 +7,7 @@ mod covering;
 mod relation;
 
 use crate::budget::FEW_EDGES;
-use crate::geojson::out_of_bounds;
+use crate::point::out_of_bounds;
 use crate::{FlatPoint, GeometryError, Result, guarded};
 use s2rst::s1::Angle;
 use s2rst::s2::crossing_edge_query::CrossingType;

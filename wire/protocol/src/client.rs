@@ -6,10 +6,9 @@
 use crate::compressed;
 use crate::compressor::Compressor;
 use crate::cursor::MessageCursor;
-use crate::header::{HEADER_BYTES, Header, OpCode, i32_at};
+use crate::header::{HEADER_BYTES, Header, OpCode, i32_at, set_length};
 use crate::limits::DecodeLimits;
 use crate::op_msg::{self, MessageFlags, SectionFault};
-use crate::reply::set_length;
 use crate::violation::Violation;
 use quire_bson::RawDoc;
 use quire_errors::CommandError;

@@ -11,6 +11,7 @@ use crate::limits::DecodeLimits;
 use crate::old::{self, Translated};
 use crate::op_msg::{self, MessageFlags, SectionFault, Sections};
 use crate::op_query::{self, LegacyQuery};
+use crate::op_reply;
 use crate::rejection::{MessageRefusal, Rejected};
 use crate::reply::ReplyTo;
 use crate::request::{Request, RequestKind};
@@ -28,6 +29,25 @@ pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<Request, Rejecte
         decode_plain(message, header, Some(compression), limits)
     } else {
         decode_plain(message, header, None, limits)
+    }
+}
+
+impl Request {
+    /// The request by which a stream of documents goes on, when `answer` is not its end. It answers
+    /// reply `response_id`, for that is what the client waits at.
+    pub fn following(&self, answer: RawDoc<'_>, response_id: i32) -> Option<Request> {
+        let RequestKind::Documents { exhaust: true, returned } = self.kind else { return None };
+        let (id, documents) = op_reply::batch(answer).filter(|(id, _)| *id != 0)?;
+        let names = ["find", "collection"].into_iter();
+        let collection = names.filter_map(|name| self.body().get(name)?.as_str()).next()?;
+        let batch_size = self.body().get("batchSize");
+        let message = old::following(self.database(), collection, id, batch_size, response_id);
+        let mut next = decode(message, DecodeLimits::default()).ok()?;
+        let count = i32::try_from(documents.iter().count()).unwrap_or(i32::MAX);
+        next.kind =
+            RequestKind::Documents { exhaust: true, returned: returned.saturating_add(count) };
+        (next.secondary_ok, next.compression) = (true, self.compression);
+        Some(next)
     }
 }
 

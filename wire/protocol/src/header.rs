@@ -115,6 +115,14 @@ pub(crate) fn i32_at(bytes: &[u8], at: usize) -> Option<i32> {
     Some(i32::from_le_bytes(four.try_into().ok()?))
 }
 
+/// Patches the length of the message that starts at `start`.
+pub(crate) fn set_length(out: &mut [u8], start: usize, message_bytes: usize) {
+    let length = i32::try_from(message_bytes).unwrap_or(i32::MAX);
+    if let Some(field) = out.get_mut(start..start.saturating_add(4)) {
+        field.copy_from_slice(&length.to_le_bytes());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

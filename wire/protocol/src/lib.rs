@@ -24,6 +24,7 @@ mod limits;
 mod old;
 mod op_msg;
 mod op_query;
+mod op_reply;
 mod rejection;
 mod reply;
 mod request;

@@ -1,7 +1,7 @@
 //! The op codes from before OP_MSG, as the commands that took their place.
 //!
 //! Owns their layouts. Such a message is written out again as what a client of today would have sent
-//! instead, so that nobody behind knows of them; [`reply`] gives what comes back its old form. Only a
+//! instead, so that nobody behind knows of them; [`crate::op_reply`] gives what comes back its old form. Only a
 //! server that is to be one of old takes them.
 //!
 //! | op code | after the header, integers being int32 |
@@ -12,8 +12,6 @@
 //! | OP_INSERT | flags, name NUL, documents to the end |
 //! | OP_UPDATE | zero, name NUL, flags, selector, update |
 //! | OP_DELETE | zero, name NUL, flags, selector |
-
-pub(crate) mod reply;
 
 #[cfg(test)]
 mod tests;

@@ -5,9 +5,9 @@
 
 use crate::compressed::{self, Compression};
 use crate::compressor::Compressor;
-use crate::header::{HEADER_BYTES, Header, OpCode};
-use crate::old;
+use crate::header::{HEADER_BYTES, Header, OpCode, set_length};
 use crate::op_msg::{self, MessageFlags};
+use crate::op_reply;
 use quire_bson::DocBuilder;
 
 /// OP_REPLY's flags.
@@ -139,7 +139,7 @@ impl OpenReply {
                 MessageFlags::NONE
             }
             Form::Documents { starting_from } => {
-                out.extend_from_slice(&[0; old::reply::PREFIX_BYTES]);
+                out.extend_from_slice(&[0; op_reply::PREFIX_BYTES]);
                 unfolds = Some(starting_from);
                 MessageFlags::NONE
             }
@@ -180,7 +180,7 @@ impl OpenReply {
     ) -> Result<Option<Compression>, ReplyTooLarge> {
         let OpenReply { start, mut header, flags, unfolds, compressor } = self;
         if let Some(starting_from) = unfolds {
-            old::reply::unfold(out, start.saturating_add(HEADER_BYTES), starting_from);
+            op_reply::unfold(out, start.saturating_add(HEADER_BYTES), starting_from);
         }
         let reply_bytes = out.len().saturating_sub(start) + op_msg::checksum_bytes(flags);
         if reply_bytes > message_bytes_max {
@@ -209,14 +209,6 @@ pub fn write_reply(
     fill(&mut builder);
     *out = builder.finish_buffer();
     open.finish(out, message_bytes_max).map(|_| ())
-}
-
-/// Patches the length of the message that starts at `start`.
-pub(crate) fn set_length(out: &mut [u8], start: usize, message_bytes: usize) {
-    let length = i32::try_from(message_bytes).unwrap_or(i32::MAX);
-    if let Some(field) = out.get_mut(start..start.saturating_add(4)) {
-        field.copy_from_slice(&length.to_le_bytes());
-    }
 }
 
 #[cfg(test)]

@@ -5,9 +5,6 @@
 
 use crate::compressed::Compression;
 use crate::compressor::Compressor;
-use crate::decode::decode;
-use crate::limits::DecodeLimits;
-use crate::old;
 use crate::op_msg::{MessageFlags, Sequence};
 use crate::reply::ReplyTo;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
@@ -161,23 +158,6 @@ impl Request {
             }
             RequestKind::Unanswered => ReplyTo::msg(self.request_id, self.flags, compressor),
         }
-    }
-
-    /// The request by which a stream of documents goes on, when `answer` is not its end. It answers
-    /// reply `response_id`, for that is what the client waits at.
-    pub fn following(&self, answer: RawDoc<'_>, response_id: i32) -> Option<Request> {
-        let RequestKind::Documents { exhaust: true, returned } = self.kind else { return None };
-        let (id, documents) = old::reply::batch(answer).filter(|(id, _)| *id != 0)?;
-        let names = ["find", "collection"].into_iter();
-        let collection = names.filter_map(|name| self.body().get(name)?.as_str()).next()?;
-        let batch_size = self.body().get("batchSize");
-        let message = old::following(self.database(), collection, id, batch_size, response_id);
-        let mut next = decode(message, DecodeLimits::default()).ok()?;
-        let count = i32::try_from(documents.iter().count()).unwrap_or(i32::MAX);
-        next.kind =
-            RequestKind::Documents { exhaust: true, returned: returned.saturating_add(count) };
-        (next.secondary_ok, next.compression) = (true, self.compression);
-        Some(next)
     }
 
     /// Gives the message's buffer back, for [`crate::FrameBuffer::recycle`].

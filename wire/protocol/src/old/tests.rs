@@ -1,6 +1,6 @@
-use crate::header::{HEADER_BYTES, Header, MESSAGE_BYTES_MAX, OpCode};
+use crate::header::{HEADER_BYTES, Header, MESSAGE_BYTES_MAX, OpCode, set_length};
 use crate::rejection::{MessageRefusal, Rejected};
-use crate::reply::{set_length, write_reply};
+use crate::reply::write_reply;
 use crate::request::{Request, RequestKind};
 use crate::violation::Violation;
 use crate::{DecodeLimits, decode};

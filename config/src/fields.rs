@@ -1,0 +1,103 @@
+//! Reads typed values from the merged configuration layers.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use config::{Config, ConfigError, Map, Value};
+
+use crate::refusal::InvalidConfig;
+use crate::table::PARAMETERS;
+
+/// Typed access to the merged layers. The layers hold values of the right kind already, so that a
+/// failure here is a row of the table that does not fit its field.
+pub(crate) struct SettingFields<'a>(pub(crate) &'a Config);
+
+impl SettingFields<'_> {
+    pub(crate) fn optional<T>(
+        &self,
+        key: &str,
+        got: Result<T, ConfigError>,
+    ) -> Result<Option<T>, InvalidConfig> {
+        match got {
+            Ok(value) => Ok(Some(value)),
+            Err(ConfigError::NotFound(_)) => Ok(None),
+            Err(error) => Err(InvalidConfig::new(format!("Bad value for {key}: {error}"))),
+        }
+    }
+
+    /// A size in gigabytes, in bytes.
+    pub(crate) fn gigabytes(&self, key: &str) -> Result<Option<u64>, InvalidConfig> {
+        let gigabytes = self.optional(key, self.0.get_float(key))?;
+        // No more than ten thousand, as the rows say: far inside u64.
+        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
+        Ok(gigabytes.map(|count| (count * f64::from(1_u32 << 30)) as u64))
+    }
+
+    pub(crate) fn required<T>(
+        &self,
+        key: &str,
+        got: Result<T, ConfigError>,
+    ) -> Result<T, InvalidConfig> {
+        got.map_err(|error| InvalidConfig::new(format!("Bad value for {key}: {error}")))
+    }
+
+    pub(crate) fn flag(&self, key: &str) -> Result<bool, InvalidConfig> {
+        self.required(key, self.0.get_bool(key))
+    }
+
+    pub(crate) fn text(&self, key: &str) -> Result<String, InvalidConfig> {
+        self.required(key, self.0.get_string(key))
+    }
+
+    pub(crate) fn number<T: TryFrom<i64>>(&self, key: &str) -> Result<T, InvalidConfig> {
+        let number = self.required(key, self.0.get_int(key))?;
+        T::try_from(number)
+            .map_err(|_| InvalidConfig::new(format!("Bad value for {key}: {number}")))
+    }
+
+    pub(crate) fn optional_number<T: TryFrom<i64>>(
+        &self,
+        key: &str,
+    ) -> Result<Option<T>, InvalidConfig> {
+        match self.optional(key, self.0.get_int(key))? {
+            None => Ok(None),
+            Some(_) => self.number(key).map(Some),
+        }
+    }
+
+    pub(crate) fn optional_text(&self, key: &str) -> Result<Option<String>, InvalidConfig> {
+        self.optional(key, self.0.get_string(key))
+    }
+
+    pub(crate) fn path(&self, key: &str) -> Result<Option<PathBuf>, InvalidConfig> {
+        Ok(self.optional_text(key)?.map(PathBuf::from))
+    }
+
+    pub(crate) fn words(&self, key: &str) -> Result<Vec<String>, InvalidConfig> {
+        let text = self.text(key)?;
+        Ok(text
+            .split(',')
+            .map(str::trim)
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect())
+    }
+
+    pub(crate) fn optional_words(&self, key: &str) -> Result<Vec<String>, InvalidConfig> {
+        match self.optional_text(key)? {
+            None => Ok(Vec::new()),
+            Some(_) => self.words(key),
+        }
+    }
+
+    pub(crate) fn table(&self, key: &str) -> Result<Map<String, Value>, InvalidConfig> {
+        Ok(self.optional(key, self.0.get_table(key))?.unwrap_or_default())
+    }
+
+    pub(crate) fn parameters(&self) -> Result<BTreeMap<String, String>, InvalidConfig> {
+        self.table(PARAMETERS)?
+            .into_iter()
+            .map(|(name, value)| Ok((name, self.required(PARAMETERS, value.into_string())?)))
+            .collect()
+    }
+}
