@@ -27,9 +27,10 @@ const PATTERNS: &[&str] = &["unwrap_or_default()", "unwrap_or(0", "let _ ="];
 #[rustfmt::skip]
 const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/consensus/src/core.rs", 2, "Raft ignores messages that it rejects"),
-    ("server/consensus/src/member/forcing.rs", 1, "an unknown term keeps more of the log, not less"),
-    ("server/consensus/src/member/snapshots.rs", 2, "the last chunk is empty; a synthetic heartbeat"),
-    ("server/consensus/src/member/status.rs", 1, "a peer has not reported yet"),
+    ("server/consensus/src/member/forced_reconfiguration.rs", 1, "an unknown term keeps more of the log, not less"),
+    ("server/consensus/src/member/progress.rs", 1, "a peer has not reported yet"),
+    ("server/consensus/src/member/repair.rs", 1, "a synthetic heartbeat"),
+    ("server/consensus/src/member/snapshot_sender.rs", 1, "the last chunk is empty"),
     ("server/consensus/src/proposal.rs", 1, "the client has gone"),
     ("server/consensus/src/replica.rs", 1, "joins threads in Drop"),
     ("server/execution/src/concurrency/arrivals.rs", 2, "the empty key is below all keys"),

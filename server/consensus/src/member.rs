@@ -1,117 +1,105 @@
-//! One member of the set, without thread, clock or socket.
+//! One Raft member, without threads, clocks or sockets.
 //!
-//! Owns the order of things that makes a write safe: append and sync, then vouch for it, then commit,
-//! apply, answer. Whoever drives it gives it ticks, messages and proposals, and calls
-//! [`Member::settle`] to have done what follows from them. A daemon drives it from a thread
-//! ([`crate::Replica`]), a simulation from a seed.
+//! The driver passes in ticks, messages and proposals, and then calls [`Member::settle`] to do the resulting
+//! I/O. The daemon drives a member from a thread ([`crate::Replica`]), the simulator from a seed.
 //!
-//! | trouble | what happens |
+//! [`Member`] coordinates parts that each own their state, and none of which refers back to it. This file
+//! routes the inputs, `write_path` takes a proposal to its answer, `repair` handles faults, and `status`
+//! publishes the result.
+//!
+//! | fault | response |
 //! |---|---|
-//! | the log's disk is full | the tail is cut back, leadership and what was on its way are lost; it goes on when there is room |
-//! | the log failed otherwise | the member cannot vouch for anything any more and stops |
-//! | apply failed | the entry stays; proposers hear that the outcome is unknown; it is tried again |
-//! | apply found corruption | the member stops serving and replaces its state with a snapshot (`resync`) |
+//! | the log's disk is full | truncate the failed append, step down and fail the proposals in flight; resume when there is space |
+//! | any other log failure | halt, because durability can no longer be guaranteed |
+//! | apply fails | report an unknown outcome to the proposers, and retry the entry |
+//! | apply finds corruption | stop serving, and replace the state with a snapshot (`resync`) |
 
-mod applying;
-mod contradicting;
-mod forcing;
-mod inquiring;
-mod leaping;
-mod logging;
-mod missing;
-mod proposing;
-mod recurring;
+mod applier;
+mod arbiters;
+mod divergence;
+mod failure_count;
+mod forced_reconfiguration;
+mod log_writer;
+mod lost_entries;
+mod outbox;
+mod progress;
+mod proposals;
+mod repair;
 mod resync;
-mod snapshots;
+mod snapshot_receiver;
+mod snapshot_sender;
+mod state_recovery;
 mod status;
+mod term_guard;
+mod write_path;
 
-pub use forcing::Keeper;
-pub use status::{InstallProgress, MemberView, PeerProgress};
+pub use forced_reconfiguration::Keeper;
+pub use snapshot_receiver::InstallProgress;
+pub use status::{MemberView, PeerProgress};
 
-use crate::core::{Candidacy, Core, CoreStart, ELECTION_TICKS, Inadmissible};
+use crate::core::{Candidacy, Core, CoreStart, Inadmissible};
 use crate::message::{Message, Transport};
 use crate::options::{ReplicaOptions, Start};
 use crate::proposal::{Committed, Lost, LostCause, Waiter};
 use crate::recovery::{self, RecoveryError};
 use crate::work_meter::WorkMeter;
 use crate::{Consensus, ConsensusKind, Membership, Retention};
-use applying::ApplyBacklog;
-use contradicting::Contradiction;
-use inquiring::Inquiry;
-use logging::LogTrouble;
-use proposing::{InFlight, Reads};
+use applier::Applier;
+use arbiters::Arbiters;
+use divergence::DivergenceDetector;
+use forced_reconfiguration::{DiscardArchive, is_left_behind};
+use log_writer::LogWriter;
+use lost_entries::LostEntries;
+use outbox::MemberOutbox;
+use progress::AppliedProgress;
+use proposals::Proposals;
 use quire_log::{Gap, LogIndex, LogStore, StateMachine, Term};
-use recurring::Recurring;
-use resync::ApplyCorruption;
-use snapshots::{SnapshotInstall, SnapshotSends};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use resync::Resync;
+use snapshot_receiver::SnapshotReceiver;
+use snapshot_sender::SnapshotSender;
+use state_recovery::StateRecovery;
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use term_guard::TermGuard;
 
 /// So much is soon applied.
 const LIGHT_BYTES_MAX: usize = 2 << 20;
 
-/// See the module.
+/// A Raft node with its log and its state machine.
 pub struct Member {
     node: u64,
-    options: ReplicaOptions,
+    seed: u64,
     start: Start,
     log: Arc<dyn LogStore>,
     machine: Arc<dyn StateMachine>,
-    core: Core,
-    in_flight: VecDeque<InFlight>,
-    in_flight_bytes: usize,
-    backlog: ApplyBacklog,
-    /// Bytes that were written to the log and not applied yet, as far as this process did either.
-    unapplied_bytes: usize,
     meter: Arc<WorkMeter>,
-    reads: Reads,
-    sends: SnapshotSends,
-    install: Option<SnapshotInstall>,
-    /// The leader that said last that this member is too far behind for the log, and its term.
-    offered: Option<(u64, Term)>,
-    /// Ticks until another copy is asked for, after one that failed.
-    install_pause: u32,
-    /// The state is not whole: nothing can be applied to it.
-    partial: bool,
-    /// A leader counts on entries that are not here, and said so in so many heartbeats in a row.
-    counted_on: Option<Gap>,
-    counted_often: u32,
-    contradiction: Option<Contradiction>,
-    corruption: Option<ApplyCorruption>,
-    /// Ticks until this leader lets another corrupt member resynchronise.
-    resync_pause: usize,
-    inquiry: Inquiry,
-    /// A member that was asked whether it means the term it told of.
-    asked_again: Option<(u64, Term)>,
-    trouble: Option<LogTrouble>,
-    /// The log failed for good.
-    halted: bool,
-    apply_failures: Recurring,
-    /// Of opening the log again after an append that failed.
-    reopen_failures: Recurring,
-    /// For how many ticks it has been failing.
-    stalled_ticks: usize,
+    core: Core,
+    core_restarts: u64,
+    /// As configured. The core receives it restricted by [`Member::may_stand`].
     candidacy: Candidacy,
-    /// Entries younger than this are held back, as a delayed member does.
-    delay_seconds: u32,
     wall_seconds: u32,
-    /// An arbiter: it votes and keeps the log, and has no data.
-    witness: bool,
-    /// All members that are.
-    witnesses: BTreeSet<u64>,
-    keeper: Option<Arc<dyn Keeper>>,
-    peers_applied: BTreeMap<u64, LogIndex>,
-    /// The leader and position that were last told of our progress.
-    progress_told: (Option<u64>, LogIndex),
-    /// How many ticks ago that was.
-    progress_age: usize,
-    view: MemberView,
-    restarts: u64,
+    /// The log has failed permanently.
+    halted: bool,
     failure: Option<RecoveryError>,
-    pub(crate) groups: u64,
-    pub(crate) committed_entries: u64,
-    /// How often the log has forgotten something.
-    pub(crate) truncations: u64,
+    view: MemberView,
+
+    // Replication.
+    proposals: Proposals,
+    writer: LogWriter,
+    applier: Applier,
+    progress: AppliedProgress,
+    arbiters: Arbiters,
+    sender: SnapshotSender,
+    receiver: SnapshotReceiver,
+    outbox: MemberOutbox,
+
+    // Additions to Raft; each has a record in `docs/src/design`.
+    state_recovery: StateRecovery,
+    term_guard: TermGuard,
+    archive: DiscardArchive,
+    lost_entries: LostEntries,
+    divergence: DivergenceDetector,
+    resync: Resync,
 }
 
 /// What came out of settling.
@@ -172,53 +160,36 @@ impl Member {
             candidacy: Candidacy::default(),
             seed: options.seed,
         })?;
-        // Until it is told what it is, it goes on as it was.
-        let witness = !partial && machine.has_no_data();
+        let ReplicaOptions { node, seed, retention, .. } = options;
         let mut member = Member {
-            node: options.node,
-            options,
+            node,
+            seed,
             start,
+            meter: Arc::default(),
+            core,
+            core_restarts: 0,
+            candidacy: Candidacy::default(),
+            wall_seconds: 0,
+            halted: false,
+            failure: None,
+            view: MemberView::default(),
+            proposals: Proposals::default(),
+            writer: LogWriter::new(log.clone(), retention),
+            applier: Applier::default(),
+            progress: AppliedProgress::default(),
+            // An arbiter remains one until a configuration says otherwise.
+            arbiters: Arbiters::new(!partial && machine.has_no_data()),
+            sender: SnapshotSender::default(),
+            receiver: SnapshotReceiver::new(machine.clone(), partial),
+            outbox: MemberOutbox::new(node),
+            state_recovery: StateRecovery::new(node, seed),
+            term_guard: TermGuard::default(),
+            archive: DiscardArchive::default(),
+            lost_entries: LostEntries::default(),
+            divergence: DivergenceDetector::default(),
+            resync: Resync::default(),
             log,
             machine,
-            core,
-            in_flight: VecDeque::new(),
-            in_flight_bytes: 0,
-            backlog: ApplyBacklog::default(),
-            unapplied_bytes: 0,
-            meter: Arc::default(),
-            reads: Reads::default(),
-            sends: SnapshotSends::default(),
-            install: None,
-            offered: None,
-            install_pause: 0,
-            partial,
-            counted_on: None,
-            counted_often: 0,
-            contradiction: None,
-            corruption: None,
-            resync_pause: 0,
-            inquiry: Inquiry::default(),
-            asked_again: None,
-            trouble: None,
-            halted: false,
-            apply_failures: Recurring::default(),
-            reopen_failures: Recurring::default(),
-            stalled_ticks: 0,
-            candidacy: Candidacy::default(),
-            delay_seconds: 0,
-            wall_seconds: 0,
-            witness,
-            witnesses: BTreeSet::new(),
-            keeper: None,
-            peers_applied: BTreeMap::new(),
-            progress_told: (None, LogIndex::ZERO),
-            progress_age: 0,
-            view: MemberView::default(),
-            restarts: 0,
-            failure: None,
-            groups: 0,
-            committed_entries: 0,
-            truncations: 0,
         };
         member.set_candidacy(Candidacy::default());
         if start == Start::Alone {
@@ -237,77 +208,105 @@ impl Member {
         if self.halted {
             return;
         }
-        self.progress_age += 1;
-        if self.progress_age >= ELECTION_TICKS {
-            // What was told may have been lost on the way.
-            self.progress_told = (None, LogIndex::ZERO);
-        }
-        if self.trouble.is_none() {
+        self.progress.tick();
+        if self.writer.is_open() {
             self.core.tell_commit();
             // What was heard since the last tick may forbid to stand.
             self.set_candidacy(self.candidacy);
             self.core.tick();
         }
-        self.stalled_ticks =
-            if self.apply_failures.is_failing() { self.stalled_ticks + 1 } else { 0 };
-        self.tick_contradiction();
-        self.tick_resync();
-        if self.trouble.is_none() {
-            self.tick_inquiry();
-            self.end_unknown_gap();
+        self.applier.tick();
+        self.divergence.tick();
+        self.resync.tick(self.core.leader(), &mut self.outbox);
+        if self.writer.is_open() {
+            if self.is_recovering_state() {
+                self.state_recovery.tick(self.core.membership(), &mut self.outbox);
+                self.conclude_state_recovery();
+            }
+            state_recovery::end_if_caught_up(&*self.log, &self.core);
         }
-        self.tick_snapshots();
+        self.sender.tick(&mut self.core);
+        self.receiver.tick();
     }
 
-    /// Takes a message of another member.
+    /// Handles a message from another member.
     pub fn receive(&mut self, from: u64, message: Message) {
         if self.halted {
             return;
         }
         match message {
-            // A log that is not open cannot be asked whether a message fits.
-            Message::Consensus(_) if self.trouble.is_some() || self.is_unsure() => {}
-            Message::WhereAreYou { .. } | Message::HereIAm { .. } if self.trouble.is_some() => {}
-            Message::WhereAreYou { token } => self.tell_whereabouts(from, token),
-            Message::HereIAm { token, here } => self.heard_whereabouts(from, token, here),
-            Message::Consensus(message) if message.from == from => self.step(message),
-            Message::Consensus(_) | Message::Gossip(_) => {}
-            Message::Progress { applied } if self.core.membership().contains(from) => {
-                let known = self.peers_applied.entry(from).or_default();
-                *known = (*known).max(applied);
+            // These messages are checked against the log, so they are dropped while it is closed.
+            Message::Consensus(_) | Message::WhereAreYou { .. } | Message::HereIAm { .. }
+                if !self.writer.is_open() => {}
+            Message::Consensus(message) => {
+                if message.from == from && !self.is_recovering_state() {
+                    self.step(message);
+                }
             }
-            Message::Progress { .. } => {}
+            Message::WhereAreYou { token } => {
+                let here = state_recovery::location(self.missing(), &self.core);
+                self.outbox.push(from, Message::HereIAm { token, here });
+            }
+            Message::HereIAm { token, here } => {
+                if self.is_recovering_state() && self.state_recovery.record(from, token, here) {
+                    self.conclude_state_recovery();
+                }
+            }
+            Message::Progress { applied } => {
+                if self.core.membership().contains(from) {
+                    self.progress.record(from, applied);
+                }
+            }
             Message::ResyncRequest { through } => self.resync_requested(from, through),
             Message::ResyncGrant { through } => self.resync_granted(from, through),
-            copying => self.receive_copying(from, copying),
+            Message::CopyFetch { token, sequence } => self.serve_chunk(from, token, sequence),
+            Message::CopyChunk { token, sequence, last, chunk } => {
+                if self.receiver.write_chunk(from, token, sequence, last, &chunk) {
+                    self.finish_install(from, token);
+                }
+            }
+            Message::CopyRefused { token } => self.receiver.refused(from, token),
+            Message::CopyDone { token } => {
+                if self.sender.finish(from, token, &mut self.core) {
+                    self.progress.forget(from);
+                }
+            }
+            Message::Gossip(_) => {}
         }
     }
 
+    /// Passes a Raft message to the core, unless one of the additions to Raft intercepts it.
     fn step(&mut self, mut message: Consensus) {
-        if !self.believes(&message) {
+        if !self.term_guard.admits(&message, self.core.term(), &mut self.outbox) {
             return;
         }
         if message.kind == ConsensusKind::CopyOffer {
-            return self.copy_offered(message);
+            return self.snapshot_offered(&message);
         }
-        let cannot = message.kind == ConsensusKind::TimeoutNow && !self.may_stand();
-        if cannot || self.keeps_its_vote(&message) || self.gives_up(&mut message) {
+        if (message.kind == ConsensusKind::TimeoutNow && !self.may_stand())
+            || self.lost_entries.withholds_vote(&message, &*self.log, &self.core)
+            || self.yields_to_incarnation(&mut message)
+        {
             return;
         }
-        self.check_heartbeat(&mut message);
+        self.lost_entries.check_heartbeat(&mut message, &self.core, &mut self.outbox);
         let from = message.from;
         let outcome = self.core.step(message);
-        self.leave_other_snapshots();
+        // After a forced reconfiguration, only the leader's snapshot is known to be of the new history.
+        self.receiver
+            .cancel_if(|sender| Some(sender) != self.core.leader() && is_left_behind(&self.core));
         match outcome {
-            Ok(()) => self.look_for_agreement(),
-            Err(Inadmissible::OtherHistory(first)) => self.contradicted(from, first),
+            Ok(()) => self.divergence.clear_if_refuted(&self.core),
+            Err(Inadmissible::OtherHistory(first)) => {
+                self.committed_entry_contradicted(from, first)
+            }
             Err(Inadmissible::Nonsense) => {}
         }
     }
 
     /// A member's process is known to be gone: its host refuses connections.
     pub fn peer_is_dead(&mut self, node: u64) {
-        self.copy_was_left(node);
+        self.receiver.cancel_if(|sender| sender == node);
         self.core.peer_is_dead(node);
     }
 
@@ -318,56 +317,61 @@ impl Member {
         self.core.set_candidacy(Candidacy { stands, ..candidacy });
     }
 
-    /// Whoever has no state cannot lead, though its log may be the longest; nor who lacks what it has
-    /// acknowledged, or what others have committed.
+    /// A leader needs a valid state, the current membership and every committed entry.
     fn may_stand(&self) -> bool {
-        !self.partial
-            && !self.is_left_behind()
+        self.has_valid_state()
+            && !is_left_behind(&self.core)
             && self.missing().is_none()
-            && self.contradiction.is_none()
-            && self.corruption.is_none()
+            && !self.divergence.is_suspected()
+    }
+
+    /// Whether the state machine is complete and not known to be corrupt.
+    fn has_valid_state(&self) -> bool {
+        !self.receiver.is_partial() && !self.resync.is_needed()
+    }
+
+    fn is_recovering_state(&self) -> bool {
+        state_recovery::is_needed(&*self.log, &self.core)
+    }
+
+    fn missing(&self) -> Option<Gap> {
+        self.lost_entries.gap(&*self.log, &self.core)
+    }
+
+    fn other_leader(&self) -> Option<u64> {
+        self.core.leader().filter(|leader| *leader != self.node)
+    }
+
+    fn halt(&mut self, error: RecoveryError) {
+        self.failure = Some(error);
+        self.halted = true;
     }
 
     /// Holds entries back until they are so old.
     pub fn set_delay(&mut self, seconds: u32) {
-        self.delay_seconds = seconds;
+        self.applier.set_delay(seconds);
     }
 
-    /// Says which members are arbiters, which take part in elections and commits and apply nothing;
-    /// and whether this one is, unless the configuration does not know it.
-    ///
-    /// Whoever is none any more has a state with holes, and gets a copy before it counts for anything
-    /// else. Whoever has no state yet and is to be one need not get any, but for its position.
+    /// Sets the arbiters. `own` is whether this member is one, or `None` if the configuration omits it.
     pub fn set_witnesses(&mut self, witnesses: BTreeSet<u64>, own: Option<bool>) {
-        self.witnesses = witnesses;
-        let Some(witness) = own.filter(|own| *own != self.witness || self.lacks_data()) else {
-            return;
-        };
-        let is_new = witness && !self.witness && self.machine.configuration().is_none();
-        self.witness = witness;
-        if is_new || self.lacks_data() {
-            self.partial = true;
+        if self.arbiters.update(witnesses, own, &*self.machine) {
+            self.receiver.set_partial(true);
             self.set_candidacy(self.candidacy);
         }
     }
 
-    /// It should have data, and effects were left out of what it has.
-    fn lacks_data(&self) -> bool {
-        !self.witness && self.machine.has_no_data()
-    }
-
     pub fn set_retention(&mut self, retention: Retention) {
-        self.options.retention = retention;
+        self.writer.set_retention(retention);
     }
 
     /// Who keeps what a forced configuration makes this member give up.
     pub fn set_keeper(&mut self, keeper: Arc<dyn Keeper>) {
-        self.keeper = Some(keeper);
+        self.archive = DiscardArchive::new(keeper);
     }
 
     /// Hands leadership to a voter that has caught up.
     pub fn transfer(&mut self, to: u64) {
-        if self.trouble.is_none() {
+        if self.writer.is_open() {
             self.core.transfer(to);
         }
     }
@@ -379,7 +383,7 @@ impl Member {
 
     /// Stands for election at once, without asking whether anybody would vote.
     pub fn campaign(&mut self) {
-        if self.may_stand() && self.trouble.is_none() {
+        if self.may_stand() && self.writer.is_open() {
             self.core.campaign();
         }
     }
@@ -403,7 +407,7 @@ impl Member {
         membership: Arc<Membership>,
         committed: LogIndex,
     ) -> Result<(), RecoveryError> {
-        self.restarts += 1;
+        self.core_restarts += 1;
         let mut hard_state = recovery::hard_state(self.log.as_ref(), self.machine.as_ref())?;
         hard_state.commit = hard_state.commit.max(committed).min(self.log.last_index());
         self.core = Core::start(CoreStart {
@@ -411,11 +415,11 @@ impl Member {
             log: self.log.clone(),
             hard_state,
             membership,
-            applied: recovery::applied(self.machine.as_ref(), self.partial),
+            applied: recovery::applied(self.machine.as_ref(), self.receiver.is_partial()),
             candidacy: self.candidacy,
-            seed: self.options.seed.wrapping_add(self.restarts),
+            seed: self.seed.wrapping_add(self.core_restarts),
         })?;
-        self.backlog = ApplyBacklog::default();
+        self.applier.clear_backlog();
         self.set_candidacy(self.candidacy);
         Ok(())
     }
@@ -427,9 +431,9 @@ impl Member {
             return settled;
         }
         self.recover_log(&mut settled);
-        while self.trouble.is_none() && !self.halted {
+        while self.writer.is_open() && !self.halted {
             let Some(work) = self.core.work() else { break };
-            self.carry_out(work, transport, &mut settled);
+            self.replicate(work, transport, &mut settled);
         }
         self.take_stock(&mut settled);
         if settled.lost.is_some() {
@@ -438,7 +442,16 @@ impl Member {
             return settled;
         }
         self.apply(transport, &mut settled);
-        self.drive_snapshots(transport);
+        // A member without a state fetches a snapshot without waiting for an offer.
+        if self.receiver.is_partial()
+            && self.receiver.can_begin()
+            && self.writer.is_open()
+            && let Some(leader) = self.other_leader()
+        {
+            self.begin_install(leader);
+        }
+        self.outbox.flush(transport);
+        self.receiver.send_fetch(transport);
         self.take_stock(&mut settled);
         self.note_progress(&mut settled);
         settled
@@ -447,7 +460,7 @@ impl Member {
     /// Other members do not know yet what is committed. They hear of it with the next entries, at a
     /// tick, or when they are told.
     pub fn has_commit_to_tell(&self) -> bool {
-        self.trouble.is_none() && !self.halted && self.core.has_commit_to_tell()
+        self.writer.is_open() && !self.halted && self.core.has_commit_to_tell()
     }
 
     /// Tells them, so that they apply it.
@@ -459,12 +472,12 @@ impl Member {
 
     /// Something failed and is worth another attempt soon.
     pub fn wants_retry(&self) -> bool {
-        !self.halted && (self.trouble.is_some() || self.apply_failures.is_failing())
+        !self.halted && (!self.writer.is_open() || self.applier.is_failing())
     }
 
     /// Gives up on what cannot be finished now: it is left to the next start.
     pub fn give_up(&mut self, settled: &mut SettledWork) {
-        self.lose_all(LostCause::ShuttingDown, settled);
+        self.proposals.fail_all(LostCause::ShuttingDown, settled);
     }
 
     /// The last failure of log or state.
@@ -480,7 +493,7 @@ impl Member {
     /// Applying everything that is in the log takes no longer than a moment, nor does whatever comes next, if
     /// it is short.
     pub(crate) fn is_light(&self) -> bool {
-        self.unapplied_bytes.saturating_add(self.machine.staged_bytes()) <= LIGHT_BYTES_MAX
+        self.writer.unapplied_bytes().saturating_add(self.machine.staged_bytes()) <= LIGHT_BYTES_MAX
     }
 
     pub fn is_halted(&self) -> bool {
@@ -500,8 +513,15 @@ impl Member {
         self.core.committed()
     }
 
-    /// Lets the log forget what is durably applied and older than what readers of the past want.
-    pub fn compact(&mut self) {
-        self.compact_log();
+    pub(crate) fn committed_entries(&self) -> u64 {
+        self.applier.applied_effects()
+    }
+
+    pub(crate) fn group_commits(&self) -> u64 {
+        self.writer.group_commits()
+    }
+
+    pub(crate) fn truncations(&self) -> u64 {
+        self.writer.truncations()
     }
 }

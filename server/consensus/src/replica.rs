@@ -448,7 +448,7 @@ impl Replica {
         self.machine.flush()?;
         let truncations = self.shared.ask(|member| {
             member.compact();
-            member.truncations
+            member.truncations()
         });
         self.shared.counters.truncations.store(truncations, Ordering::Relaxed);
         Ok(())

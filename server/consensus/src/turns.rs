@@ -53,9 +53,9 @@ impl TurnCounters {
 
     fn note(&self, member: &Member) {
         let figures = [
-            (&self.entries, member.committed_entries),
-            (&self.groups, member.groups),
-            (&self.truncations, member.truncations),
+            (&self.entries, member.committed_entries()),
+            (&self.groups, member.group_commits()),
+            (&self.truncations, member.truncations()),
             (&self.last, member.last().0),
             (&self.committed, member.committed().0),
         ];
@@ -329,7 +329,7 @@ impl ReplicaShared {
             before = settled;
         };
         let writable = member.is_writable();
-        let refusal = member.refusal_now();
+        let refusal = member.refusal();
         self.has_room.store(member.has_room(), Ordering::Relaxed);
         self.is_light.store(member.is_light(), Ordering::Relaxed);
         self.awaits_others.store(member.awaits_others(), Ordering::Relaxed);
@@ -498,7 +498,7 @@ impl ReplicaShared {
         let Turn { messages, group, ticks, tells_commit } = turn;
         let started = Instant::now();
         let mut member = self.member.lock();
-        let groups = member.groups;
+        let groups = member.group_commits();
         let mut settled = SettledWork::default();
         let guard = EndsTheProcess;
         // Before the ticks: a leader's sign of life may be among them.

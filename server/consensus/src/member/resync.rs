@@ -6,66 +6,64 @@
 //! Installing a snapshot deletes the local state first. If the entry itself is at fault, it fails on
 //! every member, and deleting their states would destroy the data. So a member keeps its state until a
 //! leader confirms that it has applied the entry, and the leader confirms this to one member at a time.
+//! See `docs/src/design/0007-resynchronisation.md`.
 
-use super::{Member, SettledWork};
-use crate::Role;
+use super::outbox::MemberOutbox;
 use crate::core::ELECTION_TICKS;
 use crate::message::Message;
-use crate::proposal::LostCause;
 use quire_log::{Fatal, LogIndex};
 use std::sync::Arc;
 
-/// Why a member has stopped applying the log.
-pub(super) struct ApplyCorruption {
-    pub(super) reason: Arc<str>,
-    /// The last entry of the step that failed.
-    through: LogIndex,
+#[derive(Default)]
+pub(super) struct Resync {
+    /// Why this member has stopped applying the log, and the last entry of the step that failed.
+    corruption: Option<(Arc<str>, LogIndex)>,
+    /// Ticks until this leader lets another corrupt member resynchronise.
+    pause: usize,
 }
 
-impl Member {
-    /// Stops serving after a corruption error in the step that ends with entry `through`.
-    pub(super) fn stop_applying(
-        &mut self,
-        fatal: Fatal,
-        through: LogIndex,
-        settled: &mut SettledWork,
-    ) {
+impl Resync {
+    pub(super) fn corruption(&self) -> Option<&Arc<str>> {
+        self.corruption.as_ref().map(|(reason, _)| reason)
+    }
+
+    pub(super) fn is_needed(&self) -> bool {
+        self.corruption.is_some()
+    }
+
+    /// Records a corruption error in the step that ends with entry `through`.
+    pub(super) fn begin(&mut self, fatal: &Fatal, through: LogIndex) {
         tracing::error!(
             target: "STORAGE",
             id = 7_200_310,
             reason = fatal.reason,
             "A log entry cannot be applied because the data is corrupt; this member stops serving"
         );
-        self.corruption = Some(ApplyCorruption { reason: fatal.reason.as_str().into(), through });
-        self.failure = Some(fatal.into());
-        self.set_candidacy(self.candidacy);
-        self.core.resign();
-        self.lose_all(LostCause::Corrupt, settled);
+        self.corruption = Some((fatal.reason.as_str().into(), through));
     }
 
-    pub(super) fn tick_resync(&mut self) {
-        self.resync_pause = self.resync_pause.saturating_sub(1);
-        if let Some(ApplyCorruption { through, .. }) = self.corruption
-            && let Some(leader) = self.core.leader()
-        {
-            self.sends.send(leader, Message::ResyncRequest { through });
+    /// Called when the corrupt state has been deleted.
+    pub(super) fn end(&mut self) {
+        self.corruption = None;
+    }
+
+    pub(super) fn tick(&mut self, leader: Option<u64>, outbox: &mut MemberOutbox) {
+        self.pause = self.pause.saturating_sub(1);
+        if let (Some((_, through)), Some(leader)) = (&self.corruption, leader) {
+            outbox.push(leader, Message::ResyncRequest { through: *through });
         }
     }
 
-    pub(super) fn resync_requested(&mut self, from: u64, through: LogIndex) {
-        let has_applied = self.machine.applied().index >= through && !self.machine.has_no_data();
-        let is_busy = self.resync_pause > 0 || self.sends.is_sending();
-        if self.core.role() == Role::Leader && has_applied && !is_busy {
+    /// Grants a request, unless another one was granted recently.
+    pub(super) fn grant(&mut self, to: u64, through: LogIndex, outbox: &mut MemberOutbox) {
+        if self.pause == 0 {
             // Long enough for the requester to begin fetching.
-            self.resync_pause = 2 * ELECTION_TICKS;
-            self.sends.send(from, Message::ResyncGrant { through });
+            self.pause = 2 * ELECTION_TICKS;
+            outbox.push(to, Message::ResyncGrant { through });
         }
     }
 
-    pub(super) fn resync_granted(&mut self, from: u64, through: LogIndex) {
-        let is_awaited = self.corruption.as_ref().is_some_and(|known| known.through == through);
-        if is_awaited && self.core.leader() == Some(from) && self.trouble.is_none() {
-            self.begin_install_from(from);
-        }
+    pub(super) fn awaits_grant(&self, through: LogIndex) -> bool {
+        self.corruption.as_ref().is_some_and(|(_, failed)| *failed == through)
     }
 }

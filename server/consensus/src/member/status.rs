@@ -3,7 +3,7 @@
 //! Owns noticing that it changed: whoever leads, what is lost with leadership, how far the others
 //! are.
 
-use super::{Member, SettledWork};
+use super::{InstallProgress, Member, SettledWork};
 use crate::options::Start;
 use crate::proposal::LostCause;
 use crate::{Membership, Role};
@@ -44,14 +44,6 @@ impl MemberView {
     }
 }
 
-/// A copy of the state that is on its way here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InstallProgress {
-    pub from: u64,
-    pub chunks: u64,
-    pub bytes: u64,
-}
-
 /// How far another member is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerProgress {
@@ -65,10 +57,6 @@ pub struct PeerProgress {
     pub needs_copy: bool,
 }
 
-/// Ticks for which applying has failed after which a member is called stalled: five election
-/// timeouts, in which a full disk or a slow one may have recovered.
-const STALLED_AFTER: usize = 5 * crate::ELECTION_TICKS;
-
 impl Member {
     pub fn view(&self) -> &MemberView {
         &self.view
@@ -80,9 +68,9 @@ impl Member {
         let (role, term) = (self.core.role(), self.core.term());
         if led && (role != Role::Leader || term != self.view.term) {
             if settled.lost.is_none() {
-                self.lose_all(LostCause::NotLeader, settled);
+                self.proposals.fail_all(LostCause::NotLeader, settled);
             }
-            self.peers_applied.clear();
+            self.progress.forget_all();
         }
         let writable = self.is_writable();
         if writable && !self.view.writable && self.start == Start::InSet {
@@ -94,17 +82,17 @@ impl Member {
 
     fn note_changes(&mut self, role: Role, term: Term, writable: bool, settled: &mut SettledWork) {
         let leader = self.core.leader();
-        let stalled = self.stalled_ticks > STALLED_AFTER;
-        let arriving = self.arriving();
-        let (missing, contradicted) = (self.missing(), self.contradiction.is_some());
-        let corruption = self.corruption.as_ref().map(|corruption| corruption.reason.clone());
+        let (stalled, partial) = (self.applier.is_stalled(), self.receiver.is_partial());
+        let arriving = self.receiver.progress();
+        let (missing, contradicted) = (self.missing(), self.divergence.is_suspected());
+        let corruption = self.resync.corruption().cloned();
         let now = &mut self.view;
         let membership_changed = !Arc::ptr_eq(&now.membership, self.core.membership());
         let same = now.role == role
             && now.term == term
             && now.leader == leader
             && now.writable == writable
-            && now.partial == self.partial
+            && now.partial == partial
             && now.arriving == arriving
             && (now.missing, now.contradicted) == (missing, contradicted)
             && now.stalled == stalled
@@ -117,7 +105,7 @@ impl Member {
         }
         now.node = self.node;
         (now.role, now.term, now.leader, now.writable) = (role, term, leader, writable);
-        (now.partial, now.arriving, now.stalled) = (self.partial, arriving, stalled);
+        (now.partial, now.arriving, now.stalled) = (partial, arriving, stalled);
         (now.halted, now.corruption) = (self.halted, corruption);
         (now.missing, now.contradicted) = (missing, contradicted);
         if membership_changed {
@@ -131,7 +119,6 @@ impl Member {
         if self.view.role != Role::Leader {
             return;
         }
-        let applied = |node| self.peers_applied.get(&node).copied().unwrap_or_default();
         let peers: Vec<PeerProgress> = self
             .core
             .peers()
@@ -140,7 +127,7 @@ impl Member {
                 node: peer.node,
                 durable: peer.matched,
                 // Of a history that it gave up it may have applied more.
-                applied: applied(peer.node).min(peer.matched),
+                applied: self.progress.of(peer.node).min(peer.matched),
                 active: peer.active,
                 needs_copy: peer.needs_copy,
             })

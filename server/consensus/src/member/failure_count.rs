@@ -1,15 +1,15 @@
-//! A failure that comes again with each attempt.
+//! Rate limiting for the log lines of an operation that keeps failing.
 //!
-//! Owns how often it came in a row, and which of these are told. What needs space on a full disk is tried
-//! hundreds of times a second, and lines about it must not take the space that is left.
+//! On a full disk an operation is retried hundreds of times a second, and the lines about it must not use
+//! up the remaining space.
 
 #[derive(Debug, Default)]
-pub(super) struct Recurring {
+pub(super) struct FailureCount {
     in_a_row: u32,
 }
 
-impl Recurring {
-    /// Counts one more. Gives their number when it is time to tell: it has doubled since the last time.
+impl FailureCount {
+    /// Counts a failure. Returns the count if it is a power of two, and therefore should be logged.
     pub(super) fn failed(&mut self) -> Option<u32> {
         self.in_a_row = self.in_a_row.saturating_add(1);
         self.in_a_row.is_power_of_two().then_some(self.in_a_row)
@@ -26,11 +26,11 @@ impl Recurring {
 
 #[cfg(test)]
 mod tests {
-    use super::Recurring;
+    use super::FailureCount;
 
     #[test]
     fn a_day_on_a_full_disk_is_told_in_a_few_lines() {
-        let mut failure = Recurring::default();
+        let mut failure = FailureCount::default();
         let told: Vec<u32> = (0..10).filter_map(|_| failure.failed()).collect();
         assert_eq!(told, [1, 2, 4, 8]);
         assert!((0..20_000_000).filter_map(|_| failure.failed()).count() <= 21);

@@ -1,0 +1,185 @@
+//! Selects the committed entries to apply next.
+//!
+//! Entries are buffered up to a limit; the rest are read from the log again. An entry that fails to apply is
+//! never skipped. It is retried on every tick, unless the cause is corruption (see `resync`), and meanwhile
+//! the member keeps voting and replicating.
+
+use super::failure_count::FailureCount;
+use crate::Role;
+use crate::core::{Core, ELECTION_TICKS};
+use quire_log::{Entry, EntryKind, Fatal, LogIndex, LogStore, StateMachine};
+use std::collections::VecDeque;
+
+/// Bytes of entries kept in memory until they are applied.
+const BACKLOG_BYTES_MAX: usize = 32 << 20;
+
+/// The limits of one step. Entries are counted too, because a short entry can change a large document.
+const STEP_BYTES_MAX: usize = 4 << 20;
+const STEP_ENTRIES_MAX: usize = 128;
+
+/// Applied entries between two compactions of the log.
+const COMPACT_EVERY: u64 = 10_000;
+
+/// Ticks of continuous failure after which a member is stalled. A full or slow disk may recover sooner.
+const STALLED_AFTER: usize = 5 * ELECTION_TICKS;
+
+#[derive(Default)]
+pub(super) struct Applier {
+    backlog: Backlog,
+    /// On a delayed follower, the minimum age of the entries to apply.
+    delay_seconds: u32,
+    failures: FailureCount,
+    failing_ticks: usize,
+    applied_effects: u64,
+}
+
+#[derive(Default)]
+struct Backlog {
+    entries: VecDeque<Entry>,
+    bytes: usize,
+    /// A step that failed. It is retried unchanged, because a part of it may have taken effect.
+    failed: Vec<Entry>,
+    uncompacted: u64,
+}
+
+impl Applier {
+    /// Buffers committed entries, as long as they fit and are contiguous.
+    pub(super) fn enqueue(&mut self, entries: Vec<Entry>) {
+        let backlog = &mut self.backlog;
+        for entry in entries {
+            let follows =
+                backlog.entries.back().is_none_or(|last| last.index.next() == entry.index);
+            if !follows || backlog.bytes > BACKLOG_BYTES_MAX {
+                return;
+            }
+            backlog.bytes = backlog.bytes.saturating_add(entry.payload.len());
+            backlog.entries.push_back(entry);
+        }
+    }
+
+    pub(super) fn clear_backlog(&mut self) {
+        self.backlog = Backlog::default();
+    }
+
+    pub(super) fn set_delay(&mut self, seconds: u32) {
+        self.delay_seconds = seconds;
+    }
+
+    /// A failed step is retried even if it did take effect, because its follow-up work is still undone.
+    pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
+        !self.backlog.failed.is_empty() || core.committed() > machine.applied().index
+    }
+
+    /// Returns the entries to apply as one batch; none if no entry is due.
+    pub(super) fn next_step(
+        &mut self,
+        log: &dyn LogStore,
+        machine: &dyn StateMachine,
+        core: &Core,
+        wall_seconds: u32,
+    ) -> Result<Vec<Entry>, Fatal> {
+        if !self.backlog.failed.is_empty() {
+            return Ok(std::mem::take(&mut self.backlog.failed));
+        }
+        let follows = core.role() != Role::Leader;
+        if follows && machine.is_held() {
+            return Ok(Vec::new());
+        }
+        let next = machine.applied().index.next();
+        let limit = wall_seconds.saturating_sub(self.delay_seconds);
+        let delayed = self.delay_seconds > 0 && follows;
+        let due = |entry: &Entry| {
+            !delayed || entry.timestamp.seconds() <= limit || entry.kind == EntryKind::Configuration
+        };
+        if !self.backlog.entries.iter().any(|entry| entry.index == next) {
+            self.backlog.entries.clear();
+            self.backlog.bytes = 0;
+            let last = core.committed().min(log.last_index());
+            if next > last {
+                return Ok(Vec::new());
+            }
+            let read = log.read(next.0..=last.0, STEP_BYTES_MAX);
+            self.enqueue(read.map_err(|error| Fatal::retryable(error.to_string()))?);
+        }
+        Ok(self.backlog.step(next, due))
+    }
+
+    /// Counts an applied step. Returns whether the log is due for compaction.
+    pub(super) fn succeeded(&mut self, step: &[Entry]) -> bool {
+        self.stop_retrying();
+        let effects = step.iter().filter(|entry| entry.kind == EntryKind::Effects);
+        self.applied_effects += effects.count() as u64;
+        self.backlog.uncompacted += step.len() as u64;
+        let is_due = self.backlog.uncompacted >= COMPACT_EVERY;
+        if is_due {
+            self.backlog.uncompacted = 0;
+        }
+        is_due
+    }
+
+    /// Schedules a retry of `step`, which is empty if its entries could not be read.
+    pub(super) fn failed(&mut self, step: Vec<Entry>, fatal: &Fatal) {
+        self.backlog.failed = step;
+        if let Some(times) = self.failures.failed() {
+            tracing::error!(
+                target: "STORAGE",
+                id = 7_100_004,
+                reason = fatal.reason,
+                times,
+                "Applying the log failed; trying again"
+            );
+        }
+    }
+
+    pub(super) fn stop_retrying(&mut self) {
+        self.failures.succeeded();
+    }
+
+    pub(super) fn tick(&mut self) {
+        self.failing_ticks = if self.is_failing() { self.failing_ticks + 1 } else { 0 };
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.failures.is_failing()
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        self.failing_ticks > STALLED_AFTER
+    }
+
+    /// The number of applied entries that carried effects.
+    pub(super) fn applied_effects(&self) -> u64 {
+        self.applied_effects
+    }
+}
+
+impl Backlog {
+    /// Takes one step's entries, starting at `next`. A configuration is always a step of its own.
+    fn step(&mut self, next: LogIndex, is_due: impl Fn(&Entry) -> bool) -> Vec<Entry> {
+        while self.entries.front().is_some_and(|entry| entry.index < next) {
+            self.pop();
+        }
+        let mut bytes = 0_usize;
+        let mut step: Vec<Entry> = Vec::new();
+        while let Some(entry) = self.entries.front() {
+            let due = entry.index.0 == next.0.saturating_add(step.len() as u64) && is_due(entry);
+            let alone = entry.kind == EntryKind::Configuration;
+            let full = bytes > STEP_BYTES_MAX || step.len() >= STEP_ENTRIES_MAX;
+            if !due || full || (alone && !step.is_empty()) {
+                break;
+            }
+            bytes = bytes.saturating_add(entry.payload.len());
+            step.extend(self.pop());
+            if alone {
+                break;
+            }
+        }
+        step
+    }
+
+    fn pop(&mut self) -> Option<Entry> {
+        let entry = self.entries.pop_front()?;
+        self.bytes = self.bytes.saturating_sub(entry.payload.len());
+        Some(entry)
+    }
+}

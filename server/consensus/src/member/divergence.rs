@@ -1,0 +1,77 @@
+//! Detects a leader whose log contradicts an entry that this member has committed.
+//!
+//! This happens only if disks lost acknowledged entries unnoticed. The majority continues without the entry,
+//! so this member stops serving and replaces its history. See `docs/src/design/0006-divergence-detection.md`.
+
+use crate::core::{Core, ELECTION_TICKS};
+use quire_log::LogIndex;
+
+#[derive(Default)]
+pub(super) struct DivergenceDetector {
+    suspected: Option<Divergence>,
+}
+
+struct Divergence {
+    leader: u64,
+    /// The histories differ at this index or before it.
+    at: LogIndex,
+    age_ticks: usize,
+}
+
+impl DivergenceDetector {
+    pub(super) fn is_suspected(&self) -> bool {
+        self.suspected.is_some()
+    }
+
+    /// Records a conflict with the committed entry `first`, and returns whether the divergence is confirmed.
+    ///
+    /// One message may be forged or corrupt. It takes a second one, an election timeout later, and no
+    /// matching message in between.
+    pub(super) fn record_conflict(&mut self, leader: u64, first: LogIndex, core: &Core) -> bool {
+        if core.leader() != Some(leader) || core.agreed_with(leader, core.term()) >= first {
+            return false;
+        }
+        let Some(known) = self.suspected.as_ref().filter(|known| known.leader == leader) else {
+            tracing::warn!(
+                target: "REPL",
+                id = 7_200_002,
+                peer = leader,
+                entry = first.0,
+                "The leader's log contradicts what is committed here: nothing is served before it \
+                 is known which of them is right"
+            );
+            self.suspected = Some(Divergence { leader, at: first, age_ticks: 0 });
+            return false;
+        };
+        if known.age_ticks < ELECTION_TICKS {
+            return false;
+        }
+        tracing::error!(
+            target: "REPL",
+            id = 7_200_083,
+            leader,
+            entry = first.0,
+            "The set has committed another history than this member: its data is replaced by a copy, \
+             and what the log still has of it is kept"
+        );
+        self.clear();
+        true
+    }
+
+    /// Drops the suspicion if the logs have been seen to match after all, or the leader has changed.
+    pub(super) fn clear_if_refuted(&mut self, core: &Core) {
+        self.suspected.take_if(|Divergence { leader, at, .. }| {
+            core.agreed_with(*leader, core.term()) >= *at || core.leader() != Some(*leader)
+        });
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.suspected = None;
+    }
+
+    pub(super) fn tick(&mut self) {
+        if let Some(known) = &mut self.suspected {
+            known.age_ticks = known.age_ticks.saturating_add(1);
+        }
+    }
+}

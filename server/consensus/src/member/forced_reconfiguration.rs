@@ -1,0 +1,109 @@
+//! Forced reconfiguration: an operator declares one member's log authoritative.
+//!
+//! That member continues as the only voter of a new incarnation of the set, and members with a different
+//! history discard theirs. Acknowledged writes can be lost this way, so discarded entries are archived. See
+//! `docs/src/design/0004-forced-reconfiguration.md`.
+
+use crate::Membership;
+use crate::core::Core;
+use crate::incarnation::{first_term, incarnation_of};
+use crate::message::{Consensus, ConsensusKind};
+use quire_log::{Entry, HardState, LogError, LogIndex, LogStore, Term};
+use std::sync::Arc;
+
+/// The largest batch of entries passed to a [`Keeper`], in bytes.
+const KEPT_BYTES_MAX: usize = 4 << 20;
+
+/// Stores the entries that a member discards.
+pub trait Keeper: Send + Sync {
+    /// Receives entries in log order, possibly in several batches.
+    fn keep(&self, entries: &[Entry]);
+}
+
+/// Copies entries to a [`Keeper`], if there is one, before they are discarded.
+#[derive(Default)]
+pub(super) struct DiscardArchive {
+    keeper: Option<Arc<dyn Keeper>>,
+}
+
+impl DiscardArchive {
+    pub(super) fn new(keeper: Arc<dyn Keeper>) -> DiscardArchive {
+        DiscardArchive { keeper: Some(keeper) }
+    }
+
+    pub(super) fn save_from(&self, first: LogIndex, log: &dyn LogStore) {
+        let Some(keeper) = &self.keeper else { return };
+        let mut next = first.max(log.first_index());
+        while next <= log.last_index() {
+            let Ok(entries) = log.read(next.0..=log.last_index().0, KEPT_BYTES_MAX) else { return };
+            let Some(last) = entries.last().map(|entry| entry.index) else { return };
+            keeper.keep(&entries);
+            next = last.next();
+        }
+    }
+
+    /// Saves the whole log if it is from an earlier incarnation than `term`. A snapshot is about to replace
+    /// it, and does not show which entries the two histories share.
+    pub(super) fn save_if_superseded(&self, term: Term, log: &dyn LogStore) {
+        let last = log.term(log.last_index()).ok().flatten().unwrap_or_default();
+        if incarnation_of(term) > incarnation_of(last) {
+            self.save_from(LogIndex::ZERO, log);
+        }
+    }
+}
+
+/// Persists the first term of a new incarnation, and returns its membership, in which only `node` votes.
+pub(super) fn begin_incarnation(
+    node: u64,
+    log: &dyn LogStore,
+    core: &Core,
+) -> Result<Membership, LogError> {
+    let HardState { term, commit, .. } = core.hard_state();
+    let incarnation = core.membership().incarnation.max(incarnation_of(term)).saturating_add(1);
+    log.append(&[], Some(HardState { term: first_term(incarnation), vote: 0, commit }))?;
+    tracing::warn!(
+        target: "REPL",
+        id = 7_200_004,
+        incarnation,
+        "A configuration is forced: this member's data is the set's from here on; what only \
+         others have acknowledged is lost"
+    );
+    Ok(Membership { incarnation, ..Membership::alone(node) })
+}
+
+/// Whether the term is from a later incarnation than the membership, which is therefore obsolete.
+pub(super) fn is_left_behind(core: &Core) -> bool {
+    incarnation_of(core.term()) > core.membership().incarnation
+}
+
+/// Marks an outgoing append with the sender's incarnation.
+pub(super) fn mark(message: &mut Consensus, incarnation: u64) {
+    if message.kind == ConsensusKind::Append && incarnation > 0 {
+        message.context = incarnation.to_be_bytes().to_vec();
+    }
+}
+
+/// Removes and returns the incarnation of an incoming append; zero if it is unmarked.
+pub(super) fn take_mark(message: &mut Consensus) -> u64 {
+    if message.kind != ConsensusKind::Append {
+        return 0;
+    }
+    <[u8; 8]>::try_from(std::mem::take(&mut message.context)).map_or(0, u64::from_be_bytes)
+}
+
+/// The first index at which an append differs from this log; zero if the histories part before the append.
+pub(super) fn first_difference(
+    message: &Consensus,
+    log: &dyn LogStore,
+    committed: LogIndex,
+) -> Option<LogIndex> {
+    let differs = |index: LogIndex, term: Term| match log.term(index) {
+        Ok(own) => own.is_some_and(|own| own != term),
+        // A compacted entry cannot be compared. A snapshot is correct in either case.
+        Err(error) => matches!(error, LogError::Compacted(_)),
+    };
+    if message.index <= committed && differs(message.index, message.log_term) {
+        return Some(LogIndex::ZERO);
+    }
+    message.entries.iter().find(|entry| differs(entry.index, entry.term)).map(|e| e.index)
+}

@@ -1,0 +1,187 @@
+//! Appends to the Raft log and compacts it, and reopens it after a failed write.
+
+use super::failure_count::FailureCount;
+use crate::Retention;
+use crate::core::{Core, CoreWork};
+use crate::work_meter::WorkMeter;
+use quire_log::{Entry, EntryKind, HardState, LogError, LogIndex, LogStore, Term};
+use std::sync::Arc;
+
+pub(super) struct LogWriter {
+    log: Arc<dyn LogStore>,
+    retention: Retention,
+    /// While this is set, the log accepts no writes.
+    pending_reopen: Option<PendingReopen>,
+    reopen_failures: FailureCount,
+    /// Bytes that this process has appended and not yet applied.
+    unapplied_bytes: usize,
+    group_commits: u64,
+    truncations: u64,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct PendingReopen {
+    /// The last entry before the append that failed.
+    pub(super) keep_through: LogIndex,
+    /// The proposals in flight have already been failed.
+    pub(super) reported: bool,
+}
+
+pub(super) fn payload_bytes(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
+}
+
+impl LogWriter {
+    pub(super) fn new(log: Arc<dyn LogStore>, retention: Retention) -> LogWriter {
+        LogWriter {
+            log,
+            retention,
+            pending_reopen: None,
+            reopen_failures: FailureCount::default(),
+            unapplied_bytes: 0,
+            group_commits: 0,
+            truncations: 0,
+        }
+    }
+
+    /// Appends and syncs the entries and the hard state of `work`.
+    pub(super) fn write(
+        &mut self,
+        work: &CoreWork,
+        core: &Core,
+        meter: &WorkMeter,
+    ) -> Result<(), LogError> {
+        if let Some(error) = &work.unstamped {
+            return Err(error.clone());
+        }
+        if work.entries.is_empty() && work.hard_state.is_none() {
+            return Ok(());
+        }
+        let hard_state = work.hard_state.unwrap_or_else(|| core.hard_state());
+        let bytes = payload_bytes(&work.entries);
+        meter.begin_step(bytes);
+        self.unapplied_bytes = self.unapplied_bytes.saturating_add(bytes);
+        self.log.append(&work.entries, Some(hard_state))?;
+        let carries_effects = work.entries.iter().any(|entry| entry.kind == EntryKind::Effects);
+        self.group_commits += u64::from(carries_effects);
+        Ok(())
+    }
+
+    /// Persists the commit index now rather than with the next entry. Otherwise a restarted member could use
+    /// an older membership than the one it has applied, and know too few voters to elect a leader.
+    pub(super) fn persist_commit(&mut self, core: &Core) {
+        if let Err(error) = self.log.append(&[], Some(core.hard_state())) {
+            tracing::warn!(
+                target: "STORAGE",
+                id = 7_100_007,
+                error = %error,
+                "The log could not note how far it is committed"
+            );
+            self.reopen_in_place(core);
+        }
+    }
+
+    /// Resets the commit index of a history that is being discarded, and moves to term `later` so that the
+    /// leaders of that history are ignored.
+    pub(super) fn reset_commit(&self, later: Term, core: &Core) -> Result<(), LogError> {
+        let HardState { term, vote, .. } = core.hard_state();
+        let vote = if later > term { 0 } else { vote };
+        let reset = HardState { term: term.max(later), vote, commit: LogIndex::ZERO };
+        self.log.append(&[], Some(reset))
+    }
+
+    pub(super) fn set_retention(&mut self, retention: Retention) {
+        self.retention = retention;
+    }
+
+    /// Deletes the entries up to `durable` that the retention policy no longer needs.
+    pub(super) fn compact(&mut self, durable: LogIndex, wall_seconds: u32, core: &Core) {
+        let kept = match self.retention.kept_from(self.log.as_ref(), wall_seconds) {
+            Ok(kept) => kept,
+            Err(error) => {
+                return tracing::warn!(
+                    target: "STORAGE",
+                    id = 7_100_008,
+                    error = %error,
+                    "It could not be found out what the log may forget"
+                );
+            }
+        };
+        let through = LogIndex(durable.0.min(kept.0.saturating_sub(1)));
+        let first = self.log.first_index();
+        if through < first {
+            return;
+        }
+        let compacted = self.log.compact(through);
+        self.truncations += u64::from(self.log.first_index() > first);
+        if let Err(error) = compacted {
+            tracing::warn!(
+                target: "STORAGE",
+                id = 7_100_005,
+                error = %error,
+                "The log could not be compacted"
+            );
+            self.reopen_in_place(core);
+        }
+    }
+
+    /// Whether the log can be read and written.
+    pub(super) fn is_open(&self) -> bool {
+        self.pending_reopen.is_none()
+    }
+
+    pub(super) fn require_reopen(&mut self, keep_through: LogIndex) {
+        self.pending_reopen = Some(PendingReopen { keep_through, reported: false });
+    }
+
+    /// Tries a pending reopen, and returns it on success. It stays pending, marked as reported, until
+    /// [`LogWriter::resume`].
+    pub(super) fn reopen(&mut self) -> Option<PendingReopen> {
+        let pending = self.pending_reopen?;
+        if let Err(error) = self.log.reopen(pending.keep_through) {
+            if let Some(times) = self.reopen_failures.failed() {
+                tracing::warn!(
+                    target: "STORAGE",
+                    id = 7_100_003,
+                    error = %error,
+                    times,
+                    "The log cannot be reopened yet"
+                );
+            }
+            return None;
+        }
+        self.reopen_failures.succeeded();
+        self.pending_reopen.replace(PendingReopen { reported: true, ..pending })
+    }
+
+    pub(super) fn resume(&mut self) {
+        self.pending_reopen = None;
+    }
+
+    /// Reopens the log after a failure that did not append, so that nothing needs to be truncated.
+    fn reopen_in_place(&mut self, core: &Core) {
+        if self.log.reopen(core.last()).is_err() {
+            self.require_reopen(core.last());
+        }
+    }
+
+    /// Overwritten entries are never applied, so the count is reset whenever apply has caught up.
+    pub(super) fn note_applied(&mut self, bytes: usize, caught_up: bool) {
+        self.unapplied_bytes =
+            if caught_up { 0 } else { self.unapplied_bytes.saturating_sub(bytes) };
+    }
+
+    pub(super) fn unapplied_bytes(&self) -> usize {
+        self.unapplied_bytes
+    }
+
+    /// The number of appends that carried effects.
+    pub(super) fn group_commits(&self) -> u64 {
+        self.group_commits
+    }
+
+    /// The number of compactions that deleted entries.
+    pub(super) fn truncations(&self) -> u64 {
+        self.truncations
+    }
+}

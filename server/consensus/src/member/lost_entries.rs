@@ -1,0 +1,79 @@
+//! Protects commits when a member's log has lost entries that it had acknowledged.
+//!
+//! The member knows how far its log reached (a [`Gap`]). Until a leader has refilled it, the member does not
+//! stand for election, and votes only for candidates whose log reaches that far. The loss is detected at
+//! startup, or from a leader's heartbeats if the whole disk was rolled back. See
+//! `docs/src/design/0005-lost-log-entries.md`.
+
+use super::outbox::MemberOutbox;
+use crate::core::Core;
+use crate::message::{Consensus, ConsensusKind};
+use quire_log::{Gap, LogStore};
+
+#[derive(Default)]
+pub(super) struct LostEntries {
+    /// A commit index beyond the end of this log, from the leader's last heartbeat.
+    claimed: Option<Gap>,
+    /// Consecutive heartbeats with such a claim. One alone may be corrupt, so it takes two.
+    heartbeats: u32,
+}
+
+impl LostEntries {
+    /// The entries that this member has acknowledged and no longer has.
+    pub(super) fn gap(&self, log: &dyn LogStore, core: &Core) -> Option<Gap> {
+        let claimed = self.claimed.filter(|_| self.heartbeats > 1);
+        log.gap().or(claimed).filter(|gap| !gap.is_closed_by(core.end()))
+    }
+
+    /// Whether the message is a vote request from a candidate that may lack the lost entries. A request
+    /// from an earlier term is still answered, so that the candidate learns the current term.
+    pub(super) fn withholds_vote(
+        &self,
+        message: &Consensus,
+        log: &dyn LogStore,
+        core: &Core,
+    ) -> bool {
+        matches!(message.kind, ConsensusKind::Vote | ConsensusKind::PreVote)
+            && message.term >= core.term()
+            && self
+                .gap(log, core)
+                .is_some_and(|gap| !gap.is_closed_by((message.index, message.log_term)))
+    }
+
+    /// Validates the commit index of a heartbeat, which rests on what this member acknowledged earlier.
+    ///
+    /// The index is trusted only as far as the two logs have been seen to match since startup. A higher one
+    /// is ignored entirely, because logs also match on uncommitted entries, and the leader is made to probe.
+    pub(super) fn check_heartbeat(
+        &mut self,
+        heartbeat: &mut Consensus,
+        core: &Core,
+        outbox: &mut MemberOutbox,
+    ) {
+        if heartbeat.kind != ConsensusKind::Heartbeat || heartbeat.term < core.term() {
+            return;
+        }
+        let (last, claimed) = (core.last(), heartbeat.commit);
+        let lacks = claimed > last;
+        if lacks && self.claimed.is_none() {
+            tracing::warn!(
+                target: "REPL",
+                id = 7_200_080,
+                acknowledged = claimed.0,
+                last = last.0,
+                "The log has lost entries that this member had acknowledged; they are sent again"
+            );
+        }
+        self.claimed = lacks.then_some(Gap { through: claimed, term: heartbeat.term });
+        self.heartbeats = if lacks { self.heartbeats.saturating_add(1) } else { 0 };
+        let matched = core.agreed_with(heartbeat.from, heartbeat.term).max(core.committed());
+        if claimed > matched {
+            heartbeat.commit = core.committed();
+            outbox.reject_append(heartbeat.from, heartbeat.term, claimed, matched);
+        }
+    }
+
+    pub(super) fn forget_claim(&mut self) {
+        self.claimed = None;
+    }
+}

@@ -1,0 +1,126 @@
+//! The callers that wait for a proposal or a read barrier.
+//!
+//! A proposal succeeds when its entry is applied on this member. It is reported as lost when the member stops
+//! leading; the next leader then decides whether the entry commits.
+
+use super::SettledWork;
+use crate::proposal::{Committed, Lost, LostCause, Waiter};
+use quire_log::{AppliedPosition, LogIndex, Term, Timestamp};
+use std::collections::VecDeque;
+
+/// No more proposals enter the log while this many bytes are in flight.
+const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
+
+#[derive(Default)]
+pub(super) struct Proposals {
+    in_flight: VecDeque<InFlight>,
+    in_flight_bytes: usize,
+    last_read_token: u64,
+    /// Read barriers that wait for a majority to confirm the leadership, by token.
+    unconfirmed_reads: Vec<(u64, Waiter)>,
+    /// Read barriers that wait for their read index to be applied.
+    confirmed_reads: Vec<(LogIndex, Waiter)>,
+}
+
+struct InFlight {
+    index: LogIndex,
+    timestamp: Timestamp,
+    bytes: usize,
+    waiter: Waiter,
+}
+
+impl Proposals {
+    pub(super) fn has_room(&self) -> bool {
+        self.in_flight_bytes < IN_FLIGHT_BYTES_MAX
+    }
+
+    pub(super) fn has_writes(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
+
+    pub(super) fn add_write(
+        &mut self,
+        index: LogIndex,
+        timestamp: Timestamp,
+        bytes: usize,
+        waiter: Waiter,
+    ) {
+        self.in_flight_bytes = self.in_flight_bytes.saturating_add(bytes);
+        self.in_flight.push_back(InFlight { index, timestamp, bytes, waiter });
+    }
+
+    /// Returns the token for Raft's ReadIndex request.
+    pub(super) fn add_read(&mut self, waiter: Waiter) -> u64 {
+        self.last_read_token = self.last_read_token.wrapping_add(1);
+        self.unconfirmed_reads.push((self.last_read_token, waiter));
+        self.last_read_token
+    }
+
+    pub(super) fn confirm_reads(&mut self, readable: &[(u64, LogIndex)]) {
+        for (token, index) in readable {
+            if let Some(at) = self.unconfirmed_reads.iter().position(|(own, _)| own == token) {
+                let (_, waiter) = self.unconfirmed_reads.swap_remove(at);
+                self.confirmed_reads.push((*index, waiter));
+            }
+        }
+    }
+
+    /// Answers the writes and reads up to `applied`. `term` is the current term.
+    pub(super) fn answer_applied(
+        &mut self,
+        applied: AppliedPosition,
+        term: Term,
+        settled: &mut SettledWork,
+    ) {
+        while let Some(InFlight { index, timestamp, waiter, .. }) = self.pop_through(applied.index)
+        {
+            settled.answers.push((waiter, Ok(Committed { index, term, timestamp })));
+        }
+        let AppliedPosition { term, timestamp, .. } = applied;
+        for (index, waiter) in
+            self.confirmed_reads.extract_if(.., |(index, _)| *index <= applied.index)
+        {
+            settled.answers.push((waiter, Ok(Committed { index, term, timestamp })));
+        }
+    }
+
+    /// Fails the writes up to `committed`, which could not be applied.
+    pub(super) fn fail_committed(
+        &mut self,
+        committed: LogIndex,
+        cause: LostCause,
+        settled: &mut SettledWork,
+    ) {
+        while let Some(write) = self.pop_through(committed) {
+            settled.answers.push((write.waiter, Err(Lost { cause })));
+        }
+    }
+
+    /// Fails all waiters. Entries up to `kept` stay in the log and may yet commit, so their outcome is unknown.
+    pub(super) fn fail_keeping(
+        &mut self,
+        kept: LogIndex,
+        cause: LostCause,
+        settled: &mut SettledWork,
+    ) {
+        for InFlight { index, waiter, .. } in std::mem::take(&mut self.in_flight) {
+            let cause = if index > kept { cause } else { LostCause::NotLeader };
+            settled.answers.push((waiter, Err(Lost { cause })));
+        }
+        self.in_flight_bytes = 0;
+        let unconfirmed = self.unconfirmed_reads.drain(..).map(|(_, waiter)| waiter);
+        let reads = unconfirmed.chain(self.confirmed_reads.drain(..).map(|(_, waiter)| waiter));
+        settled.answers.extend(reads.map(|waiter| (waiter, Err(Lost { cause }))));
+        settled.lost = Some(cause);
+    }
+
+    pub(super) fn fail_all(&mut self, cause: LostCause, settled: &mut SettledWork) {
+        self.fail_keeping(LogIndex::ZERO, cause, settled);
+    }
+
+    fn pop_through(&mut self, index: LogIndex) -> Option<InFlight> {
+        let first = self.in_flight.pop_front_if(|first| first.index <= index)?;
+        self.in_flight_bytes = self.in_flight_bytes.saturating_sub(first.bytes);
+        Some(first)
+    }
+}

@@ -1,0 +1,273 @@
+//! How a member coordinates its parts after a fault: a failed log write, lost Raft state, a corrupt or
+//! outdated state machine, or a history that the set has abandoned.
+
+use super::forced_reconfiguration::{begin_incarnation, first_difference, take_mark};
+use super::log_writer::PendingReopen;
+use super::{Member, SettledWork};
+use crate::Role;
+use crate::core::CoreWork;
+use crate::message::{Consensus, ConsensusKind, Message};
+use crate::options::Start;
+use crate::proposal::LostCause;
+use crate::recovery::{self, RecoveryError};
+use quire_log::{Completeness, Fatal, FatalKind, LogError, LogIndex, Term};
+use std::sync::Arc;
+
+// Log failures.
+impl Member {
+    pub(super) fn log_failed(
+        &mut self,
+        error: LogError,
+        work: &CoreWork,
+        settled: &mut SettledWork,
+    ) {
+        self.failure = Some(error.clone().into());
+        let LogError::NoSpace(reason) = error else {
+            tracing::error!(target: "STORAGE", id = 7_100_001, error = %error, "The log failed");
+            self.halted = true;
+            return self.proposals.fail_all(LostCause::Failed, settled);
+        };
+        tracing::error!(target: "STORAGE", id = 7_100_002, reason, "The log's disk is full");
+        let before = work.entries.first().map(|entry| entry.index.0.saturating_sub(1));
+        self.writer.require_reopen(before.map_or(self.log.last_index(), LogIndex));
+        self.recover_log(settled);
+    }
+
+    /// Truncates a failed append and restarts the core. Until the truncation succeeds, the contents of the
+    /// disk are unknown, so no proposal is answered.
+    pub(super) fn recover_log(&mut self, settled: &mut SettledWork) {
+        let Some(PendingReopen { keep_through, reported }) = self.writer.reopen() else { return };
+        if !reported {
+            // Truncated entries are certainly lost only if they cannot have reached another member.
+            let alone = self.core.membership().members().count() <= 1;
+            let cause = if alone { LostCause::NoSpace } else { LostCause::NotLeader };
+            self.proposals.fail_keeping(keep_through, cause, settled);
+        }
+        if self.machine.completeness() == Completeness::Arrived {
+            match self.adopt_snapshot() {
+                Ok(()) => return self.writer.resume(),
+                // Another snapshot is needed.
+                Err(RecoveryError::DataBehindLog { .. }) => {}
+                Err(_) => return,
+            }
+        }
+        if let Err(error) = self.restart_core(self.core.membership().clone()) {
+            tracing::error!(
+                target: "STORAGE",
+                id = 7_100_006,
+                error = %error,
+                "The log cannot be read again"
+            );
+            self.halted = true;
+        } else if self.start != Start::Alone || self.elect_self().is_ok() {
+            self.writer.resume();
+        }
+    }
+
+    /// Re-elects a single voter. Fails if there is no space for the first entry of the new term.
+    fn elect_self(&mut self) -> Result<(), LogError> {
+        self.core.campaign();
+        if let Some(work) = self.core.work() {
+            self.writer.write(&work, &self.core, &self.meter)?;
+            self.applier.enqueue(self.core.synced(work).committed);
+        }
+        Ok(())
+    }
+}
+
+// State recovery and resynchronisation.
+impl Member {
+    pub(super) fn conclude_state_recovery(&mut self) {
+        if !self.state_recovery.has_quorum(self.core.membership()) {
+            return;
+        }
+        let saved =
+            self.state_recovery.conclude(&*self.log, &self.core).map_err(RecoveryError::from);
+        if let Err(error) = saved.and_then(|()| self.restart_core(self.core.membership().clone())) {
+            tracing::warn!(
+                target: "REPL",
+                id = 7_200_084,
+                error = %error,
+                "What this member had promised is known by now, and could not be noted"
+            );
+        }
+    }
+
+    /// Stops serving after a corruption error in the step that ends with entry `through`.
+    pub(super) fn stop_applying(
+        &mut self,
+        fatal: Fatal,
+        through: LogIndex,
+        settled: &mut SettledWork,
+    ) {
+        self.applier.stop_retrying();
+        self.resync.begin(&fatal, through);
+        self.failure = Some(fatal.into());
+        self.set_candidacy(self.candidacy);
+        self.core.resign();
+        self.proposals.fail_all(LostCause::Corrupt, settled);
+    }
+
+    pub(super) fn resync_requested(&mut self, from: u64, through: LogIndex) {
+        let has_applied = self.machine.applied().index >= through && !self.machine.has_no_data();
+        if self.core.role() == Role::Leader && has_applied && !self.sender.is_sending() {
+            self.resync.grant(from, through, &mut self.outbox);
+        }
+    }
+
+    pub(super) fn resync_granted(&mut self, from: u64, through: LogIndex) {
+        if self.resync.awaits_grant(through)
+            && self.core.leader() == Some(from)
+            && self.writer.is_open()
+        {
+            self.begin_install(from);
+        }
+    }
+}
+
+// Snapshots.
+impl Member {
+    pub(super) fn snapshot_offered(&mut self, offer: &Consensus) {
+        let is_able = self.receiver.can_begin() && self.writer.is_open();
+        if offer.term < self.core.term() || offer.to != self.node || !is_able {
+            return;
+        }
+        // The offer counts as a heartbeat; otherwise the member would start an election.
+        let _ = self.core.step(Consensus {
+            kind: ConsensusKind::Heartbeat,
+            commit: self.core.committed(),
+            index: LogIndex::ZERO,
+            log_term: Term(0),
+            ..offer.clone()
+        });
+        if self.receiver.accepts(offer) {
+            self.begin_install(offer.from);
+        }
+    }
+
+    pub(super) fn begin_install(&mut self, from: u64) {
+        self.receiver.begin(from);
+        if self.receiver.is_partial() {
+            self.resync.end();
+        }
+        self.set_candidacy(self.candidacy);
+    }
+
+    /// Answers a fetch. Token zero asks for a new transfer.
+    pub(super) fn serve_chunk(&mut self, peer: u64, token: u64, sequence: u64) {
+        let to_arbiter = self.arbiters.contains(peer);
+        let is_open = token != 0
+            || (self.has_valid_state()
+                && self.sender.begin(peer, to_arbiter, &*self.machine, self.seed));
+        let chunk = if is_open { self.sender.chunk(peer, token, sequence) } else { None };
+        self.outbox.push(peer, chunk.unwrap_or(Message::CopyRefused { token }));
+    }
+
+    pub(super) fn finish_install(&mut self, from: u64, token: u64) {
+        self.archive.save_if_superseded(self.core.term(), &*self.log);
+        let Some(applied) = self.receiver.finish() else { return };
+        if let Err(error) = self.adopt_snapshot() {
+            self.receiver.back_off();
+            // Nothing was appended, so the reopened log keeps every entry.
+            self.writer.require_reopen(LogIndex(u64::MAX));
+            tracing::error!(
+                target: "REPL",
+                id = 7_200_013,
+                error = %error,
+                "The log could not follow the copy of the state"
+            );
+            return;
+        }
+        tracing::info!(
+            target: "REPL",
+            id = 7_200_014,
+            from,
+            through = applied.index.0,
+            "The copy of the state is whole"
+        );
+        self.outbox.push(from, Message::CopyDone { token });
+    }
+
+    /// Restarts the log and the core at the position of an installed snapshot.
+    fn adopt_snapshot(&mut self) -> Result<(), RecoveryError> {
+        recovery::follow_copy(&*self.log, &*self.machine)?;
+        self.receiver.set_partial(self.arbiters.lacks_data(&*self.machine));
+        self.restart_core(Arc::new(recovery::membership(&*self.machine, self.start, self.node)?))
+    }
+}
+
+// Forced reconfiguration and divergence.
+impl Member {
+    /// Makes this member the only voter of a new incarnation. The caller proposes its configuration next.
+    pub fn force(&mut self) -> Result<(), RecoveryError> {
+        if self.receiver.is_partial() {
+            return Err(RecoveryError::Partial);
+        }
+        if let Some(reason) = self.resync.corruption() {
+            return Err(Fatal { reason: reason.to_string(), kind: FatalKind::Corruption }.into());
+        }
+        // No leader is left to resend lost entries.
+        self.log.set_gap(None)?;
+        self.lost_entries.forget_claim();
+        self.divergence.clear();
+        self.restart_core(Arc::new(begin_incarnation(self.node, &*self.log, &self.core)?))?;
+        self.core.campaign();
+        Ok(())
+    }
+
+    /// Archives the entries that an append from a later incarnation contradicts. If some are committed,
+    /// discards the history and returns true.
+    pub(super) fn yields_to_incarnation(&mut self, message: &mut Consensus) -> bool {
+        if take_mark(message) <= self.core.membership().incarnation || self.receiver.is_partial() {
+            return false;
+        }
+        let committed = self.core.committed();
+        let Some(first) = first_difference(message, &*self.log, committed) else { return false };
+        self.archive.save_from(first, &*self.log);
+        if first > committed {
+            // Raft itself overwrites uncommitted entries.
+            return false;
+        }
+        tracing::warn!(
+            target: "REPL",
+            id = 7_200_005,
+            from = message.from,
+            "The set was forced onto another history: this member's data is replaced by a copy"
+        );
+        self.replace_history(message.term, message.from);
+        true
+    }
+
+    /// Handles a message whose sender has a different entry at the committed index `first`.
+    pub(super) fn committed_entry_contradicted(&mut self, from: u64, first: LogIndex) {
+        if !self.receiver.is_partial() && self.divergence.record_conflict(from, first, &self.core) {
+            self.archive.save_from(first, &*self.log);
+            self.replace_history(self.core.term(), from);
+        }
+    }
+
+    /// Discards the state, the commit index and the log in favour of a snapshot from the leader of `term`.
+    fn replace_history(&mut self, term: Term, leader: u64) {
+        if let Err(error) = self.writer.reset_commit(term, &self.core) {
+            tracing::error!(
+                target: "STORAGE",
+                id = 7_200_006,
+                error = %error,
+                "The log could not be given up"
+            );
+            self.halted = true;
+        }
+        self.begin_install(leader);
+        if !self.receiver.is_partial() {
+            return;
+        }
+        // The snapshot may be at an index that this log has already compacted.
+        let membership = self.core.membership().clone();
+        let emptied = self.log.restart_after(LogIndex::ZERO, Term(0)).map_err(RecoveryError::from);
+        if let Err(error) =
+            emptied.and_then(|()| self.restart_core_from(membership, LogIndex::ZERO))
+        {
+            self.halt(error);
+        }
+    }
+}

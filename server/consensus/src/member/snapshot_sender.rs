@@ -1,0 +1,128 @@
+//! Serves snapshots to the members that fetch them. `snapshot_receiver` describes the protocol.
+
+use super::snapshot_receiver::log_failure;
+use crate::core::Core;
+use crate::message::Message;
+use quire_log::{SnapshotExport, StateMachine};
+use std::collections::BTreeMap;
+
+/// Small enough for heartbeats to pass between two chunks.
+const CHUNK_BYTES: usize = 512 << 10;
+
+/// The limit on concurrent transfers.
+const TRANSFERS_MAX: usize = 4;
+
+/// Ticks without a fetch after which a transfer is abandoned.
+const TRANSFER_TIMEOUT: u32 = 100;
+
+/// Ticks after which an unanswered offer is repeated.
+const OFFER_TIMEOUT: u32 = 10;
+
+#[derive(Default)]
+pub(super) struct SnapshotSender {
+    transfers_begun: u64,
+    transfers: BTreeMap<u64, Transfer>,
+    /// For each peer, the ticks for which an offer has been unanswered.
+    offers: BTreeMap<u64, u32>,
+}
+
+struct Transfer {
+    token: u64,
+    export: Box<dyn SnapshotExport>,
+    /// The latest chunk, kept for retransmission.
+    sent: Option<(u64, bool, Vec<u8>)>,
+    idle_ticks: u32,
+}
+
+impl SnapshotSender {
+    pub(super) fn is_sending(&self) -> bool {
+        !self.transfers.is_empty()
+    }
+
+    /// Starts or restarts a transfer, if possible. An arbiter receives only the log position. `seed` makes
+    /// the token differ from those of earlier processes.
+    pub(super) fn begin(
+        &mut self,
+        peer: u64,
+        to_arbiter: bool,
+        machine: &dyn StateMachine,
+        seed: u64,
+    ) -> bool {
+        let is_full = self.transfers.len() >= TRANSFERS_MAX && !self.transfers.contains_key(&peer);
+        if is_full || (machine.has_no_data() && !to_arbiter) {
+            return false;
+        }
+        let export = if to_arbiter { machine.export_position() } else { machine.export() };
+        let Ok(export) = export.map_err(|fatal| log_failure("begin", &fatal)) else { return false };
+        tracing::info!(
+            target: "REPL",
+            id = 7_200_012,
+            to = peer,
+            through = export.applied().index.0,
+            "Giving a copy of the state"
+        );
+        self.transfers_begun += 1;
+        let token = self.transfers_begun.wrapping_add(seed | 1).max(1);
+        self.transfers.insert(peer, Transfer { token, export, sent: None, idle_ticks: 0 });
+        true
+    }
+
+    /// Returns the next chunk, or the previous one again; `None` for any other request.
+    pub(super) fn chunk(&mut self, peer: u64, token: u64, sequence: u64) -> Option<Message> {
+        let transfer =
+            self.transfers.get_mut(&peer).filter(|it| token == 0 || it.token == token)?;
+        transfer.idle_ticks = 0;
+        let previous = transfer.sent.as_ref().map(|(sent, ..)| *sent);
+        if previous != Some(sequence) {
+            if sequence != previous.map_or(0, |sent| sent.saturating_add(1)) {
+                return None;
+            }
+            let chunk = transfer.export.next_chunk(CHUNK_BYTES);
+            let chunk = chunk.map_err(|fatal| log_failure("read", &fatal)).ok()?;
+            let last = chunk.is_none();
+            transfer.sent = Some((sequence, last, chunk.unwrap_or_default()));
+        }
+        let (sequence, last, chunk) = transfer.sent.clone()?;
+        Some(Message::CopyChunk { token: transfer.token, sequence, last, chunk })
+    }
+
+    /// Ends a transfer that the peer has completed. Returns false for an unknown token.
+    pub(super) fn finish(&mut self, peer: u64, token: u64, core: &mut Core) -> bool {
+        let is_current = self.transfers.get(&peer).is_some_and(|transfer| transfer.token == token);
+        if is_current {
+            self.end(peer, core);
+            tracing::info!(target: "REPL", id = 7_200_011, to = peer, "A copy has arrived");
+        }
+        is_current
+    }
+
+    /// Expires idle transfers and unanswered offers, so that the core offers a snapshot again.
+    pub(super) fn tick(&mut self, core: &mut Core) {
+        let mut expired = Vec::new();
+        for (peer, transfer) in &mut self.transfers {
+            transfer.idle_ticks += 1;
+            if transfer.idle_ticks > TRANSFER_TIMEOUT {
+                expired.push(*peer);
+            }
+        }
+        let behind = core.peers().into_iter().filter(|peer| peer.needs_copy).map(|peer| peer.node);
+        let waiting: Vec<u64> = behind.filter(|peer| !self.transfers.contains_key(peer)).collect();
+        self.offers.retain(|peer, _| waiting.contains(peer));
+        for peer in waiting {
+            let ticks = self.offers.entry(peer).or_insert(0);
+            *ticks += 1;
+            if *ticks > OFFER_TIMEOUT {
+                *ticks = 0;
+                expired.push(peer);
+            }
+        }
+        for peer in expired {
+            self.end(peer, core);
+        }
+    }
+
+    fn end(&mut self, peer: u64, core: &mut Core) {
+        self.transfers.remove(&peer);
+        core.copy_ended(peer);
+    }
+}

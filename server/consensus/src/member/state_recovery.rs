@@ -1,0 +1,117 @@
+//! Recovers the Raft state of a member that does not know its earlier votes and acknowledgements.
+//!
+//! Its record of them is gone, or its directory is a copy that may be stale. The member stays silent until
+//! it has heard from enough peers to intersect every majority that it was part of. Their highest term and
+//! furthest log position bound what it may have promised. See `docs/src/design/0002-state-recovery.md`.
+
+use super::outbox::MemberOutbox;
+use crate::Membership;
+use crate::core::Core;
+use crate::incarnation::is_absurd;
+use crate::message::{Message, PeerLocation};
+use quire_log::{Gap, HardState, LogError, LogStore};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Ticks between two rounds of requests.
+const ASK_EVERY: usize = 2;
+
+pub(super) struct StateRecovery {
+    node: u64,
+    /// Distinguishes answers to this process from delayed answers to an earlier one.
+    token: u64,
+    ticks: usize,
+    heard: BTreeMap<u64, PeerLocation>,
+}
+
+impl StateRecovery {
+    pub(super) fn new(node: u64, token: u64) -> StateRecovery {
+        StateRecovery { node, token, ticks: 0, heard: BTreeMap::new() }
+    }
+
+    pub(super) fn tick(&mut self, members: &Membership, outbox: &mut MemberOutbox) {
+        if self.ticks.is_multiple_of(ASK_EVERY) {
+            for node in members.voters.union(&members.outgoing).filter(|node| **node != self.node) {
+                outbox.push(*node, Message::WhereAreYou { token: self.token });
+            }
+        }
+        self.ticks = self.ticks.wrapping_add(1);
+    }
+
+    /// Records a peer's answer. Returns false if the answer is stale or invalid.
+    pub(super) fn record(&mut self, from: u64, token: u64, here: PeerLocation) -> bool {
+        let is_valid = token == self.token && !is_absurd(here.term);
+        if is_valid {
+            self.heard.insert(from, here);
+        }
+        is_valid
+    }
+
+    pub(super) fn has_quorum(&self, members: &Membership) -> bool {
+        let has_quorum = |voters: &BTreeSet<u64>| {
+            let others = voters.iter().filter(|node| **node != self.node);
+            let heard: Vec<_> = others.map(|node| self.heard.get(node)).collect();
+            let sure = heard.iter().flatten().filter(|here| here.is_sure).count();
+            let majority = voters.len() / 2 + 1;
+            heard.iter().all(Option::is_some) || sure > voters.len() - majority
+        };
+        has_quorum(&members.voters) && has_quorum(&members.outgoing)
+    }
+
+    /// Persists the bounds that follow from the answers. After an error, the peers are asked again.
+    pub(super) fn conclude(&mut self, log: &dyn LogStore, core: &Core) -> Result<(), LogError> {
+        self.ticks = 0;
+        let heard = std::mem::take(&mut self.heard);
+        let own = core.hard_state();
+        if let Some(term) =
+            heard.values().map(|here| here.term).max().filter(|term| *term >= own.term)
+        {
+            // It may have voted in any of these terms, so its vote there is spent.
+            log.append(&[], Some(HardState { term, vote: self.node, ..own }))?;
+        }
+        let furthest =
+            heard.values().map(|here| here.last).max_by_key(|(index, term)| (*term, *index));
+        let gap = furthest.map(|(through, term)| Gap { through, term });
+        log.set_gap(gap.filter(|gap| !gap.is_closed_by(core.end())))?;
+        tracing::info!(
+            target: "REPL",
+            id = 7_200_085,
+            heard = heard.len(),
+            "Others have told what this member may have promised: it takes part again"
+        );
+        Ok(())
+    }
+}
+
+/// Whether the member must stay silent. A member that knows no voters cannot ask, and follows any leader.
+pub(super) fn is_needed(log: &dyn LogStore, core: &Core) -> bool {
+    log.gap() == Some(Gap::UNKNOWN) && !core.membership().voters.is_empty()
+}
+
+/// The answer to a recovering peer. It includes the entries that this member has itself lost.
+pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLocation {
+    let last = match lost {
+        Some(gap) if gap != Gap::UNKNOWN => (gap.through, gap.term),
+        _ => core.end(),
+    };
+    PeerLocation { term: core.term(), last, is_sure: lost != Some(Gap::UNKNOWN) }
+}
+
+/// Ends the recovery of a member that had no voters to ask, once it has all that a leader has committed.
+pub(super) fn end_if_caught_up(log: &dyn LogStore, core: &Core) {
+    if log.gap() != Some(Gap::UNKNOWN) || !core.follows_in_full() {
+        return;
+    }
+    match log.set_gap(None) {
+        Ok(()) => tracing::info!(
+            target: "REPL",
+            id = 7_200_081,
+            "The log holds everything again that is committed"
+        ),
+        Err(error) => tracing::warn!(
+            target: "STORAGE",
+            id = 7_200_082,
+            error = %error,
+            "It could not be noted that the log is whole again"
+        ),
+    }
+}

@@ -1,0 +1,59 @@
+//! Rejects implausibly high terms.
+//!
+//! Raft adopts any higher term and never lowers it, so one forged or corrupt number could end elections for
+//! good. A term that is further ahead than elections can explain is adopted only from a leader that repeats
+//! it when challenged. See `docs/src/design/0003-term-guard.md`.
+
+use super::outbox::MemberOutbox;
+use crate::incarnation::{is_absurd, is_near};
+use crate::message::{Consensus, ConsensusKind};
+use quire_log::{LogIndex, Term};
+
+#[derive(Default)]
+pub(super) struct TermGuard {
+    /// The sender and the term of the last implausible message.
+    suspect: Option<(u64, Term)>,
+}
+
+impl TermGuard {
+    /// Whether a member in term `own` may process the message.
+    pub(super) fn admits(
+        &mut self,
+        message: &Consensus,
+        own: Term,
+        outbox: &mut MemberOutbox,
+    ) -> bool {
+        let Consensus { kind, from, term, index, .. } = *message;
+        if is_absurd(term) {
+            self.suspect(from, term, own);
+            return false;
+        }
+        if is_near(own, term) {
+            return true;
+        }
+        let replicates = matches!(kind, ConsensusKind::Append | ConsensusKind::CopyOffer);
+        if replicates && self.suspect == Some((from, term)) {
+            self.suspect = None;
+            return true;
+        }
+        if replicates || kind == ConsensusKind::Heartbeat {
+            self.suspect(from, term, own);
+            // The challenge goes to the configured address, so an impersonator does not receive it.
+            outbox.reject_append(from, own, index, LogIndex::ZERO);
+        }
+        false
+    }
+
+    fn suspect(&mut self, from: u64, term: Term, own: Term) {
+        if self.suspect.replace((from, term)) != Some((from, term)) {
+            tracing::warn!(
+                target: "REPL",
+                id = 7_200_086,
+                from,
+                told = term.0,
+                term = own.0,
+                "A member tells of a term that no elections lead to from here; it is not believed at once"
+            );
+        }
+    }
+}

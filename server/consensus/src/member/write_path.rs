@@ -1,0 +1,245 @@
+//! How a member coordinates its parts for a write: propose, append and sync, commit, apply, answer.
+
+use super::log_writer::payload_bytes;
+use super::{Member, SettledWork, forced_reconfiguration};
+use crate::Membership;
+use crate::core::{CoreWork, Synced};
+use crate::message::{Consensus, Message, Transport};
+use crate::options::Start;
+use crate::proposal::{Lost, LostCause, Payload, Proposal, Queued, Ticket, Waiter};
+use quire_log::{Entry, EntryKind, Fatal, FatalKind, LogIndex, Timestamp};
+use std::sync::Arc;
+
+/// The most that is applied before the member handles messages again.
+const TURN_BYTES_MAX: usize = 16 << 20;
+const TURN_ENTRIES_MAX: usize = 4_000;
+
+impl Member {
+    /// Whether the member accepts proposals.
+    ///
+    /// After rejecting proposals it waits until its whole log is applied, because the proposer has dropped
+    /// its pending writes and would plan new ones without seeing them.
+    pub fn is_writable(&self) -> bool {
+        !self.halted
+            && !self.resync.is_needed()
+            && self.writer.is_open()
+            && self.core.leads_in_full()
+            && !self.core.is_handing_over()
+            && (self.view.writable || self.machine.applied().index == self.core.last())
+    }
+
+    /// Whether the proposals in flight are below their size limit.
+    pub fn has_room(&self) -> bool {
+        self.proposals.has_room()
+    }
+
+    /// Whether proposals are waiting for other members to acknowledge them.
+    pub fn awaits_others(&self) -> bool {
+        self.proposals.has_writes() && self.core.committed() < self.core.last()
+    }
+
+    /// Appends the proposals in order, or rejects all of them: later ones may depend on earlier ones.
+    pub(crate) fn propose(&mut self, mut group: Vec<Queued>, settled: &mut SettledWork) {
+        if !self.is_writable() {
+            return self.reject(group, settled);
+        }
+        let mut newest = self.core.newest_time();
+        // Timestamps increase along the log. A proposal that is out of order was planned on a stale state.
+        let superseded = group.extract_if(.., |Queued { proposal, .. }| {
+            let follows = proposal.timestamp > newest && !proposal.payload.bytes.is_empty();
+            newest = if follows { proposal.timestamp } else { newest };
+            !follows
+        });
+        let lost = Err(Lost { cause: LostCause::Superseded });
+        settled.answers.extend(superseded.map(|queued| (queued.waiter, lost)));
+        if group.is_empty() {
+            return;
+        }
+        let payloads = group.iter_mut().map(|Queued { proposal, .. }| {
+            (proposal.timestamp, std::mem::take(&mut proposal.payload.bytes))
+        });
+        let Some(first) = self.core.propose(payloads) else { return self.reject(group, settled) };
+        for (index, Queued { proposal, waiter }) in (first.0..).zip(group) {
+            self.proposals.add_write(
+                LogIndex(index),
+                proposal.timestamp,
+                proposal.payload.weight,
+                waiter,
+            );
+        }
+    }
+
+    fn reject(&self, group: Vec<Queued>, settled: &mut SettledWork) {
+        let lost = Lost { cause: self.refusal() };
+        settled.lost.get_or_insert(lost.cause);
+        settled.answers.extend(group.into_iter().map(|queued| (queued.waiter, Err(lost))));
+    }
+
+    /// Proposes one entry directly, for a driver without a queue.
+    pub fn submit(&mut self, timestamp: Timestamp, payload: impl Into<Payload>) -> Ticket {
+        let (waiter, ticket) = Waiter::pair();
+        let proposal = Proposal { timestamp, payload: payload.into() };
+        let mut refused = SettledWork::default();
+        self.propose(vec![Queued { proposal, waiter }], &mut refused);
+        refused.answer();
+        ticket
+    }
+
+    /// Proposes the next membership. Fails while another membership change is in flight.
+    pub fn propose_membership(
+        &mut self,
+        timestamp: Timestamp,
+        next: &Membership,
+    ) -> Result<Ticket, Lost> {
+        if !self.is_writable() {
+            return Err(Lost { cause: self.refusal() });
+        }
+        if timestamp <= self.core.newest_time() {
+            return Err(Lost { cause: LostCause::Superseded });
+        }
+        let Some(index) = self.core.propose_membership(timestamp, next) else {
+            return Err(Lost { cause: LostCause::Overloaded });
+        };
+        let (waiter, ticket) = Waiter::pair();
+        self.proposals.add_write(index, timestamp, 0, waiter);
+        Ok(ticket)
+    }
+
+    /// Returns a ticket that resolves once every write acknowledged before this call is readable here.
+    pub fn read_barrier(&mut self) -> Result<Ticket, Lost> {
+        if !self.is_writable() {
+            return Err(Lost { cause: self.refusal() });
+        }
+        let (waiter, ticket) = Waiter::pair();
+        self.core.read_index(self.proposals.add_read(waiter));
+        Ok(ticket)
+    }
+
+    /// Why proposals are rejected while the member is not writable.
+    pub(crate) fn refusal(&self) -> LostCause {
+        match self.start {
+            _ if self.halted => LostCause::Failed,
+            Start::Alone if self.resync.is_needed() => LostCause::Corrupt,
+            Start::Alone if !self.writer.is_open() => LostCause::NoSpace,
+            _ => LostCause::NotLeader,
+        }
+    }
+
+    /// Executes one batch of Raft's output. Votes and acknowledgements are sent only after the sync.
+    pub(super) fn replicate(
+        &mut self,
+        mut work: CoreWork,
+        transport: &dyn Transport,
+        settled: &mut SettledWork,
+    ) {
+        self.send(transport, std::mem::take(&mut work.send_first));
+        self.proposals.confirm_reads(&work.readable);
+        self.applier.enqueue(std::mem::take(&mut work.committed));
+        if let Err(error) = self.writer.write(&work, &self.core, &self.meter) {
+            return self.log_failed(error, &work, settled);
+        }
+        self.send(transport, std::mem::take(&mut work.send_when_synced));
+        let Synced { send: messages, committed } = self.core.synced(work);
+        self.send(transport, messages);
+        self.applier.enqueue(committed);
+    }
+
+    fn send(&self, transport: &dyn Transport, messages: Vec<Consensus>) {
+        for mut message in messages {
+            forced_reconfiguration::mark(&mut message, self.core.membership().incarnation);
+            transport.send(message.to, Message::Consensus(message));
+        }
+    }
+
+    /// Applies committed entries, up to the limits of one turn.
+    pub(super) fn apply(&mut self, transport: &dyn Transport, settled: &mut SettledWork) {
+        let (mut bytes, mut entries) = (0_usize, 0_usize);
+        while !self.halted
+            && self.has_valid_state()
+            && self.applier.has_work(&*self.machine, &self.core)
+        {
+            if bytes > TURN_BYTES_MAX || entries > TURN_ENTRIES_MAX {
+                settled.more = true;
+                break;
+            }
+            let step =
+                self.applier.next_step(&*self.log, &*self.machine, &self.core, self.wall_seconds);
+            let step = match step {
+                Ok(step) => step,
+                Err(fatal) => return self.apply_failed(Vec::new(), fatal, settled),
+            };
+            let Some(last) = step.last().map(|entry| entry.index) else { break };
+            let weight = self.machine.weight(&step);
+            bytes = bytes.saturating_add(weight);
+            entries = entries.saturating_add(step.len());
+            self.meter.begin_step(weight);
+            if let Err(fatal) = self.apply_step(&step) {
+                return match fatal.kind {
+                    FatalKind::Corruption => self.stop_applying(fatal, last, settled),
+                    _ => self.apply_failed(step, fatal, settled),
+                };
+            }
+            let applied = self.machine.applied();
+            self.core.applied(applied);
+            self.proposals.answer_applied(applied, self.core.term(), settled);
+            self.writer.note_applied(payload_bytes(&step), applied.index >= self.core.last());
+            if self.applier.succeeded(&step) {
+                self.compact();
+            }
+        }
+        let applied = self.machine.applied();
+        if let Some(leader) = self.other_leader() {
+            self.progress.report(leader, applied.index, transport);
+        }
+        self.proposals.answer_applied(applied, self.core.term(), settled);
+    }
+
+    fn apply_step(&mut self, step: &[Entry]) -> Result<(), Fatal> {
+        let configuration = match step {
+            [Entry { kind: EntryKind::Configuration, payload, .. }] => {
+                Some(Arc::new(Membership::decode(payload).ok_or_else(|| {
+                    Fatal::retryable("this version cannot read the configuration in the log")
+                })?))
+            }
+            _ => None,
+        };
+        if self.arbiters.includes_self() {
+            self.machine.pass(step)?;
+        } else {
+            self.machine.apply(step)?;
+        }
+        let Some(membership) = configuration else { return Ok(()) };
+        if membership.incarnation < self.core.membership().incarnation {
+            // A forced reconfiguration has superseded it.
+            return Ok(());
+        }
+        self.writer.persist_commit(&self.core);
+        if !self.core.change_membership(membership.clone())
+            && let Err(error) = self.restart_core(membership)
+        {
+            // The entry has taken effect, and the member cannot continue without its membership.
+            self.halt(error);
+        }
+        Ok(())
+    }
+
+    fn apply_failed(&mut self, step: Vec<Entry>, fatal: Fatal, settled: &mut SettledWork) {
+        self.applier.failed(step, &fatal);
+        let cause = match self.start {
+            Start::InSet => LostCause::Stalled,
+            Start::Alone => LostCause::Unapplied { no_space: fatal.kind == FatalKind::NoSpace },
+        };
+        self.failure = Some(fatal.into());
+        self.proposals.fail_committed(self.core.committed(), cause, settled);
+    }
+
+    /// Compacts the log up to what is durably applied, as far as the retention policy allows.
+    pub fn compact(&mut self) {
+        if let Ok(durable) = self.machine.durable()
+            && self.writer.is_open()
+            && !self.receiver.is_partial()
+        {
+            self.writer.compact(durable, self.wall_seconds, &self.core);
+        }
+    }
+}
