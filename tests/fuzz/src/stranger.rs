@@ -70,7 +70,7 @@ fn check_certificate(input: &[u8]) {
         assert!(!subject.text().chars().any(char::is_control), "{:?}", subject.text());
     }
     let _ = (certificate.roles(), certificate.ocsp_responder());
-    let question = OcspQuestion::about(&certificate, &certificate);
+    let question = OcspQuestion::about(&certificate, &certificate).expect("an OCSP request");
     assert_eq!(question.answered_by(&question.bytes), None, "a question is no answer");
     let _ = question.answered_by(answer);
 }

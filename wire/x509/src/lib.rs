@@ -1,14 +1,12 @@
-//! Certificates, as far as the server looks into them itself.
+//! Reads the parts of X.509 certificates and OCSP responses that the server needs.
 //!
-//! Owns whose a certificate is, in the words by which MongoDB knows its users, which roles it brings, and
-//! the question whether it still holds with its answer (OCSP). Believes nothing and nobody: signatures are
-//! checked by whoever speaks TLS. Reads bytes of strangers, so every length is held against what is there.
+//! Provides the subject in the form that MongoDB uses as a user name, the validity period, MongoDB's roles
+//! extension, and OCSP requests for stapling. The `x509-cert` and `der` crates do the parsing. Nothing here
+//! verifies a signature; the TLS library does that.
 
 #[cfg(feature = "authority")]
 pub mod authority;
 mod certificate;
-mod der;
-mod moment;
 mod names;
 mod ocsp;
 #[cfg(test)]

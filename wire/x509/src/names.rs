@@ -3,8 +3,11 @@
 //! Owns how MongoDB writes it, for that text is the name of a user: `CN=client,OU=Drivers,O=MDB`, the last
 //! attribute first (RFC 2253).
 
-use crate::der::{self, DerReader, DerValue};
+use der::asn1::{AnyRef, BmpString};
+use der::{Tag, Tagged};
 use std::fmt::Write as _;
+use x509_cert::attr::AttributeTypeAndValue;
+use x509_cert::name::Name;
 
 /// The attributes of a certificate's owner or authority, in its own order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,19 +51,10 @@ const NAMES: &[(&str, &str)] = &[
 const ESCAPED: &[char] = &[',', '+', '"', '\\', '<', '>', ';'];
 
 impl DistinguishedName {
-    /// Reads a name; `None` when it is none.
-    pub(crate) fn read(name: DerValue<'_>) -> Option<DistinguishedName> {
-        let mut places = Vec::new();
-        let mut sets = DerReader::new(name.content);
-        while !sets.is_at_end() {
-            let mut set = sets.enter(der::SET)?;
-            let mut place = Vec::new();
-            while !set.is_at_end() {
-                place.push(attribute(set.enter(der::SEQUENCE)?)?);
-            }
-            places.push(place);
-        }
-        Some(DistinguishedName { places })
+    /// Returns `None` if an attribute is not a string.
+    pub(crate) fn read(name: &Name) -> Option<DistinguishedName> {
+        let places = name.iter_rdn().map(|rdn| rdn.iter().map(attribute).collect());
+        Some(DistinguishedName { places: places.collect::<Option<_>>()? })
     }
 
     pub fn attributes(&self) -> impl Iterator<Item = &NameAttribute> {
@@ -90,36 +84,24 @@ impl DistinguishedName {
     }
 }
 
-fn attribute(mut parts: DerReader<'_>) -> Option<NameAttribute> {
-    let id = der::dotted(parts.take(der::OBJECT_ID)?.content)?;
-    let value = text_of(parts.next_value()?)?;
+fn attribute(parsed: &AttributeTypeAndValue) -> Option<NameAttribute> {
+    let (id, value) = (parsed.oid.to_string(), text_of(parsed.value.to_ref())?);
     let known = NAMES.iter().find(|(known, _)| *known == id);
     Some(NameAttribute { name: known.map_or(id, |(_, name)| (*name).to_owned()), value })
 }
 
-/// A text, whatever it is encoded in.
-pub(crate) fn text_of(value: DerValue<'_>) -> Option<String> {
-    const UNIVERSAL: u8 = 0x1c;
-    const BASIC_PLANE: u8 = 0x1e;
-    /// Numeric, printable, IA5 and visible texts are ASCII, all of them.
-    const PLAIN: [u8; 4] = [0x12, 0x13, 0x16, 0x1a];
-    /// Said to be something else, and always written as Latin-1.
-    const TELETEX: u8 = 0x14;
-    let bytes = value.content;
-    match value.tag {
-        der::UTF8_TEXT => String::from_utf8(bytes.to_vec()).ok(),
-        tag if PLAIN.contains(&tag) => String::from_utf8(bytes.to_vec()).ok(),
-        TELETEX => Some(bytes.iter().map(|byte| char::from(*byte)).collect()),
-        BASIC_PLANE => {
-            let (units, rest) = bytes.as_chunks::<2>();
-            let units: Vec<u16> = units.iter().map(|unit| u16::from_be_bytes(*unit)).collect();
-            String::from_utf16(&units).ok().filter(|_| rest.is_empty())
-        }
-        UNIVERSAL => {
-            let (letters, rest) = bytes.as_chunks::<4>();
-            let letter = |letter: &[u8; 4]| char::from_u32(u32::from_be_bytes(*letter));
-            letters.iter().map(letter).collect::<Option<String>>().filter(|_| rest.is_empty())
-        }
+/// Decodes the ASN.1 string types that occur in names.
+pub(crate) fn text_of(value: AnyRef<'_>) -> Option<String> {
+    match value.tag() {
+        // The character sets are not enforced: real certificates have `*` or `_` in a PrintableString.
+        Tag::Utf8String
+        | Tag::NumericString
+        | Tag::PrintableString
+        | Tag::Ia5String
+        | Tag::VisibleString => String::from_utf8(value.value().to_vec()).ok(),
+        // In practice this is Latin-1, which is also how OpenSSL reads it.
+        Tag::TeletexString => Some(value.value().iter().copied().map(char::from).collect()),
+        Tag::BmpString => Some(value.decode_as::<BmpString>().ok()?.to_string()),
         _ => None,
     }
 }

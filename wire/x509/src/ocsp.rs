@@ -3,20 +3,75 @@
 //! Owns the question and what is read of the answer. The answer goes to clients as it came: they check who
 //! has signed it. The server looks only whether it is worth showing, and until when.
 
-use crate::certificate::X509Certificate;
-use crate::der::{self, DerReader, numbered};
-use crate::moment;
+use crate::certificate::{X509Certificate, millis};
+use der::asn1::{Any, AnyRef, GeneralizedTime, ObjectIdentifier, OctetString};
+use der::oid::db::rfc5912::ID_SHA_1;
+use der::{Decode, Encode, Enumerated, Sequence, Tag, TagNumber, Tagged};
 use sha1::{Digest, Sha1};
+use x509_cert::certificate::Raw;
+use x509_cert::serial_number::SerialNumber;
+use x509_cert::spki::AlgorithmIdentifierOwned;
 
-/// By which all responders know certificates; nothing rests on it that SHA-1 could not bear.
-const SHA1_ID: &[u8] = &[0x2b, 0x0e, 0x03, 0x02, 0x1a];
+// The structures of RFC 6960, section 4. They are declared here because the `x509-ocsp` crate (0.2) needs
+// older versions of `der` and `x509-cert`.
+
+#[derive(Sequence)]
+struct CertId {
+    hash_algorithm: AlgorithmIdentifierOwned,
+    issuer_name_hash: OctetString,
+    issuer_key_hash: OctetString,
+    serial_number: SerialNumber<Raw>,
+}
+
+/// A response with any other status has no body, and fails to decode.
+#[derive(Clone, Copy, Enumerated)]
+#[repr(u8)]
+enum ResponseStatus {
+    Successful = 0,
+}
+
+#[derive(Sequence)]
+struct Response {
+    status: ResponseStatus,
+    #[asn1(context_specific = "0")]
+    body: ResponseBytes,
+}
+
+#[derive(Sequence)]
+struct ResponseBytes {
+    response_type: ObjectIdentifier,
+    /// A `BasicOCSPResponse`: the `ResponseData`, followed by its signature.
+    response: OctetString,
+}
+
+#[derive(Sequence)]
+struct ResponseData {
+    #[asn1(context_specific = "0", optional = "true")]
+    version: Option<u8>,
+    responder_id: Any,
+    produced_at: GeneralizedTime,
+    responses: Vec<SingleResponse>,
+    #[asn1(context_specific = "1", optional = "true")]
+    extensions: Option<Any>,
+}
+
+#[derive(Sequence)]
+struct SingleResponse {
+    cert_id: CertId,
+    cert_status: Any,
+    this_update: GeneralizedTime,
+    #[asn1(context_specific = "0", optional = "true")]
+    next_update: Option<GeneralizedTime>,
+    #[asn1(context_specific = "1", optional = "true")]
+    extensions: Option<Any>,
+}
 
 /// A question about one certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OcspQuestion {
     /// What is sent.
     pub bytes: Vec<u8>,
-    serial: Vec<u8>,
+    serial: SerialNumber<Raw>,
 }
 
 /// What an authority says of a certificate.
@@ -36,66 +91,40 @@ pub struct OcspAnswer {
 }
 
 impl OcspQuestion {
-    /// A question about a certificate and the one that has signed it.
+    /// Builds the request for a certificate that `authority` has issued. Returns `None` if encoding fails.
     pub fn about(
-        certificate: &X509Certificate<'_>,
-        authority: &X509Certificate<'_>,
-    ) -> OcspQuestion {
-        let algorithm = der::value(
-            der::SEQUENCE,
-            &[&der::value(der::OBJECT_ID, &[SHA1_ID]), &der::value(der::NULL, &[])],
-        );
-        let hash = |bytes: &[u8]| der::value(der::OCTETS, &[&Sha1::digest(bytes)]);
-        let name = hash(certificate.issuer.whole);
-        let key = hash(authority.public_key);
-        let serial = certificate.serial;
-        let id = der::value(der::SEQUENCE, &[&algorithm, &name, &key, serial.whole]);
-        // Each of these is a list of one, or a part with one field.
-        let mut bytes = id;
-        for _ in 0..4 {
-            bytes = der::value(der::SEQUENCE, &[&bytes]);
-        }
-        OcspQuestion { bytes, serial: serial.content.to_vec() }
+        certificate: &X509Certificate,
+        authority: &X509Certificate,
+    ) -> Option<OcspQuestion> {
+        // SHA-1 only identifies the issuer here, and every responder supports it (RFC 5019).
+        let hash = |bytes: &[u8]| OctetString::new(Sha1::digest(bytes).as_slice()).ok();
+        let key = &authority.fields().subject_public_key_info().subject_public_key;
+        let serial = certificate.fields().serial_number().clone();
+        let id = CertId {
+            hash_algorithm: AlgorithmIdentifierOwned {
+                oid: ID_SHA_1,
+                parameters: Some(Any::null()),
+            },
+            issuer_name_hash: hash(&certificate.fields().issuer().to_der().ok()?)?,
+            issuer_key_hash: hash(key.raw_bytes())?,
+            serial_number: serial.clone(),
+        };
+        // OCSPRequest, TBSRequest, requestList and Request: each is a sequence with one element.
+        Some(OcspQuestion { bytes: [[[[id]]]].to_der().ok()?, serial })
     }
 
-    /// Reads an answer; `None` when it is none to this question.
+    /// Returns `None` unless `bytes` is a successful response that covers the certificate.
     pub fn answered_by(&self, bytes: &[u8]) -> Option<OcspAnswer> {
-        let mut answer = DerReader::new(bytes).enter(der::SEQUENCE)?;
-        if answer.take(der::ENUMERATED)?.content != [0] {
-            return None;
-        }
-        let mut typed = answer.enter(numbered(0))?.enter(der::SEQUENCE)?;
-        let _kind = typed.take(der::OBJECT_ID)?;
-        let mut signed = DerReader::new(typed.take(der::OCTETS)?.content).enter(der::SEQUENCE)?;
-        let mut data = signed.enter(der::SEQUENCE)?;
-        let _version = data.take(numbered(0));
-        let _responder = data.next_value()?;
-        let _made = data.take(moment::LONG_TIME)?;
-        let mut answers = data.enter(der::SEQUENCE)?;
-        while !answers.is_at_end() {
-            let single = answers.enter(der::SEQUENCE)?;
-            if let Some(found) = self.about_this(single)? {
-                return Some(found);
-            }
-        }
-        None
-    }
-
-    /// The answer, unless it is about another certificate.
-    fn about_this(&self, mut single: DerReader<'_>) -> Option<Option<OcspAnswer>> {
-        let mut id = single.enter(der::SEQUENCE)?;
-        let _algorithm = id.take(der::SEQUENCE)?;
-        let (_name, _key) = (id.take(der::OCTETS)?, id.take(der::OCTETS)?);
-        if id.take(der::INTEGER)?.content != self.serial {
-            return Some(None);
-        }
-        let status = match single.next_value()?.tag {
-            0x80 => OcspStatus::Good,
-            0xa1 => OcspStatus::Revoked,
+        let body = Response::from_der(bytes).ok()?.body;
+        let signed = Vec::<AnyRef<'_>>::from_der(body.response.as_bytes()).ok()?;
+        let data: ResponseData = signed.first()?.decode_as().ok()?;
+        let single = data.responses.iter().find(|it| it.cert_id.serial_number == self.serial)?;
+        let status = match single.cert_status.tag() {
+            Tag::ContextSpecific { constructed: false, number: TagNumber(0) } => OcspStatus::Good,
+            Tag::ContextSpecific { constructed: true, number: TagNumber(1) } => OcspStatus::Revoked,
             _ => OcspStatus::Unknown,
         };
-        let _from = single.take(moment::LONG_TIME)?;
-        let until = single.enter(numbered(0)).and_then(|mut until| until.next_value());
-        Some(Some(OcspAnswer { status, holds_until: until.and_then(moment::millis) }))
+        let holds_until = single.next_update.and_then(|time| millis(time.to_unix_duration()));
+        Some(OcspAnswer { status, holds_until })
     }
 }

@@ -1,5 +1,6 @@
-use crate::der::{self, DerReader, numbered};
-use crate::{CertificateRole, OcspAnswer, OcspQuestion, OcspStatus, X509Certificate, moment};
+use crate::{CertificateRole, OcspAnswer, OcspQuestion, OcspStatus, X509Certificate};
+use der::asn1::AnyRef;
+use der::{Decode, Encode, Tag};
 use rcgen::{
     CertificateParams, CustomExtension, DistinguishedName, DnType, Issuer, KeyPair, SerialNumber,
     date_time_ymd,
@@ -91,41 +92,55 @@ fn no_part_of_a_certificate_and_no_other_bytes_do_harm() {
     }
 }
 
+/// Encodes one DER value whose content is the concatenation of `parts`.
+fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+    AnyRef::new(Tag::from_der(&[tag]).unwrap(), &parts.concat()).unwrap().to_der().unwrap()
+}
+
+const SEQUENCE: u8 = 0x30;
+
 #[test]
-fn a_day_of_a_leap_year_is_one() {
-    let at = |tag, text: &'static str| {
-        let value = der::value(tag, &[text.as_bytes()]);
-        moment::millis(DerReader::new(&value).next_value().unwrap())
+fn names_keep_legacy_string_types_and_multi_valued_rdns() {
+    let attribute = |id, tag, text| value(SEQUENCE, &[&[6, 3, 0x55, 4, id], &value(tag, &[text])]);
+    let rdns = [
+        value(0x31, &[&attribute(10, 0x14, b"\xfc")]),
+        value(0x31, &[&attribute(11, 0x1e, b"\0\xfc\0b"), &attribute(3, 0x13, b"*.a_b")]),
+    ];
+    let name = Decode::from_der(&value(SEQUENCE, &[&rdns.concat()])).unwrap();
+    let name = crate::DistinguishedName::read(&name).unwrap();
+    assert_eq!(name.text(), r"OU=\C3\BCb+CN=*.a_b,O=\C3\BC");
+}
+
+#[test]
+fn ocsp_responder_is_read_from_authority_information_access() {
+    let access = |method, url| {
+        value(SEQUENCE, &[&[6, 8, 0x2b, 6, 1, 5, 5, 7, 0x30, method], &value(0x86, &[url])])
     };
-    assert_eq!(at(moment::SHORT_TIME, "700101000000Z"), Some(0));
-    assert_eq!(at(moment::SHORT_TIME, "240229235959Z"), Some(1_709_251_199_000));
-    assert_eq!(at(moment::LONG_TIME, "20000301000000Z"), Some(951_868_800_000));
-    for wrong in ["20001301000000Z", "20000001000000Z", "20000101000000", "2000010100000+Z", "é"] {
-        assert_eq!(at(moment::LONG_TIME, wrong), None, "{wrong}");
-    }
+    let methods = value(SEQUENCE, &[&access(2, b"http://issuer"), &access(1, b"http://ocsp")]);
+    let mut with = params(&[(DnType::CommonName, "db")]);
+    let id = [1, 3, 6, 1, 5, 5, 7, 1, 1];
+    with.custom_extensions = vec![CustomExtension::from_oid_content(&id, methods)];
+    let responder = X509Certificate::read(&signed(&with)).unwrap().ocsp_responder();
+    assert_eq!(responder.as_deref(), Some("http://ocsp"));
 }
 
 /// An answer about a certificate, as a responder makes it.
 fn answer(question: &OcspQuestion, status: &[u8], until: Option<&str>) -> Vec<u8> {
     // The id stands in four lists.
-    let mut id = DerReader::new(&question.bytes);
+    let mut id = question.bytes.as_slice();
     for _ in 0..4 {
-        id = id.enter(der::SEQUENCE).unwrap();
+        id = AnyRef::from_der(id).unwrap().value();
     }
-    let id = id.take(der::SEQUENCE).unwrap().whole;
-    let time = |text: &str| der::value(moment::LONG_TIME, &[text.as_bytes()]);
-    let until = until.map(|until| der::value(numbered(0), &[&time(until)])).unwrap_or_default();
-    let single = der::value(der::SEQUENCE, &[id, status, &time("20260101000000Z"), &until]);
-    let responder = der::value(numbered(2), &[&der::value(der::OCTETS, &[&[7; 20]])]);
-    let answers = der::value(der::SEQUENCE, &[&single]);
-    let data = der::value(der::SEQUENCE, &[&responder, &time("20260101000000Z"), &answers]);
-    let basic = der::value(der::SEQUENCE, &[&data]);
-    let kind = der::value(der::OBJECT_ID, &[&[0x2b, 6, 1, 5, 5, 7, 0x30, 1, 1]]);
-    let typed = der::value(der::SEQUENCE, &[&kind, &der::value(der::OCTETS, &[&basic])]);
-    der::value(
-        der::SEQUENCE,
-        &[&der::value(der::ENUMERATED, &[&[0]]), &der::value(numbered(0), &[&typed])],
-    )
+    let time = |text: &str| value(0x18, &[text.as_bytes()]);
+    let until = until.map(|until| value(0xa0, &[&time(until)])).unwrap_or_default();
+    let single = value(SEQUENCE, &[id, status, &time("20260101000000Z"), &until]);
+    let responder = value(0xa2, &[&value(4, &[&[7; 20]])]);
+    let answers = value(SEQUENCE, &[&single]);
+    let data = value(SEQUENCE, &[&responder, &time("20260101000000Z"), &answers]);
+    let basic = value(SEQUENCE, &[&data]);
+    let kind = value(6, &[&[0x2b, 6, 1, 5, 5, 7, 0x30, 1, 1]]);
+    let typed = value(SEQUENCE, &[&kind, &value(4, &[&basic])]);
+    value(SEQUENCE, &[&value(0x0a, &[&[0]]), &value(0xa0, &[&typed])])
 }
 
 #[test]
@@ -143,7 +158,7 @@ fn an_authority_is_asked_about_one_certificate_and_answers_about_that() {
     let read = |bytes| X509Certificate::read(bytes).unwrap();
     let (own, other, authority) = (read(own.der()), read(other.der()), read(authority.der()));
     assert!(own.may_be_signed_by(&authority) && !authority.may_be_signed_by(&own));
-    let question = OcspQuestion::about(&own, &authority);
+    let question = OcspQuestion::about(&own, &authority).unwrap();
 
     let holds_until = Some(1_798_761_600_000);
     for (status, expected) in [
@@ -157,7 +172,7 @@ fn an_authority_is_asked_about_one_certificate_and_answers_about_that() {
     }
     let open = answer(&question, &[0x80, 0], None);
     assert_eq!(question.answered_by(&open).unwrap().holds_until, None);
-    assert_eq!(OcspQuestion::about(&other, &authority).answered_by(&open), None);
+    assert_eq!(OcspQuestion::about(&other, &authority).unwrap().answered_by(&open), None);
     for cut in 0..open.len() {
         assert_eq!(question.answered_by(&open[..cut]), None);
     }

@@ -98,12 +98,12 @@ fn question(configs: &TlsConfigs) -> Option<(OcspQuestion, String)> {
     let presented = configs.presented.current();
     let (own, between) = presented.cert.split_first()?;
     let own = X509Certificate::read(own)?;
-    let responder = own.ocsp_responder()?.to_owned();
+    let responder = own.ocsp_responder()?;
     let mut authorities = between.iter().chain(configs.authorities.iter());
     let authority = authorities.find_map(|candidate| {
         X509Certificate::read(candidate).filter(|candidate| own.may_be_signed_by(candidate))
     })?;
-    Some((OcspQuestion::about(&own, &authority), responder))
+    Some((OcspQuestion::about(&own, &authority)?, responder))
 }
 
 /// Half of the time for which an answer holds: a later one is there by then. `None` when it holds no more.
