@@ -1,23 +1,22 @@
-# A replica set of three on one machine, with a user `root` who may do everything. His password and the key
-# that the members share are yours to choose, once:
+# A three-member replica set on one machine, with an administrator named `root`. Generate its password and the
+# members' shared key once, and start the set:
 #
 #     printf 'QUIRE_PASSWORD=%s\nQUIRE_KEY=%s\n' $(openssl rand -hex 16) $(openssl rand -hex 64) > deploy/.env
 #     docker compose -f deploy/docker-compose.yml up -d
 #
-# Later he changes it in the shell, and no file has to follow (RUNBOOK.md, "Another password"):
+# To change the password later, use the shell; no file needs to be updated:
 #
 #     db.getSiblingDB("admin").changeUserPassword("root", passwordPrompt())
 #
-# The set initiates itself once, when all three answer and none belongs to a set; from then on each
-# node finds its place in its own data, so any of them may be restarted, recreated or moved.
+# The set initiates itself once, when all three members are reachable and empty. After that, each member reads the
+# configuration from its own data, so it can be restarted, recreated or moved.
 #
-# Members are known by the names and ports below. Services in this file's network use them as they
-# stand:
+# Services on this file's network connect with:
 #
 #     mongodb://root:PASSWORD@quire1:27017,quire2:27018,quire3:27019/?replicaSet=rs0
 #
-# So do programs on this machine, with the line `127.0.0.1 quire1 quire2 quire3` in /etc/hosts.
-# Connections are not encrypted here (RUNBOOK.md, "Encryption"): think before publishing a port to more than 127.0.0.1.
+# Programs on the host use the same URI, with the line `127.0.0.1 quire1 quire2 quire3` in /etc/hosts.
+# Connections are not encrypted. Enable TLS (docs/src/security/tls.md) before publishing a port beyond 127.0.0.1.
 
 x-quired: &quired
   image: ${QUIRE_IMAGE:-quire}
@@ -26,14 +25,14 @@ x-quired: &quired
     dockerfile: deploy/Dockerfile
   environment:
     QUIRE_REPLICATION_REPL_SET_NAME: rs0
-    # The first of them initiates the set.
+    # The first member in this list initiates the set.
     QUIRE_REPLICATION_INITIATE: quire1:27017,quire2:27018,quire3:27019
-    QUIRE_SECURITY_KEY: ${QUIRE_KEY:?the key that the members share, see above}
-    # Made once, when there is no user.
+    QUIRE_SECURITY_KEY: ${QUIRE_KEY:?set the shared key; see the top of this file}
+    # Created only if no user exists.
     MONGO_INITDB_ROOT_USERNAME: root
-    MONGO_INITDB_ROOT_PASSWORD: ${QUIRE_PASSWORD:?the password of the user root, see above}
+    MONGO_INITDB_ROOT_PASSWORD: ${QUIRE_PASSWORD:?set the root password; see the top of this file}
   restart: unless-stopped
-  # The time to hand over to another primary and to flush.
+  # Allows time to step down and flush.
   stop_grace_period: 2m
   read_only: true
   cap_drop: [ALL]

@@ -1,6 +1,5 @@
-# The image of quired with a shell and mongosh in it, for tools that run them inside the container:
-# testcontainers for Java and Node do, and health checks that were written for MongoDB's image.
-# `make image-mongosh` builds it.
+# The quired image plus a shell and mongosh, for tools that run them inside the container: Testcontainers for Java
+# and Node.js, and health checks written for MongoDB's image. Build it with `make image-mongosh`.
 
 FROM node:22-bookworm-slim AS mongosh
 RUN npm install --global --ignore-scripts mongosh@2.12.0 \
@@ -9,5 +8,5 @@ RUN npm install --global --ignore-scripts mongosh@2.12.0 \
 
 FROM quire
 COPY --from=mongosh / /
-# Such tools copy key files in that only root may read.
+# These tools copy in key files that only root can read.
 USER 0:0

@@ -366,8 +366,10 @@ fn heavy_dependencies_stay_in_their_quarantine() {
 fn every_crate_takes_the_lints_of_the_workspace() {
     for package in packages() {
         let manifests = crate::sources::files("toml");
-        let own = manifests.iter().find(|(_, text)| {
-            text.contains(&format!("name = \"{}\"\n", package.name)) && text.contains("[package]")
+        let own = manifests.iter().find(|(path, text)| {
+            path.starts_with(&package.layer)
+                && text.contains(&format!("name = \"{}\"\n", package.name))
+                && text.contains("[package]")
         });
         let (path, text) = own.expect("a manifest");
         assert!(text.contains("[lints]\nworkspace = true"), "{path}");

@@ -1,4 +1,4 @@
-"""The replica set of deploy/docker-compose.yml in a project of its own, and the ways to hurt it."""
+"""Runs deploy/docker-compose.yml as a separate Compose project, and injects faults into it."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ _resolve = socket.getaddrinfo
 
 
 def _resolve_members(host: Any, *more: Any, **options: Any) -> Any:
-    """Stands in for /etc/hosts: members are known by names that only their network resolves."""
+    """Replaces /etc/hosts: only the Compose network can resolve the members' host names."""
     if host in MEMBERS:
         address = _addresses.get(host)
         if not address:
-            raise socket.gaierror(socket.EAI_NONAME, f"{host} is on no network")
+            raise socket.gaierror(socket.EAI_NONAME, f"{host} is not connected to the network")
         host = address
     return _resolve(host, *more, **options)
 
@@ -46,23 +46,23 @@ def run(*command: str, check: bool = True) -> str:
     return done.stdout
 
 
-def until(what: str, true: Callable[[], bool], within: float = 60.0) -> float:
-    """Waits until it is true, and tells how long that took."""
+def until(what: str, condition: Callable[[], bool], within: float = 60.0) -> float:
+    """Waits for a condition, and returns the seconds that took."""
     since = time.monotonic()
-    while not true():
+    while not condition():
         if time.monotonic() - since > within:
-            raise AssertionError(f"not within {within} s: {what}")
+            raise AssertionError(f"timed out after {within} s waiting for: {what}")
         time.sleep(0.1)
     return time.monotonic() - since
 
 
 class Compose:
-    """The three containers, by the names of their services."""
+    """The three containers, addressed by service name."""
 
     def __init__(self) -> None:
         self.project = f"quiretest{os.getpid()}"
         self.network = f"{self.project}_default"
-        # Any free ports of this machine: the usual ones may be taken.
+        # Publish on ephemeral ports, because the default ones may be in use.
         self._environment = {
             "QUIRE_PORT_1": "",
             "QUIRE_PORT_2": "",
@@ -77,13 +77,13 @@ class Compose:
         return f"mongodb://root:{PASSWORD}@{hosts}/?replicaSet={SET}"
 
     def client(self, **options: Any) -> MongoClient[Document]:
-        return MongoClient(self.uri, **_limits(options))
+        return MongoClient(self.uri, **_with_timeouts(options))
 
     def direct(self, name: str, **options: Any) -> MongoClient[Document]:
         uri = f"mongodb://root:{PASSWORD}@{name}:{MEMBERS[name]}/?directConnection=true"
-        return MongoClient(uri, **_limits(options))
+        return MongoClient(uri, **_with_timeouts(options))
 
-    # ---- what compose does
+    # ---- Compose commands
 
     def compose(self, *arguments: str) -> str:
         command = [
@@ -100,7 +100,7 @@ class Compose:
         )
         if done.returncode != 0:
             raise AssertionError(f"{shlex.join(command)}: {done.returncode}\n{done.stderr}")
-        self.look_up()
+        self.refresh_addresses()
         return done.stdout
 
     def up(self) -> None:
@@ -110,18 +110,18 @@ class Compose:
         self.compose("down", "-v", "-t", "5")
 
     def wipe(self, name: str) -> None:
-        """The member's container and its volume are gone, as a replaced machine's are."""
+        """Deletes a member's container and volume, as if its machine were replaced."""
         self.compose("rm", "--stop", "--force", name)
         run("docker", "volume", "rm", f"{self.project}_{name}")
 
-    # ---- what happens to machines
+    # ---- Faults
 
     def kill(self, name: str) -> None:
         run("docker", "kill", self.container(name))
 
     def start(self, name: str) -> None:
         run("docker", "start", self.container(name))
-        self.look_up()
+        self.refresh_addresses()
 
     def pause(self, name: str) -> None:
         run("docker", "pause", self.container(name))
@@ -129,16 +129,16 @@ class Compose:
     def unpause(self, name: str) -> None:
         run("docker", "unpause", self.container(name))
 
-    def cut_off(self, name: str) -> None:
+    def disconnect(self, name: str) -> None:
         run("docker", "network", "disconnect", self.network, self.container(name))
-        self.look_up()
+        self.refresh_addresses()
 
     def reconnect(self, name: str) -> None:
         # The name is an alias of this network, and is lost with the connection.
         run("docker", "network", "connect", "--alias", name, self.network, self.container(name))
-        self.look_up()
+        self.refresh_addresses()
 
-    # ---- what can be seen
+    # ---- Inspection
 
     def container(self, name: str) -> str:
         filters = [
@@ -152,15 +152,15 @@ class Compose:
         container = self.container(name)
         return json.loads(run("docker", "inspect", container))[0] if container else {}
 
-    def look_up(self) -> None:
-        """Finds the members' addresses, which change when they come back."""
+    def refresh_addresses(self) -> None:
+        """Refreshes the members' IP addresses, which change when they restart."""
         for name in MEMBERS:
             networks = self.inspect(name).get("NetworkSettings", {}).get("Networks", {})
             _addresses[name] = networks.get(self.network, {}).get("IPAddress", "")
 
     def log(self, name: str, lines: int = 40) -> str:
         command = ["docker", "logs", "--tail", str(lines), self.container(name)]
-        # A server that does not start says why on its standard error.
+        # Startup errors go to standard error.
         return subprocess.run(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60
         ).stdout
@@ -169,12 +169,12 @@ class Compose:
         return self.inspect(name)["State"]["Health"]["Status"] == "healthy"
 
     def states(self) -> dict[str, str]:
-        """The members as the primary sees them; empty when there is none."""
+        """The members' states according to the primary, or an empty dict without a primary."""
         try:
             with self.client() as client:
                 status = client.admin.command("replSetGetStatus")
         except PyMongoError:
-            self.look_up()
+            self.refresh_addresses()
             return {}
         return {member["name"].split(":")[0]: member["stateStr"] for member in status["members"]}
 
@@ -192,18 +192,18 @@ class Compose:
         until("one member is primary", find)
         return found[0]
 
-    def wait_until_whole(self, within: float = 120.0) -> None:
-        """One primary, two secondaries, and the engine finds all containers healthy."""
-        whole = ["PRIMARY", "SECONDARY", "SECONDARY"]
-        until("one primary, two secondaries", lambda: sorted(self.states().values()) == whole, within)
+    def wait_until_healthy(self, within: float = 120.0) -> None:
+        """Waits for one primary, two secondaries, and passing health checks."""
+        expected = ["PRIMARY", "SECONDARY", "SECONDARY"]
+        until("one primary, two secondaries", lambda: sorted(self.states().values()) == expected, within)
         until("healthy containers", lambda: all(map(self.is_healthy, MEMBERS)), within)
 
 
-def _limits(options: Document) -> Document:
-    """A member that does not answer must not hold up a test that expects just that."""
-    wanted = {
+def _with_timeouts(options: Document) -> Document:
+    """Adds short timeouts, because tests make members unreachable on purpose."""
+    defaults = {
         "serverSelectionTimeoutMS": 5_000,
         "connectTimeoutMS": 2_000,
         "socketTimeoutMS": 5_000,
     }
-    return {**wanted, **options}
+    return {**defaults, **options}

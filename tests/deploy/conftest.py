@@ -1,4 +1,4 @@
-"""The replica set that all tests here share, and the writers that go on through all of them."""
+"""Fixtures: the shared replica set, and writers that run throughout a test."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def compose() -> Iterator[Compose]:
     try:
         compose.up()
         try:
-            compose.wait_until_whole()
+            compose.wait_until_healthy()
             yield compose
         finally:
             for name in MEMBERS:
@@ -27,7 +27,7 @@ def compose() -> Iterator[Compose]:
 
 @pytest.fixture
 def ledger(compose: Compose) -> Iterator[Ledger]:
-    """Writes from before the fault to after it; what was promised is looked for at the end."""
+    """Writes throughout a test, and then checks that no acknowledged write was lost."""
     with compose.client() as client:
         client.drop_database("ledger")
     ledger = Ledger(compose)
@@ -38,6 +38,6 @@ def ledger(compose: Compose) -> Iterator[Ledger]:
         ledger.wait_for_more()
     finally:
         ledger.stop()
-    compose.wait_until_whole()
+    compose.wait_until_healthy()
     ledger.check()
     ledger.check_every_member()

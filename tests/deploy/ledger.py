@@ -1,4 +1,4 @@
-"""Writers that never pause, and what they know: tried, acknowledged."""
+"""Continuous writers that record which writes were attempted and which were acknowledged."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ COLLECTION = "entries"
 
 
 class Ledger:
-    """Inserts with majority, each identifier once, and remembers what was promised."""
+    """Inserts unique ids with majority write concern, and records the acknowledged ones."""
 
     def __init__(self, compose: Compose) -> None:
         self._compose = compose
-        # One writer's identifiers stay in its own set: no lock slows the others down.
+        # Each writer has its own sets, so no lock is needed.
         self._tried: list[set[str]] = [set() for _ in range(WRITERS)]
         self._acknowledged: list[set[str]] = [set() for _ in range(WRITERS)]
         self._stopping = threading.Event()
-        # No retries: an error shows here, and an acknowledgement is the server's own.
+        # Disable retries, so that the driver hides no errors.
         self._client = compose.client(retryWrites=False)
         self._threads = [
             threading.Thread(target=self._write, args=(number,), daemon=True)
@@ -46,7 +46,7 @@ class Ledger:
         return set().union(*(own.copy() for own in self._acknowledged))
 
     def wait_for_more(self, count: int = 200, within: float = 60.0) -> float:
-        """Until so many more writes were acknowledged; how long that took."""
+        """Waits for `count` more acknowledged writes, and returns the seconds that took."""
         wanted = sum(map(len, self._acknowledged)) + count
         return until(
             f"{count} more acknowledged writes",
@@ -55,17 +55,17 @@ class Ledger:
         )
 
     def check(self) -> None:
-        """Everything acknowledged until now is there, and nothing that nobody wrote."""
+        """Checks that all acknowledged writes exist, and that only attempted writes do."""
         acknowledged = self.acknowledged()
         with self._compose.client(socketTimeoutMS=30_000) as client:
             found = self._identifiers(client, ReadPreference.PRIMARY, ReadConcern("majority"))
         tried = set().union(*(own.copy() for own in self._tried))
         lost = acknowledged - found
         assert not lost, f"{len(lost)} of {len(acknowledged)} are lost: {sorted(lost)[:10]}"
-        assert not found - tried, "entries that nobody wrote"
+        assert not found - tried, "found entries that were never written"
 
     def check_every_member(self) -> None:
-        """With the writers stopped, each member comes to hold the same entries."""
+        """Checks that every member eventually has all acknowledged writes. Stop the writers first."""
         for name in MEMBERS:
             self._check_member(name)
 
@@ -80,14 +80,14 @@ class Ledger:
             except PyMongoError:
                 return False
 
-        until(f"{name} holds all that was acknowledged", has_all)
+        until(f"{name} has all acknowledged writes", has_all)
 
     def _identifiers(self, client: Any, preference: Any, concern: ReadConcern) -> set[str]:
         entries = client[DATABASE].get_collection(
             COLLECTION, read_preference=preference, read_concern=concern
         )
         listed = [entry["_id"] for entry in entries.find({}, {"_id": 1})]
-        assert len(listed) == len(set(listed)), "an entry is there twice"
+        assert len(listed) == len(set(listed)), "duplicate entry"
         return set(listed)
 
     def _write(self, number: int) -> None:
@@ -102,5 +102,5 @@ class Ledger:
                 entries.insert_one({"_id": identifier, "text": "x" * 100})
                 acknowledged.add(identifier)
             except PyMongoError:
-                # Outcome unknown: it may be there, or not.
+                # The outcome is unknown: the write may or may not have been applied.
                 time.sleep(0.02)

@@ -1,4 +1,4 @@
-"""deploy/docker-compose.yml as it stands: nodes are taken away while a stock driver writes."""
+"""Tests the unmodified deploy/docker-compose.yml: members fail while PyMongo writes."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from ledger import Ledger
 from pymongo.errors import OperationFailure
 
 
-def test_the_set_initiates_itself_with_the_members_of_the_file(compose: Compose) -> None:
+def test_replica_set_initiates_itself(compose: Compose) -> None:
     configuration = compose.configuration()
     assert configuration["_id"] == SET
     hosts = [member["host"] for member in configuration["members"]]
     assert hosts == [f"{name}:{port}" for name, port in MEMBERS.items()]
 
 
-def test_nobody_gets_in_without_the_password(compose: Compose) -> None:
+def test_wrong_password_is_rejected(compose: Compose) -> None:
     with compose.client(username="root", password="a guess") as client:
         with pytest.raises(OperationFailure, match="Authentication failed"):
             client.admin.command("ping")
@@ -26,7 +26,7 @@ def test_the_server_does_not_run_as_root(compose: Compose) -> None:
         assert compose.inspect(name)["Config"]["User"] == "10001:10001"
 
 
-def test_a_killed_primary_is_replaced_and_comes_back(compose: Compose, ledger: Ledger) -> None:
+def test_killed_primary_is_replaced_and_rejoins(compose: Compose, ledger: Ledger) -> None:
     primary = compose.primary()
     compose.kill(primary)
     ledger.wait_for_more()
@@ -34,7 +34,7 @@ def test_a_killed_primary_is_replaced_and_comes_back(compose: Compose, ledger: L
     compose.start(primary)
 
 
-def test_a_killed_secondary_is_not_missed(compose: Compose, ledger: Ledger) -> None:
+def test_writes_continue_without_a_secondary(compose: Compose, ledger: Ledger) -> None:
     secondary = next(name for name in MEMBERS if name != compose.primary())
     compose.kill(secondary)
     ledger.wait_for_more()
@@ -42,20 +42,20 @@ def test_a_killed_secondary_is_not_missed(compose: Compose, ledger: Ledger) -> N
 
 
 @pytest.mark.parametrize("name", MEMBERS)
-def test_a_node_is_restarted(compose: Compose, ledger: Ledger, name: str) -> None:
+def test_writes_continue_after_a_restart(compose: Compose, ledger: Ledger, name: str) -> None:
     compose.compose("restart", name)
     ledger.wait_for_more()
 
 
-def test_a_primary_that_is_cut_off_is_replaced(compose: Compose, ledger: Ledger) -> None:
+def test_partitioned_primary_is_replaced(compose: Compose, ledger: Ledger) -> None:
     primary = compose.primary()
-    compose.cut_off(primary)
+    compose.disconnect(primary)
     ledger.wait_for_more()
     assert compose.primary() != primary
     compose.reconnect(primary)
 
 
-def test_a_primary_that_is_paused_is_replaced(compose: Compose, ledger: Ledger) -> None:
+def test_paused_primary_is_replaced(compose: Compose, ledger: Ledger) -> None:
     primary = compose.primary()
     compose.pause(primary)
     try:
@@ -65,30 +65,30 @@ def test_a_primary_that_is_paused_is_replaced(compose: Compose, ledger: Ledger) 
         compose.unpause(primary)
 
 
-def test_without_a_majority_nothing_is_promised(compose: Compose, ledger: Ledger) -> None:
+def test_no_write_is_acknowledged_without_a_majority(compose: Compose, ledger: Ledger) -> None:
     primary = compose.primary()
     others = [name for name in MEMBERS if name != primary]
     for name in others:
-        compose.cut_off(name)
+        compose.disconnect(name)
     try:
         with pytest.raises(AssertionError, match="more acknowledged writes"):
-            # What was under way when the second one went may still arrive.
+            # Writes that were in flight during the partition may still be acknowledged.
             ledger.wait_for_more(count=20, within=5)
     finally:
         for name in others:
             compose.reconnect(name)
 
 
-def test_a_wiped_member_is_filled_again(compose: Compose, ledger: Ledger) -> None:
+def test_wiped_member_resyncs(compose: Compose, ledger: Ledger) -> None:
     compose.wipe("quire1")
     ledger.wait_for_more()
     compose.up()
 
 
-def test_a_set_that_was_taken_down_goes_on_as_it_was(compose: Compose, ledger: Ledger) -> None:
+def test_configuration_survives_recreating_the_containers(compose: Compose, ledger: Ledger) -> None:
     before = compose.configuration()
     compose.compose("down")
     compose.up()
-    compose.wait_until_whole()
+    compose.wait_until_healthy()
     assert compose.configuration()["settings"] == before["settings"]
     assert compose.configuration()["members"] == before["members"]

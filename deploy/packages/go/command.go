@@ -13,21 +13,21 @@ import (
 const (
 	opMsg       = 2013
 	headerBytes = 16
-	// Flags, and the kind of the only section.
+	// The flag bits, and the kind byte of the only section.
 	beforeDocumentBytes = 5
-	// Answers to these commands are short.
+	// Replies to these commands are small.
 	replyBytesMax = 1 << 20
 )
 
-var errAnswer = errors.New("quired: an answer that cannot be read")
+var errReply = errors.New("quired: malformed reply")
 
-// Its value is a string, an int64 or a bool.
+// field is a command field whose value is a string, an int64 or a bool.
 type field struct {
 	name  string
 	value any
 }
 
-// run has the server itself carry out a command. It needs no driver, so a project may use any, in any version.
+// run sends an admin command as OP_MSG, so that this module does not depend on a driver.
 func (s *Server) run(fields ...field) (map[string]any, error) {
 	connection, err := net.Dial("tcp", s.address)
 	if err != nil {
@@ -43,7 +43,7 @@ func (s *Server) run(fields ...field) (map[string]any, error) {
 	}
 	length := binary.LittleEndian.Uint32(header[:])
 	if length < headerBytes+beforeDocumentBytes+4 || length > replyBytesMax {
-		return nil, errAnswer
+		return nil, errReply
 	}
 	rest := make([]byte, length-headerBytes)
 	if _, err := io.ReadFull(connection, rest); err != nil {
@@ -71,11 +71,11 @@ func message(fields []field) []byte {
 			document = append(append(document, value...), 0)
 		case bool:
 			document = append(append(document, 8), name...)
-			truth := byte(0)
+			flag := byte(0)
 			if value {
-				truth = 1
+				flag = 1
 			}
-			document = append(document, truth)
+			document = append(document, flag)
 		case int64:
 			document = append(append(document, 18), name...)
 			document = little.AppendUint64(document, uint64(value))
@@ -90,16 +90,16 @@ func message(fields []field) []byte {
 	return append(append(message, document...), 0)
 }
 
-// read returns the numbers, strings and truths of a document that begins behind its length.
+// read returns the number, string and boolean fields of a BSON document without its length prefix.
 func read(document []byte) (map[string]any, error) {
 	little := binary.LittleEndian
 	found := map[string]any{}
 	for len(document) > 0 && document[0] != 0 {
 		kind := document[0]
-		name, rest, whole := bytes.Cut(document[1:], []byte{0})
+		name, rest, terminated := bytes.Cut(document[1:], []byte{0})
 		length, known := valueBytes(kind, rest)
-		if !whole || !known || length < 0 || length > len(rest) {
-			return nil, errAnswer
+		if !terminated || !known || length < 0 || length > len(rest) {
+			return nil, errReply
 		}
 		value := rest[:length]
 		switch kind {

@@ -1,4 +1,4 @@
-// Package quired starts a server for tests that MongoDB's drivers take for a MongoDB 8.0.
+// Package quired starts a MongoDB-compatible server for tests, and controls its data and clock.
 package quired
 
 import (
@@ -16,18 +16,17 @@ import (
 	"time"
 )
 
-// The line of its log that says that clients may come.
+// The id of the log message "Waiting for connections".
 const waitingForConnections = `"id":23016,`
 
-// How much of the log an error shows.
+// The number of log lines that a startup error includes.
 const linesShown = 20
 
 var portInLog = regexp.MustCompile(`"port":(\d+)`)
 
-// Server is a server of its own, which keeps what it has in memory. It ends with Stop, or with this process, however
-// that ends.
+// Server is an in-memory server. It runs until Stop is called, or until this process exits or is killed.
 type Server struct {
-	// URI is what a client connects to.
+	// URI is the connection string.
 	URI string
 
 	address string
@@ -35,26 +34,26 @@ type Server struct {
 	forks   atomic.Int64
 }
 
-// Start returns as soon as the server takes clients. It may be given more words for its command line.
+// Start starts a server with optional command-line arguments, and waits until it accepts connections.
 func Start(args ...string) (*Server, error) {
 	binary, err := findBinary()
 	if err != nil {
 		return nil, err
 	}
-	words := []string{"--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket", "--storageEngine", "inMemory",
+	argv := []string{"--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket", "--storageEngine", "inMemory",
 		"--setParameter", "enableTestCommands=1", "--endWithInput"}
-	process := exec.Command(binary, append(words, args...)...)
+	process := exec.Command(binary, append(argv, args...)...)
 	input, err := process.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
-	output, said, err := os.Pipe()
+	output, writer, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	process.Stdout, process.Stderr = said, said
+	process.Stdout, process.Stderr = writer, writer
 	err = process.Start()
-	said.Close()
+	writer.Close()
 	if err != nil {
 		output.Close()
 		return nil, err
@@ -68,7 +67,7 @@ func Start(args ...string) (*Server, error) {
 		return nil, err
 	}
 	go func() {
-		// Whoever does not read what the server says keeps it waiting, and whoever forgets its input ends it.
+		// Drain the log, or the server blocks. Keep its standard input open, or the server exits.
 		io.Copy(io.Discard, log)
 		output.Close()
 		runtime.KeepAlive(input)
@@ -90,7 +89,7 @@ func waitForPort(log *bufio.Reader) (string, error) {
 			last = last[1:]
 		}
 		if errors.Is(err, io.EOF) {
-			return "", fmt.Errorf("quired has ended:\n%s", strings.Join(last, ""))
+			return "", fmt.Errorf("quired exited during startup:\n%s", strings.Join(last, ""))
 		}
 		if err != nil {
 			return "", err
@@ -98,7 +97,7 @@ func waitForPort(log *bufio.Reader) (string, error) {
 	}
 }
 
-// Stop ends the server, and waits for that.
+// Stop stops the server, and waits for it to exit.
 func (s *Server) Stop() error {
 	if err := s.process.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -106,45 +105,45 @@ func (s *Server) Stop() error {
 	return s.process.Wait()
 }
 
-// Snapshot saves all databases as they are.
+// Snapshot saves the state of all databases as a named snapshot.
 func (s *Server) Snapshot(name string) error {
 	_, err := s.run(field{"quireSnapshot", name})
 	return err
 }
 
-// Restore gives all databases back what they had then.
+// Restore restores all databases from a snapshot.
 func (s *Server) Restore(name string) error {
 	_, err := s.run(field{"quireRestore", name})
 	return err
 }
 
-// Fork makes a database that begins as another one is, and returns its name. Tests that run in parallel take one each.
+// Fork creates a copy-on-write copy of a database, and returns its name. Give each parallel test its own fork.
 func (s *Server) Fork(database string) (string, error) {
 	name := fmt.Sprintf("%s_%d", database, s.forks.Add(1))
 	_, err := s.run(field{"quireFork", database}, field{"to", name})
 	return name, err
 }
 
-// Advance moves the server's clock. Whatever is over by then is gone when it returns.
+// Advance advances the server's clock. Data that expires by then is deleted before it returns.
 func (s *Server) Advance(by time.Duration) error {
 	_, err := s.run(field{"quireClock", int64(1)}, field{"advanceMS", by.Milliseconds()})
 	return err
 }
 
-// ResetTime gives the server the machine's time again.
+// ResetTime resets the server's clock to the system time.
 func (s *Server) ResetTime() error {
 	_, err := s.run(field{"quireClock", int64(1)}, field{"reset", true})
 	return err
 }
 
-// Expire deletes expired documents now, and returns how many.
+// Expire deletes expired documents now, and returns their number.
 func (s *Server) Expire() (int64, error) {
 	reply, err := s.run(field{"quireExpire", int64(1)})
 	deleted, _ := reply["deleted"].(int64)
 	return deleted, err
 }
 
-// Seed has $sample and $rand choose the same again.
+// Seed seeds $sample and $rand, which makes them reproducible.
 func (s *Server) Seed(number int64) error {
 	_, err := s.run(field{"quireSeed", number})
 	return err

@@ -2,9 +2,9 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>quired</groupId>
   <artifactId>quired</artifactId>
-  <version>0</version>
+  <version>0.0.0-dev</version>
   <name>quired</name>
-  <description>A server for tests that MongoDB's drivers take for a MongoDB 8.0</description>
+  <description>A MongoDB-compatible database server for tests</description>
   <licenses>
     <license>
       <name>Apache-2.0</name>
@@ -13,11 +13,11 @@
   <properties>
     <maven.compiler.release>11</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <!-- Equal binaries give equal packages. -->
+    <!-- Makes the jar reproducible. -->
     <project.build.outputTimestamp>1980-01-02T00:00:00Z</project.build.outputTimestamp>
   </properties>
   <dependencies>
-    <!-- Whoever writes tests has one of his own choice. -->
+    <!-- The user's project chooses the JUnit version. -->
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-api</artifactId>

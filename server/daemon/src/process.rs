@@ -10,7 +10,7 @@ pub(crate) mod shutdown;
 pub(crate) mod system_metrics;
 pub(crate) mod wall_clock;
 
-/// The revision this was built from, where the build knows it: the Makefile tells it.
+/// The Git commit of a release build, set by `deploy/build`.
 pub(crate) const GIT_REVISION: &str = match option_env!("QUIRE_REVISION") {
     Some(revision) if !revision.is_empty() => revision,
     _ => "unknown",

@@ -1,6 +1,6 @@
-"""Packages of the built server, made once, and how each is tried: by the quick start of its own README.
+"""Builds all packages once. Each package is tested by running the quick start in its README.
 
-With --times the quick starts are measured, and their READMEs say how long they take.
+With --times, the quick starts are timed, and the timings in the READMEs are updated.
 """
 
 from __future__ import annotations
@@ -20,52 +20,51 @@ import pytest
 TESTS = Path(__file__).parents[2]
 PACKAGES = TESTS.parent / "deploy" / "packages"
 
-# How often something is measured. What counts is the median, for a machine has other things to do.
+# The number of runs per timing. The median is reported.
 ROUNDS = 9
 
-# The line that tells of it, in front of the table with which each README goes on behind its quick start.
-FIGURES = re.compile(r"^Measured on .*\n\n", re.MULTILINE)
-TABLE = "\n| | |\n"
+# The line with the timings, which precedes the API table in each README.
+TIMINGS = re.compile(r"^Measured on .*\n\n", re.MULTILINE)
+TABLE = "\n| API | Description |\n"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    told = "measure the quick starts, and write into their READMEs how long they take"
-    parser.addoption("--times", action="store_true", help=told)
+    parser.addoption("--times", action="store_true", help="time the quick starts, and update the READMEs")
 
 
-def run(*words: str | Path, **options: object) -> str:
+def run(*command: str | Path, **options: object) -> str:
     finished = subprocess.run(  # type: ignore[call-overload]
-        words, capture_output=True, text=True, check=False, **options
+        command, capture_output=True, text=True, check=False, **options
     )
-    assert finished.returncode == 0, f"{words}:\n{finished.stdout}\n{finished.stderr}"
+    assert finished.returncode == 0, f"{command}:\n{finished.stdout}\n{finished.stderr}"
     return finished.stdout
 
 
 def quick_start(package: str, language: str) -> str:
     readme = (PACKAGES / package / "README.md").read_text()
     found = re.search(rf"^```{language}\n(.*?)^```$", readme, re.MULTILINE | re.DOTALL)
-    assert found, f"{package} has a quick start"
+    assert found, f"{package} has no quick start in {language}"
     return found[1]
 
 
 def without(tool: str, why: str) -> None:
-    """Leaves out what this machine cannot test, and fails where it should."""
+    """Skips a test whose prerequisite is missing. In CI, fails instead."""
     run(TESTS / "without", tool, why)
     pytest.skip(why)
 
 
 def seconds(action: Callable[[], object]) -> float:
-    taken = []
+    durations = []
     for _ in range(ROUNDS):
-        begun = time.perf_counter()
+        start = time.perf_counter()
         action()
-        taken.append(time.perf_counter() - begun)
-    return statistics.median(taken)
+        durations.append(time.perf_counter() - start)
+    return statistics.median(durations)
 
 
 @pytest.fixture(scope="session")
 def start_seconds() -> float:
-    """How long the server takes to start, as all helpers start it."""
+    """The server's startup time, with the flags that the helpers use."""
     sys.path.insert(0, str(PACKAGES / "python"))
     import quired
 
@@ -76,47 +75,47 @@ def start_seconds() -> float:
 
 @pytest.fixture
 def run_quick_start(request: pytest.FixtureRequest) -> Callable[..., str]:
-    """Runs the tests of a package's quick start, and measures them if that is asked for."""
+    """Runs the tests of a package's quick start, and times them if --times is set."""
 
-    def run_tests(package: str, *words: str | Path, **options: object) -> str:
-        # What has to be compiled is compiled now.
-        said = run(*words, **options)
+    def run_tests(package: str, *command: str | Path, **options: object) -> str:
+        # The first run includes compilation, and is not timed.
+        output = run(*command, **options)
         if request.config.getoption("times"):
             started = request.getfixturevalue("start_seconds")
-            write_figures(package, started, seconds(lambda: run(*words, **options)))
-        return said
+            write_timings(package, started, seconds(lambda: run(*command, **options)))
+        return output
 
     return run_tests
 
 
-def write_figures(package: str, started: float, tested: float) -> None:
+def write_timings(package: str, started: float, tested: float) -> None:
     readme = PACKAGES / package / "README.md"
-    before, after = FIGURES.sub("", readme.read_text()).split(TABLE, 1)
-    figures = (
-        f"Measured on {os.cpu_count()} cores: the server takes clients after {started * 1000:.0f} ms, "
-        f"and the tests above take {tested:.1f} s with all that runs them."
+    before, after = TIMINGS.sub("", readme.read_text()).split(TABLE, 1)
+    timings = (
+        f"Measured on {os.cpu_count()} cores: the server accepts connections after {started * 1000:.0f} ms, "
+        f"and the tests above take {tested:.1f} s, including the test runner."
     )
-    readme.write_text(f"{before}\n{figures}\n{TABLE}{after}")
+    readme.write_text(f"{before}\n{timings}\n{TABLE}{after}")
 
 
 @pytest.fixture(scope="session")
 def built(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The directory where all packages are."""
-    place = tmp_path_factory.mktemp("packages")
-    run(sys.executable, PACKAGES / "build", os.environ["QUIRE_BIN"], place)
-    return place
+    """The directory that contains all packages."""
+    directory = tmp_path_factory.mktemp("packages")
+    run(PACKAGES / "build", os.environ["QUIRE_BIN"], directory)
+    return directory
 
 
 @pytest.fixture
 def environment(tmp_path: Path) -> dict[str, str]:
-    """No server but the packages' own is to be found, and none that was unpacked before."""
-    kept = {name: value for name, value in os.environ.items() if not name.startswith("QUIRE")}
-    return {**kept, "XDG_CACHE_HOME": str(tmp_path / "unpacked")}
+    """An environment in which a helper can find only the server in its package."""
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("QUIRE")}
+    return {**inherited, "XDG_CACHE_HOME": str(tmp_path / "unpacked")}
 
 
 @pytest.fixture
-def kept() -> Path:
-    """Where a manager may keep what it has compiled and fetched, for the next run."""
+def tool_cache() -> Path:
+    """A persistent cache for the package managers' downloads and builds."""
     cache = Path(os.environ.get("QUIRE_CACHE", "~/.cache/quire")).expanduser() / "drivers/packages"
     cache.mkdir(parents=True, exist_ok=True)
     return cache

@@ -50,24 +50,24 @@ POM = """\
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    place = tmp_path / "project"
-    place.mkdir()
-    return place
+    directory = tmp_path / "project"
+    directory.mkdir()
+    return directory
 
 
-def test_a_new_project_of_java_tests_with_it(
+def test_maven_quick_start(
     built: Path,
     project: Path,
     environment: dict[str, str],
-    kept: Path,
+    tool_cache: Path,
     run_quick_start: Callable[..., str],
 ) -> None:
     if shutil.which("mvn") is None:
-        without("java", "no Maven here")
+        without("java", "Maven is not installed")
     (jar,) = built.glob("*.jar")
-    # What others install for themselves does not get in.
-    maven = ["mvn", "--batch-mode", "--quiet", f"-Dmaven.repo.local={kept / 'maven'}"]
-    # Older ones do not look into the jar for its name.
+    # Keep the user's own Maven repository out of the test.
+    maven = ["mvn", "--batch-mode", "--quiet", f"-Dmaven.repo.local={tool_cache / 'maven'}"]
+    # Older versions of the plugin do not read the coordinates from the jar.
     install = "org.apache.maven.plugins:maven-install-plugin:3.1.1:install-file"
     run(*maven, install, f"-Dfile={jar}", cwd=project, env=environment)
     (project / "pom.xml").write_text(POM.format(quired=quick_start("maven", "xml")))
@@ -79,45 +79,45 @@ def test_a_new_project_of_java_tests_with_it(
     assert "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0" in report, report
 
 
-def test_a_new_project_of_go_tests_with_it(
+def test_go_quick_start(
     built: Path, project: Path, environment: dict[str, str], run_quick_start: Callable[..., str]
 ) -> None:
     if shutil.which("go") is None:
-        without("go", "no Go here")
-    asked = json.loads(run("go", "env", "-json", "GOCACHE", "GOPROXY"))
-    # Paths that say nothing of this run, so that what was compiled before is found again.
+        without("go", "Go is not installed")
+    go_env = json.loads(run("go", "env", "-json", "GOCACHE", "GOPROXY"))
+    # -trimpath lets the build cache work across temporary directories.
     environment |= {
-        "GOCACHE": asked["GOCACHE"],
+        "GOCACHE": go_env["GOCACHE"],
         "GOFLAGS": "-trimpath -modcacherw",
         "GOMODCACHE": str(project.parent / "modules"),
         "GONOSUMDB": "quire.example",
-        "GOPROXY": f"file://{built / 'go'},{asked['GOPROXY']}",
+        "GOPROXY": f"file://{built / 'go'},{go_env['GOPROXY']}",
     }
     run("go", "mod", "init", "orders", cwd=project, env=environment)
     modules = ["quire.example/quired", "go.mongodb.org/mongo-driver/v2/mongo@v2.10.1"]
     run("go", "get", *modules, cwd=project, env=environment)
     (project / "orders_test.go").write_text(quick_start("go", "go"))
-    # Else a second run only tells what came of the first.
+    # -count=1 disables the test result cache.
     go_test = ["go", "test", "-count=1", "-v", "."]
-    said = run_quick_start("go", *go_test, cwd=project, env=environment)
-    assert said.count("--- PASS") == 2, said
+    output = run_quick_start("go", *go_test, cwd=project, env=environment)
+    assert output.count("--- PASS") == 2, output
 
 
-def test_a_new_project_of_rust_tests_with_it(
+def test_cargo_quick_start(
     built: Path,
     project: Path,
     environment: dict[str, str],
-    kept: Path,
+    tool_cache: Path,
     run_quick_start: Callable[..., str],
 ) -> None:
-    # cargo installs from a registry or a directory, and a crate is an archive of one.
+    # cargo cannot install from a .crate file, so unpack it.
     (crate,) = built.glob("*.crate")
     with tarfile.open(crate) as archive:
         archive.extractall(project.parent)
     quired = project.parent / crate.stem
     for name in ["CARGO_MANIFEST_DIR", "CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"]:
         environment.pop(name, None)
-    environment["CARGO_TARGET_DIR"] = str(kept / "cargo")
+    environment["CARGO_TARGET_DIR"] = str(tool_cache / "cargo")
     run("cargo", "init", "--lib", "--vcs", "none", "--name", "orders", cwd=project, env=environment)
     run("cargo", "add", "--dev", "--path", quired, cwd=project, env=environment)
     driver = ["mongodb@3.9", "--features", "sync"]
@@ -125,11 +125,11 @@ def test_a_new_project_of_rust_tests_with_it(
     (project / "tests").mkdir()
     (project / "tests/orders.rs").write_text(quick_start("cargo", "rust"))
     cargo_test = ["cargo", "test", "--test", "orders"]
-    said = run_quick_start("cargo", *cargo_test, cwd=project, env=environment)
-    assert "2 passed" in said, said
+    output = run_quick_start("cargo", *cargo_test, cwd=project, env=environment)
+    assert "2 passed" in output, output
 
     run("cargo", "install", "--path", quired, "--root", project, cwd=project, env=environment)
-    # The program has the server in it, and needs nothing of what it was built from.
+    # The launcher embeds the server, and must work without its sources.
     shutil.rmtree(quired)
     version = run(project / "bin/quired", "--version", env=environment)
     assert version.startswith("db version"), version

@@ -15,13 +15,13 @@ import pytest
 from conftest import quick_start, run
 
 
-def test_a_new_project_of_node_tests_with_it(
+def test_npm_quick_start(
     built: Path, tmp_path: Path, environment: dict[str, str], run_quick_start: Callable[..., str]
 ) -> None:
     project = tmp_path / "project"
     project.mkdir()
     (project / "package.json").write_text(json.dumps({"name": "project", "private": True}))
-    # The package for other machines is in no registry, and npm does without what is optional.
+    # The other architecture's package is not available, but it is optional.
     install = ["npm", "install", "--offline", "--no-audit", "--no-fund", *built.glob("*.tgz")]
     run(*install, cwd=project, env=environment)
     (project / "orders.test.js").write_text(quick_start("npm", "js"))
@@ -33,16 +33,16 @@ def test_a_new_project_of_node_tests_with_it(
 
 @pytest.fixture
 def installed(built: Path, tmp_path: Path, environment: dict[str, str]) -> Path:
-    """Where pip has put the wheel; Python finds it there."""
-    place = tmp_path / "installed"
+    """Installs the wheel into a directory on PYTHONPATH, and returns that directory."""
+    directory = tmp_path / "installed"
     (wheel,) = built.glob("*.whl")
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    run(*pip, "--no-index", "--no-deps", "--target", place, wheel)
-    environment["PYTHONPATH"] = str(place)
-    return place
+    run(*pip, "--no-index", "--no-deps", "--target", directory, wheel)
+    environment["PYTHONPATH"] = str(directory)
+    return directory
 
 
-def test_a_new_project_of_python_tests_with_it(
+def test_python_quick_start(
     installed: Path,
     tmp_path: Path,
     environment: dict[str, str],
@@ -51,22 +51,22 @@ def test_a_new_project_of_python_tests_with_it(
     tests = tmp_path / "test_orders.py"
     tests.write_text(quick_start("python", "python"))
     pytest_run = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", tests]
-    said = run_quick_start("python", *pytest_run, cwd=tmp_path, env=environment)
-    assert "2 passed" in said, said
+    output = run_quick_start("python", *pytest_run, cwd=tmp_path, env=environment)
+    assert "2 passed" in output, output
     version = run(installed / "bin" / "quired", "--version", env=environment)
     assert version.startswith("db version"), version
 
 
-def test_a_server_ends_with_whoever_started_it_however_that_ends(
+def test_server_exits_when_its_parent_is_killed(
     installed: Path, environment: dict[str, str]
 ) -> None:
-    starts = "import quired, time; print(quired.Quired().port, flush=True); time.sleep(600)"
-    words = [sys.executable, "-c", starts]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env=environment) as starter:
-        assert starter.stdout is not None
-        address = ("127.0.0.1", int(starter.stdout.readline()))
+    script = "import quired, time; print(quired.Quired().port, flush=True); time.sleep(600)"
+    command = [sys.executable, "-c", script]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as parent:
+        assert parent.stdout is not None
+        address = ("127.0.0.1", int(parent.stdout.readline()))
         socket.create_connection(address).close()
-        starter.kill()
+        parent.kill()
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         try:
@@ -74,4 +74,4 @@ def test_a_server_ends_with_whoever_started_it_however_that_ends(
         except ConnectionRefusedError:
             return
         time.sleep(0.02)
-    pytest.fail("the server is still there")
+    pytest.fail("the server is still running")

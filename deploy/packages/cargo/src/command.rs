@@ -1,4 +1,4 @@
-//! A command for the server itself. It needs no driver, so a project may use any, in any version.
+//! A minimal OP_MSG client for admin commands, so that this package does not depend on a driver.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, TcpStream};
 const OP_MSG: u32 = 2013;
 const HEADER_BYTES: usize = 16;
 
-/// Answers to these commands are short.
+/// Replies to these commands are small.
 const REPLY_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) type Field<'a> = (&'a str, FieldValue<'a>);
@@ -14,11 +14,11 @@ pub(crate) type Field<'a> = (&'a str, FieldValue<'a>);
 #[derive(Clone, Copy)]
 pub(crate) enum FieldValue<'a> {
     Text(&'a str),
-    Truth(bool),
+    Bool(bool),
     Number(i64),
 }
 
-/// Has it carried out, and fails with what the server says if it is refused.
+/// Runs a command. If the server rejects it, the error contains the server's message.
 pub(crate) fn run(port: u16, fields: &[Field<'_>]) -> io::Result<()> {
     let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
     server.write_all(&message(fields))?;
@@ -26,28 +26,25 @@ pub(crate) fn run(port: u16, fields: &[Field<'_>]) -> io::Result<()> {
     server.read_exact(&mut header)?;
     let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
     if !(HEADER_BYTES..=REPLY_BYTES_MAX).contains(&length) {
-        return Err(io::Error::new(
-            io::ErrorKind::InvalidData,
-            "quired: an answer of no known length",
-        ));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "quired: invalid reply length"));
     }
     let mut reply = vec![0; length - HEADER_BYTES];
     server.read_exact(&mut reply)?;
-    // Each field is its kind, its name, a zero and its value: here a float, which is one.
+    // Search for the BSON element `ok: 1.0`: type byte, name, terminator and value.
     let ok = [b"\x01ok\0".as_slice(), &1_f64.to_le_bytes()].concat();
     if reply.windows(ok.len()).any(|part| part == ok) {
         return Ok(());
     }
-    Err(io::Error::new(io::ErrorKind::Other, format!("quired: {}", refusal(&reply))))
+    Err(io::Error::new(io::ErrorKind::Other, format!("quired: {}", error_message(&reply))))
 }
 
-/// The string that says why.
-fn refusal(reply: &[u8]) -> String {
+/// Extracts `errmsg` from a reply.
+fn error_message(reply: &[u8]) -> String {
     const NAME: &[u8] = b"\x02errmsg\0";
     let Some(start) = reply.windows(NAME.len()).position(|part| part == NAME) else {
-        return "no reason is given".to_owned();
+        return "the command failed without an error message".to_owned();
     };
-    // Its length stands before it, and a zero behind.
+    // A BSON string has a length prefix and a zero terminator.
     let text = reply.get(start + NAME.len() + 4..).unwrap_or_default();
     String::from_utf8_lossy(text.split(|byte| *byte == 0).next().unwrap_or_default()).into_owned()
 }
@@ -57,7 +54,7 @@ fn message(fields: &[Field<'_>]) -> Vec<u8> {
     for (name, value) in fields.iter().chain([&("$db", FieldValue::Text("admin"))]) {
         document.push(match value {
             FieldValue::Text(_) => 2,
-            FieldValue::Truth(_) => 8,
+            FieldValue::Bool(_) => 8,
             FieldValue::Number(_) => 18,
         });
         document.extend(name.as_bytes());
@@ -68,13 +65,13 @@ fn message(fields: &[Field<'_>]) -> Vec<u8> {
                 document.extend(text.as_bytes());
                 document.push(0);
             }
-            FieldValue::Truth(truth) => document.push(u8::from(*truth)),
+            FieldValue::Bool(flag) => document.push(u8::from(*flag)),
             FieldValue::Number(number) => document.extend(number.to_le_bytes()),
         }
     }
     document.push(0);
     let document_length = document.len() as u32 + 4;
-    // Flags, and the kind of the only section, stand between the header and the document.
+    // The flag bits and the section's kind byte come between the header and the document.
     let length = HEADER_BYTES as u32 + 5 + document_length;
     let mut message = Vec::with_capacity(length as usize);
     for number in [length, 1, 0, OP_MSG, 0] {

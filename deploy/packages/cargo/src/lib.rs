@@ -1,4 +1,4 @@
-//! A server for tests that MongoDB's drivers take for a MongoDB 8.0, and what a test may do with it.
+//! Starts a MongoDB-compatible server for tests, and controls its data and clock.
 //!
 //! ```no_run
 //! let server = quired::Quired::shared();
@@ -19,14 +19,13 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::Duration;
 
-/// The line of its log that says that clients may come.
+/// The id of the log message "Waiting for connections".
 const WAITING_FOR_CONNECTIONS: &str = "\"id\":23016,";
 
-/// How much of the log an error shows.
+/// The number of log lines that a startup error includes.
 const LINES_SHOWN: usize = 20;
 
-/// A server of its own, which keeps what it has in memory. It ends when this is dropped, or with this process, however
-/// that ends.
+/// An in-memory server. It stops when this value is dropped, or when this process exits or is killed.
 #[derive(Debug)]
 pub struct Quired {
     process: Child,
@@ -36,65 +35,65 @@ pub struct Quired {
 }
 
 impl Quired {
-    /// Returns as soon as the server takes clients.
+    /// Starts a server, and waits until it accepts connections.
     pub fn start() -> io::Result<Quired> {
         Quired::start_with(&[])
     }
 
-    /// The same, with more words for the server's command line.
-    pub fn start_with(more: &[&str]) -> io::Result<Quired> {
+    /// Like [`start`](Quired::start), with additional command-line arguments.
+    pub fn start_with(args: &[&str]) -> io::Result<Quired> {
         let mut process = Command::new(binary()?)
             .args(["--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket"])
             .args(["--storageEngine", "inMemory", "--setParameter", "enableTestCommands=1"])
             .arg("--endWithInput")
-            .args(more)
-            // Its end tells the server that this process is gone.
+            .args(args)
+            // The server exits when this pipe closes.
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;
         let Some(log) = process.stdout.take() else {
-            return Err(io::Error::new(io::ErrorKind::Other, "quired has no output"));
+            return Err(io::Error::new(io::ErrorKind::Other, "cannot read the output of quired"));
         };
         let mut log = BufReader::new(log);
         let port = match wait_for_port(&mut log) {
             Ok(port) => port,
             Err(error) => {
-                // This closes its input, so it ends if it has not yet.
+                // `wait` closes the server's standard input, which stops it.
                 process.wait()?;
                 return Err(error);
             }
         };
-        // Whoever does not read what the server says keeps it waiting.
+        // Drain the log, or the server blocks when the pipe is full.
         thread::spawn(move || io::copy(&mut log, &mut io::sink()));
         let uri = format!("mongodb://127.0.0.1:{port}/");
         Ok(Quired { process, port, uri, forks: AtomicUsize::new(0) })
     }
 
-    /// One server for all tests of a program, which run beside each other: each takes a [`fork`](Quired::fork).
+    /// The server that all tests in this process share. Give each test its own [`fork`](Quired::fork).
     ///
     /// # Panics
-    /// When it cannot be started.
+    /// If the server cannot be started.
     pub fn shared() -> &'static Quired {
         static SHARED: OnceLock<Quired> = OnceLock::new();
         SHARED.get_or_init(|| Quired::start().unwrap_or_else(|error| panic!("{error}")))
     }
 
-    /// What a client connects to.
+    /// The connection string.
     pub fn uri(&self) -> &str {
         &self.uri
     }
 
-    /// Saves all databases as they are.
+    /// Saves the state of all databases as a named snapshot.
     pub fn snapshot(&self, name: &str) -> io::Result<()> {
         self.run(&[("quireSnapshot", FieldValue::Text(name))])
     }
 
-    /// Gives all databases back what they had then.
+    /// Restores all databases from a snapshot.
     pub fn restore(&self, name: &str) -> io::Result<()> {
         self.run(&[("quireRestore", FieldValue::Text(name))])
     }
 
-    /// Makes a database that begins as another one is, and returns its name.
+    /// Creates a copy-on-write copy of a database, and returns its name.
     pub fn fork(&self, database: &str) -> io::Result<String> {
         let number = self.forks.fetch_add(1, Ordering::Relaxed);
         let name = format!("{database}_{number}");
@@ -102,7 +101,7 @@ impl Quired {
         Ok(name)
     }
 
-    /// Moves the server's clock. Whatever is over by then is gone when this returns.
+    /// Advances the server's clock. Data that expires by then is deleted before this returns.
     pub fn advance(&self, by: Duration) -> io::Result<()> {
         let milliseconds = i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
         self.run(&[
@@ -111,9 +110,9 @@ impl Quired {
         ])
     }
 
-    /// Gives the server the machine's time again.
+    /// Resets the server's clock to the system time.
     pub fn reset_time(&self) -> io::Result<()> {
-        self.run(&[("quireClock", FieldValue::Number(1)), ("reset", FieldValue::Truth(true))])
+        self.run(&[("quireClock", FieldValue::Number(1)), ("reset", FieldValue::Bool(true))])
     }
 
     /// Deletes expired documents now.
@@ -121,7 +120,7 @@ impl Quired {
         self.run(&[("quireExpire", FieldValue::Number(1))])
     }
 
-    /// Has `$sample` and `$rand` choose the same again.
+    /// Seeds `$sample` and `$rand`, which makes them reproducible.
     pub fn seed(&self, number: i64) -> io::Result<()> {
         self.run(&[("quireSeed", FieldValue::Number(number))])
     }
@@ -133,22 +132,22 @@ impl Quired {
 
 impl Drop for Quired {
     fn drop(&mut self) {
-        // This closes its input, with which it ends in good order.
+        // `wait` closes the server's standard input, which shuts it down cleanly.
         let _ = self.process.wait();
     }
 }
 
-/// The path of the server, which is in this package. `QUIRED_BIN` may name another one.
+/// The path of the bundled server, or `QUIRED_BIN` if it is set.
 pub fn binary() -> io::Result<PathBuf> {
-    if let Some(own) = std::env::var_os("QUIRED_BIN") {
-        return Ok(own.into());
+    if let Some(path) = std::env::var_os("QUIRED_BIN") {
+        return Ok(path.into());
     }
     let packed = [env!("CARGO_MANIFEST_DIR"), "bin", std::env::consts::ARCH, "quired"];
     let server: PathBuf = packed.iter().collect();
     if cfg!(target_os = "linux") && server.exists() {
         return Ok(server);
     }
-    let message = format!("there is no server at {}; QUIRED_BIN may name one", server.display());
+    let message = format!("{} not found; set QUIRED_BIN to the path of quired", server.display());
     Err(io::Error::new(io::ErrorKind::NotFound, message))
 }
 
@@ -158,7 +157,7 @@ fn wait_for_port(log: &mut impl BufRead) -> io::Result<u16> {
         let line = line?;
         if line.contains(WAITING_FOR_CONNECTIONS) {
             let (_, rest) = line.split_once("\"port\":").unwrap_or_default();
-            let digits = rest.split(|sign: char| !sign.is_ascii_digit()).next().unwrap_or_default();
+            let digits = rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
             return digits
                 .parse()
                 .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, line.clone()));
@@ -168,6 +167,6 @@ fn wait_for_port(log: &mut impl BufRead) -> io::Result<u16> {
             last.pop_front();
         }
     }
-    let said = last.into_iter().collect::<Vec<_>>().join("\n");
-    Err(io::Error::new(io::ErrorKind::Other, format!("quired has ended:\n{said}")))
+    let tail = last.into_iter().collect::<Vec<_>>().join("\n");
+    Err(io::Error::new(io::ErrorKind::Other, format!("quired exited during startup:\n{tail}")))
 }

@@ -1,4 +1,4 @@
-//! `quired` for `cargo install`: a program that has the server in it, unpacks it once for each user, and becomes it.
+//! The launcher for `cargo install`: extracts the embedded server into the user's cache, and executes it.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -8,19 +8,19 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 #[cfg(target_arch = "x86_64")]
-mod packed {
+mod embedded {
     pub const SERVER: &[u8] = include_bytes!("../bin/x86_64/quired");
     pub const DIGEST: &str = include_str!("../bin/x86_64/digest");
 }
 
 #[cfg(target_arch = "aarch64")]
-mod packed {
+mod embedded {
     pub const SERVER: &[u8] = include_bytes!("../bin/aarch64/quired");
     pub const DIGEST: &str = include_str!("../bin/aarch64/digest");
 }
 
 fn main() -> ExitCode {
-    let error = match unpacked() {
+    let error = match extract() {
         Ok(server) => Command::new(server).arg0("quired").args(std::env::args_os().skip(1)).exec(),
         Err(error) => error,
     };
@@ -28,13 +28,13 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn unpacked() -> io::Result<PathBuf> {
-    let place = cache()?.join("quired").join(packed::DIGEST);
-    let server = place.join("quired");
+fn extract() -> io::Result<PathBuf> {
+    let directory = cache()?.join("quired").join(embedded::DIGEST);
+    let server = directory.join("quired");
     if !server.exists() {
-        fs::create_dir_all(&place)?;
-        // Whoever comes meanwhile finds it whole, or not at all.
-        let part = place.join(format!("part{}", std::process::id()));
+        fs::create_dir_all(&directory)?;
+        // Write and rename, so that a concurrent process never sees a partial file.
+        let part = directory.join(format!("part{}", std::process::id()));
         write_program(&part)?;
         fs::rename(part, &server)?;
     }
@@ -44,12 +44,12 @@ fn unpacked() -> io::Result<PathBuf> {
 fn write_program(path: &Path) -> io::Result<()> {
     let mut file =
         OpenOptions::new().write(true).create(true).truncate(true).mode(0o755).open(path)?;
-    file.write_all(packed::SERVER)
+    file.write_all(embedded::SERVER)
 }
 
 fn cache() -> io::Result<PathBuf> {
-    if let Some(named) = std::env::var_os("XDG_CACHE_HOME").filter(|name| !name.is_empty()) {
-        return Ok(named.into());
+    if let Some(path) = std::env::var_os("XDG_CACHE_HOME").filter(|name| !name.is_empty()) {
+        return Ok(path.into());
     }
     match std::env::var_os("HOME") {
         Some(home) => Ok(Path::new(&home).join(".cache")),

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Runs the server with the words of this command line, and ends as it does.
+// Runs the server with this process's arguments, and exits with its status.
 'use strict';
 
 const { spawn } = require('node:child_process');
@@ -10,7 +10,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
 const child = spawn(binary(), process.argv.slice(2), { stdio: 'inherit' });
 for (const signal of SIGNALS) {
   process.on(signal, () => {
-    // A terminal has told both of them, and who is told twice is in a hurry.
+    // A terminal signals both processes, and a second signal would make the server exit immediately.
     if (signal === 'SIGTERM' || !process.stdin.isTTY) {
       child.kill(signal);
     }
@@ -24,6 +24,6 @@ child.on('exit', (code, signal) => {
   if (signal === null) {
     process.exit(code);
   }
-  SIGNALS.forEach(one => process.removeAllListeners(one));
+  SIGNALS.forEach(name => process.removeAllListeners(name));
   process.kill(process.pid, signal);
 });

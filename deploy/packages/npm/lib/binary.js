@@ -1,4 +1,4 @@
-// Where the server is: in the package for this platform, which npm installs beside this one.
+// Locates the server in the platform-specific package, which npm installs as an optional dependency.
 'use strict';
 
 function binary() {
@@ -10,8 +10,8 @@ function binary() {
     return require.resolve(`${platform}/bin/quired`);
   } catch {
     throw new Error(
-      `${platform} is not installed: npm leaves it out with --omit=optional, and there is one for Linux on ` +
-        'x64 and arm64 only. QUIRED_BIN may name another server.',
+      `${platform} is not installed. npm skips it with --omit=optional, and it exists only for Linux on ` +
+        'x64 and arm64. Install it, or set QUIRED_BIN to the path of quired.',
     );
   }
 }

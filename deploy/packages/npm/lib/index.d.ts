@@ -1,42 +1,42 @@
 export interface StartOptions {
-  /** A free one unless it is given. */
+  /** Defaults to a free port. */
   port?: number;
-  /** Where the data is kept; in memory unless it is given. */
+  /** The data directory. Without it, the data is kept in memory. */
   dbpath?: string;
-  /** More words for the server's command line. */
+  /** Additional command-line arguments. */
   args?: string[];
 }
 
 export interface Quired {
   readonly port: number;
   readonly uri: string;
-  /** Ends the server, and waits for that. */
+  /** Stops the server, and waits for it to exit. */
   stop(): Promise<void>;
 }
 
-/** Starts a server of its own and waits until it takes clients. It ends with this process. */
+/** Starts a server, and waits until it accepts connections. It exits with this process. */
 export function start(options?: StartOptions): Promise<Quired>;
 
-/** A `MongoClient`, or a connection of mongoose. */
+/** A `MongoClient`, or a Mongoose connection. */
 export type Client =
   | { db(name: string): { command(command: any): Promise<any> } }
   | { getClient(): any };
 
 export interface Control {
-  /** Saves all databases as they are. */
+  /** Saves the state of all databases as a named snapshot. */
   snapshot(name?: string): Promise<unknown>;
-  /** Gives all databases, or those that are named, back what they had then. */
+  /** Restores all databases, or only the named ones, from a snapshot. */
   restore(name?: string, options?: { databases?: string[] }): Promise<unknown>;
   dropSnapshot(name?: string): Promise<unknown>;
-  /** Makes a database that begins as another one is, or was. */
+  /** Creates a copy-on-write copy of a database, from its current state or from a snapshot. */
   fork(from: string, to: string, options?: { snapshot?: string; dropTarget?: boolean }): Promise<unknown>;
-  /** Moves the server's clock. Whatever is over by then is gone when this is done. */
+  /** Advances the server's clock. Data that expires by then is deleted before the promise resolves. */
   advance(milliseconds: number): Promise<unknown>;
   setTime(now: Date, options?: { stands?: boolean }): Promise<unknown>;
   resetTime(): Promise<unknown>;
   /** Deletes expired documents now. */
   expire(): Promise<unknown>;
-  /** Has `$sample` and `$rand` choose the same again. */
+  /** Seeds `$sample` and `$rand`, which makes them reproducible. */
   seed(number: number | null): Promise<unknown>;
 }
 

@@ -1,4 +1,4 @@
-// A server for tests, and what a test may do with it.
+// Starts a MongoDB-compatible server for tests, and controls its data and clock.
 'use strict';
 
 const { spawn } = require('node:child_process');
@@ -6,10 +6,10 @@ const { once } = require('node:events');
 const { createInterface } = require('node:readline');
 const { binary } = require('./binary.js');
 
-/** The line of its log that says that clients may come. */
+/** The id of the log message "Waiting for connections". */
 const WAITING_FOR_CONNECTIONS = '"id":23016,';
 
-/** How much of the log an error shows. */
+/** The number of log lines that a startup error includes. */
 const LINES_SHOWN = 20;
 
 class Quired {
@@ -19,7 +19,7 @@ class Quired {
     this._child = child;
   }
 
-  /** Ends the server, and waits for that. */
+  /** Stops the server, and waits for it to exit. */
   async stop() {
     const child = this._child;
     if (child.exitCode === null && child.signalCode === null) {
@@ -32,14 +32,14 @@ class Quired {
 }
 
 /**
- * Starts a server of its own and waits until it takes clients. It ends with this process, however that ends, and keeps
- * what it has in memory, unless it is given a `dbpath`.
+ * Starts a server, and waits until it accepts connections. The server keeps its data in memory unless `dbpath` is set,
+ * and exits when this process exits or is killed.
  */
 async function start({ port = 0, dbpath, args = [] } = {}) {
-  const place = dbpath ? ['--dbpath', dbpath] : ['--storageEngine', 'inMemory'];
-  const words = ['--port', String(port), '--bind_ip', '127.0.0.1', '--nounixsocket', ...place];
-  words.push('--setParameter', 'enableTestCommands=1', '--endWithInput', ...args);
-  const child = spawn(binary(), words, { stdio: 'pipe' });
+  const storage = dbpath ? ['--dbpath', dbpath] : ['--storageEngine', 'inMemory'];
+  const argv = ['--port', String(port), '--bind_ip', '127.0.0.1', '--nounixsocket', ...storage];
+  argv.push('--setParameter', 'enableTestCommands=1', '--endWithInput', ...args);
+  const child = spawn(binary(), argv, { stdio: 'pipe' });
   const last = [];
   const announced = new Promise((resolve, reject) => {
     for (const stream of [child.stdout, child.stderr]) {
@@ -52,13 +52,13 @@ async function start({ port = 0, dbpath, args = [] } = {}) {
       });
     }
     child.once('error', reject);
-    // All that it said has been read by then.
+    // By the 'close' event, all output has been read.
     child.once('close', code => {
-      reject(new Error(`quired has ended with code ${code}:\n${last.join('\n')}`));
+      reject(new Error(`quired exited during startup with code ${code}:\n${last.join('\n')}`));
     });
   });
   const started = new Quired(child, await announced);
-  // Whoever forgets to stop it is not kept from ending.
+  // A server that was not stopped must not keep this process alive.
   for (const handle of [child, child.stdin, child.stdout, child.stderr]) {
     handle.unref();
   }
@@ -66,7 +66,7 @@ async function start({ port = 0, dbpath, args = [] } = {}) {
 }
 
 /**
- * What a test does with its server, by the client that it has: a `MongoClient`, or a connection of mongoose.
+ * Returns the test commands (snapshots, clock, random seed) for a `MongoClient` or a Mongoose connection.
  */
 function control(client) {
   const driver = typeof client.getClient === 'function' ? client.getClient() : client;

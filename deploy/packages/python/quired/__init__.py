@@ -1,4 +1,4 @@
-"""A server for tests, and what a test may do with it."""
+"""Starts a MongoDB-compatible server for tests, and controls its data and clock."""
 
 from __future__ import annotations
 
@@ -13,25 +13,25 @@ from typing import IO, Any
 
 __all__ = ["Control", "Quired", "binary"]
 
-# The line of its log that says that clients may come.
+# The id of the log message "Waiting for connections".
 WAITING_FOR_CONNECTIONS = '"id":23016,'
 
 
 def binary() -> str:
-    """The path of the server, which is in this package. QUIRED_BIN may name another one."""
+    """Returns the path of the bundled server, or QUIRED_BIN if it is set."""
     return os.environ.get("QUIRED_BIN") or str(Path(__file__).parent / "bin" / "quired")
 
 
 class Quired:
-    """A server of its own, which takes clients when this is made. It ends with `stop`, with a `with`, or with this
-    process, and keeps what it has in memory, unless it is given a `dbpath`."""
+    """Starts a server, and waits until it accepts connections. The data is kept in memory unless `dbpath` is set.
+    The server runs until `stop` is called, the `with` block ends, or this process exits."""
 
     def __init__(self, *args: str, port: int = 0, dbpath: str | os.PathLike[str] | None = None) -> None:
-        place = ["--dbpath", os.fspath(dbpath)] if dbpath else ["--storageEngine", "inMemory"]
-        words = [binary(), "--port", str(port), "--bind_ip", "127.0.0.1", "--nounixsocket", *place]
+        storage = ["--dbpath", os.fspath(dbpath)] if dbpath else ["--storageEngine", "inMemory"]
+        argv = [binary(), "--port", str(port), "--bind_ip", "127.0.0.1", "--nounixsocket", *storage]
         self._process = subprocess.Popen(
-            [*words, "--setParameter", "enableTestCommands=1", "--endWithInput", *args],
-            # Its end tells the server that this process is gone, however that ended.
+            [*argv, "--setParameter", "enableTestCommands=1", "--endWithInput", *args],
+            # The server exits when this pipe closes, even if this process is killed.
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -50,16 +50,16 @@ class Quired:
                 return int(json.loads(line)["attr"]["port"])
             last.append(line)
         code = self._process.wait()
-        raise RuntimeError(f"quired has ended with code {code}:\n{''.join(last)}")
+        raise RuntimeError(f"quired exited during startup with code {code}:\n{''.join(last)}")
 
     @staticmethod
     def _drain(log: IO[str]) -> None:
-        """Whoever does not read what the server says keeps it waiting."""
+        """Drain the log, or the server blocks when the pipe is full."""
         for _ in log:
             pass
 
     def stop(self) -> None:
-        """Ends the server, and waits for that."""
+        """Stops the server, and waits for it to exit."""
         if self._process.poll() is None:
             self._process.terminate()
         self._process.wait()
@@ -72,17 +72,17 @@ class Quired:
 
 
 class Control:
-    """What a test does with its server, by the `MongoClient` that it has."""
+    """Runs the test commands (snapshots, clock, random seed) through a `MongoClient`."""
 
     def __init__(self, client: Any) -> None:
         self._run = client.admin.command
 
     def snapshot(self, name: str = "clean") -> None:
-        """Saves all databases as they are."""
+        """Saves the state of all databases as a named snapshot."""
         self._run("quireSnapshot", name)
 
     def restore(self, name: str = "clean", databases: list[str] | None = None) -> None:
-        """Gives all databases, or those that are named, back what they had then."""
+        """Restores all databases, or only the named ones, from a snapshot."""
         self._run("quireRestore", name, databases=databases)
 
     def drop_snapshot(self, name: str = "clean") -> None:
@@ -91,11 +91,11 @@ class Control:
     def fork(
         self, source: str, to: str, snapshot: str | None = None, drop_target: bool = False
     ) -> None:
-        """Makes a database that begins as another one is, or was."""
+        """Creates a copy-on-write copy of a database, from its current state or from a snapshot."""
         self._run("quireFork", source, to=to, snapshot=snapshot, dropTarget=drop_target)
 
     def advance(self, seconds: float) -> None:
-        """Moves the server's clock. Whatever is over by then is gone when this returns."""
+        """Advances the server's clock. Data that expires by then is deleted before this returns."""
         self._run("quireClock", 1, advanceMS=int(seconds * 1000))
 
     def set_time(self, now: datetime, stands: bool = False) -> None:
@@ -105,9 +105,9 @@ class Control:
         self._run("quireClock", 1, reset=True)
 
     def expire(self) -> int:
-        """Deletes expired documents now, and tells how many."""
+        """Deletes expired documents now, and returns their number."""
         return int(self._run("quireExpire", 1)["deleted"])
 
     def seed(self, number: int | None) -> None:
-        """Has `$sample` and `$rand` choose the same again."""
+        """Seeds `$sample` and `$rand`, which makes them reproducible."""
         self._run("quireSeed", number)

@@ -1,4 +1,4 @@
-"""Runs the server in the place of this process."""
+"""Replaces this process with the server."""
 
 import os
 import sys

@@ -1,6 +1,6 @@
-"""Fixtures: a server for the session, and its databases as they were for each test.
+"""pytest fixtures: one server per session, whose databases are restored before each test.
 
-Each worker of pytest-xdist is a session, so it has a server of its own.
+Each pytest-xdist worker is a session, and has its own server.
 """
 
 from __future__ import annotations
@@ -12,20 +12,20 @@ import pytest
 
 from quired import Control, Quired
 
-# By which no test calls its own.
+# A snapshot name that tests are unlikely to use.
 CLEAN = "quired_pytest"
 
 
 @pytest.fixture(scope="session")
 def quired() -> Iterator[Quired]:
-    """A server that ends with the session."""
+    """The session's server."""
     with Quired() as server:
         yield server
 
 
 @pytest.fixture(scope="session")
 def quired_client(quired: Quired) -> Iterator[Any]:
-    """A `MongoClient` for the whole session. Tests take `mongo_client`."""
+    """A `MongoClient` for the whole session. Tests should use `mongo_client`."""
     pymongo = pytest.importorskip("pymongo")
     with pymongo.MongoClient(quired.uri) as client:
         yield client
@@ -33,7 +33,7 @@ def quired_client(quired: Quired) -> Iterator[Any]:
 
 @pytest.fixture(scope="session")
 def quired_data(quired_client: Any) -> None:
-    """What every test begins with: nothing, unless a project has a fixture of this name that fills its databases."""
+    """Override this fixture to load the data that every test starts with."""
 
 
 @pytest.fixture(scope="session")
@@ -45,14 +45,14 @@ def _quired_clean(quired_client: Any, quired_data: object) -> Control:
 
 @pytest.fixture
 def quired_control(_quired_clean: Control) -> Control:
-    """The server's clock, chance and snapshots."""
+    """Controls the server's snapshots, clock and random seed."""
     return _quired_clean
 
 
 @pytest.fixture
 def mongo_client(quired_client: Any, _quired_clean: Control) -> Any:
-    """A `MongoClient` whose databases are as they were when the session began, and whose clock is right. What a test
-    leaves can be looked at until the next one begins."""
+    """A `MongoClient`, after resetting the databases and the clock. A test's data stays available for inspection
+    until the next test starts."""
     _quired_clean.reset_time()
     _quired_clean.restore(CLEAN)
     return quired_client

@@ -112,12 +112,6 @@ impl Quired {
 
 impl Drop for Quired {
     fn drop(&mut self) {
-        // A server that counts for the compiler (deploy/pgo/train) writes its counts when it ends in order.
-        if std::env::var_os("LLVM_PROFILE_FILE").is_some()
-            && matches!(self.child.try_wait(), Ok(None))
-        {
-            let _ = self.stop();
-        }
         end(&mut self.child);
     }
 }

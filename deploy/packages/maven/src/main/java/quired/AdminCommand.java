@@ -12,11 +12,11 @@ import java.nio.ByteOrder;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** A command for the server itself. It needs no driver, so a project may use any, in any version. */
+/** A minimal OP_MSG client for admin commands, so that this package does not depend on a driver. */
 final class AdminCommand {
     private static final int OP_MSG = 2013;
     private static final int HEADER_BYTES = 16;
-    /** Flags, and the kind of the only section. */
+    /** The flag bits, and the kind byte of the only section. */
     private static final int BEFORE_DOCUMENT_BYTES = 5;
 
     private final ByteArrayOutputStream fields = new ByteArrayOutputStream();
@@ -25,7 +25,7 @@ final class AdminCommand {
         with(name, value);
     }
 
-    /** Adds a field with a string, a number, a truth or null. */
+    /** Adds a field whose value is a string, a number, a boolean or null. */
     AdminCommand with(String name, Object value) {
         if (value == null) {
             field(10, name);
@@ -42,7 +42,7 @@ final class AdminCommand {
         return this;
     }
 
-    /** What the server answers: numbers and strings. An answer that says no is an exception. */
+    /** Runs the command, and returns the scalar fields of the reply. Throws if the server rejects it. */
     Map<String, Object> run(int port) throws IOException {
         with("$db", "admin");
         int document = 4 + fields.size() + 1;
@@ -96,7 +96,7 @@ final class AdminCommand {
                     found.put(name, (long) reply.getInt());
                     break;
                 default:
-                    throw new IOException("quired: the answer has a field of kind " + kind);
+                    throw new IOException("quired: unsupported BSON type in the reply: " + kind);
             }
         }
         return found;
@@ -105,7 +105,7 @@ final class AdminCommand {
     private static String name(ByteBuffer reply) {
         int start = reply.position();
         while (reply.get() != 0) {
-            // The name ends with a zero.
+            // Skip to the zero terminator.
         }
         return new String(reply.array(), start, reply.position() - 1 - start, UTF_8);
     }

@@ -13,11 +13,10 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * A server of its own, in memory, which takes clients when {@link #start} returns. It ends with {@link #close}, or with
- * this process, however that ends.
+ * An in-memory server. It runs until {@link #close} is called, or until this process exits or is killed.
  */
 public final class Quired implements AutoCloseable {
-    /** The line of its log that says that clients may come. */
+    /** The id of the log message "Waiting for connections". */
     private static final String WAITING_FOR_CONNECTIONS = "\"id\":23016,";
 
     private static final Pattern PORT = Pattern.compile("\"port\":(\\d+)");
@@ -32,21 +31,21 @@ public final class Quired implements AutoCloseable {
         this.port = port;
     }
 
-    /** Starts it with more words for its command line, if any. */
-    public static Quired start(String... more) throws IOException {
-        List<String> words = new ArrayList<>(List.of(ServerBinary.find().toString()));
-        words.addAll(List.of("--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket"));
-        words.addAll(List.of("--storageEngine", "inMemory", "--setParameter", "enableTestCommands=1"));
-        words.add("--endWithInput");
-        words.addAll(List.of(more));
-        Process process = new ProcessBuilder(words).redirectErrorStream(true).start();
+    /** Starts a server with optional command-line arguments, and waits until it accepts connections. */
+    public static Quired start(String... args) throws IOException {
+        List<String> argv = new ArrayList<>(List.of(ServerBinary.find().toString()));
+        argv.addAll(List.of("--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket"));
+        argv.addAll(List.of("--storageEngine", "inMemory", "--setParameter", "enableTestCommands=1"));
+        argv.add("--endWithInput");
+        argv.addAll(List.of(args));
+        Process process = new ProcessBuilder(argv).redirectErrorStream(true).start();
         BufferedReader log =
                 new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
         List<String> last = new ArrayList<>();
         for (String line = log.readLine(); line != null; line = log.readLine()) {
             Matcher port = PORT.matcher(line);
             if (line.contains(WAITING_FOR_CONNECTIONS) && port.find()) {
-                readOn(process, log);
+                drain(process, log);
                 return new Quired(process, Integer.parseInt(port.group(1)));
             }
             last.add(line);
@@ -54,18 +53,18 @@ public final class Quired implements AutoCloseable {
                 last.remove(0);
             }
         }
-        throw new IOException("quired has ended:\n" + String.join("\n", last));
+        throw new IOException("quired exited during startup:\n" + String.join("\n", last));
     }
 
-    /** Whoever does not read what the server says keeps it waiting, and whoever forgets its input ends it. */
-    private static void readOn(Process process, BufferedReader log) {
+    /** Drain the log, or the server blocks. Keep its standard input open, or the server exits. */
+    private static void drain(Process process, BufferedReader log) {
         Thread reader = new Thread(() -> {
             try {
                 while (log.readLine() != null) {
-                    // Nobody asks for it.
+                    // Discard the line.
                 }
             } catch (IOException closed) {
-                // It has ended.
+                // The server has exited.
             }
             Reference.reachabilityFence(process);
         }, "quired");
@@ -81,44 +80,44 @@ public final class Quired implements AutoCloseable {
         return port;
     }
 
-    /** Saves all databases as they are. */
+    /** Saves the state of all databases as a named snapshot. */
     public void snapshot(String name) throws IOException {
         new AdminCommand("quireSnapshot", name).run(port);
     }
 
-    /** Gives all databases back what they had then. */
+    /** Restores all databases from a snapshot. */
     public void restore(String name) throws IOException {
         new AdminCommand("quireRestore", name).run(port);
     }
 
-    /** Makes a database that begins as another one is, for a test that runs beside others, and tells its name. */
+    /** Creates a copy-on-write copy of a database, and returns its name. Give each parallel test its own fork. */
     public String fork(String database) throws IOException {
         String name = database + "_" + forks.incrementAndGet();
         new AdminCommand("quireFork", database).with("to", name).run(port);
         return name;
     }
 
-    /** Moves the server's clock. Whatever is over by then is gone when this returns. */
+    /** Advances the server's clock. Data that expires by then is deleted before this returns. */
     public void advance(Duration time) throws IOException {
         new AdminCommand("quireClock", 1).with("advanceMS", time.toMillis()).run(port);
     }
 
-    /** Gives the server the machine's time again. */
+    /** Resets the server's clock to the system time. */
     public void resetTime() throws IOException {
         new AdminCommand("quireClock", 1).with("reset", true).run(port);
     }
 
-    /** Deletes expired documents now, and tells how many. */
+    /** Deletes expired documents now, and returns their number. */
     public long expire() throws IOException {
         return ((Number) new AdminCommand("quireExpire", 1).run(port).get("deleted")).longValue();
     }
 
-    /** Has {@code $sample} and {@code $rand} choose the same again. Null ends that. */
+    /** Seeds {@code $sample} and {@code $rand}, which makes them reproducible. Null removes the seed. */
     public void seed(Long number) throws IOException {
         new AdminCommand("quireSeed", number).run(port);
     }
 
-    /** Ends the server, and waits for that. */
+    /** Stops the server, and waits for it to exit. */
     @Override
     public void close() {
         process.destroy();
@@ -126,7 +125,7 @@ public final class Quired implements AutoCloseable {
         while (process.isAlive()) {
             try {
                 process.waitFor();
-            } catch (InterruptedException later) {
+            } catch (InterruptedException ignored) {
                 interrupted = true;
             }
         }

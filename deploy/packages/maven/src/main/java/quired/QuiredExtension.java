@@ -13,14 +13,14 @@ import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolver;
 
 /**
- * Gives each test class a server, and each of its tests the databases as {@code @BeforeAll} has left them. Methods take
- * the server as a parameter of type {@link Quired}.
+ * Starts a server for each test class. Before each test, restores the databases to their state after
+ * {@code @BeforeAll}. Methods receive the server through a parameter of type {@link Quired}.
  */
 public final class QuiredExtension
         implements BeforeAllCallback, BeforeEachCallback, AfterAllCallback, ParameterResolver {
     private static final Namespace NAMESPACE = Namespace.create(QuiredExtension.class);
 
-    /** A server, and the test classes for which its state was saved, under their names. */
+    /** A server, and the names of the test classes for which it has a snapshot. */
     private static final class Started {
         final Quired server;
         final Set<String> saved = ConcurrentHashMap.newKeySet();
@@ -37,10 +37,10 @@ public final class QuiredExtension
             store(context).put(Started.class, new Started(Quired.start()));
             return;
         }
-        // A nested class goes on from where the one around it began.
-        String around = context.getRequiredTestClass().getEnclosingClass().getName();
-        if (outer.saved.contains(around)) {
-            outer.server.restore(around);
+        // A nested class starts from the snapshot of its enclosing class.
+        String enclosing = context.getRequiredTestClass().getEnclosingClass().getName();
+        if (outer.saved.contains(enclosing)) {
+            outer.server.restore(enclosing);
         }
     }
 
@@ -58,7 +58,7 @@ public final class QuiredExtension
 
     @Override
     public void afterAll(ExtensionContext context) {
-        // Of a nested class it is none: the server belongs to the one around it.
+        // Null for a nested class, because the enclosing class owns the server.
         Started own = store(context).remove(Started.class, Started.class);
         if (own != null) {
             own.server.close();
@@ -78,7 +78,7 @@ public final class QuiredExtension
     private static Started required(ExtensionContext context) {
         Started started = started(context);
         if (started == null) {
-            throw new IllegalStateException("@ExtendWith(QuiredExtension.class) belongs to the class, not to a method");
+            throw new IllegalStateException("@ExtendWith(QuiredExtension.class) must annotate a class, not a method");
         }
         return started;
     }

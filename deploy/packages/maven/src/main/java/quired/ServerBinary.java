@@ -8,43 +8,43 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 
-/** Where the server is. It comes in this package, and is unpacked once for each user. */
+/** Locates the bundled server, and extracts it into the user's cache on first use. */
 final class ServerBinary {
     private ServerBinary() {}
 
     static Path find() throws IOException {
-        String own = System.getenv("QUIRED_BIN");
-        if (own != null && !own.isEmpty()) {
-            return Path.of(own);
+        String override = System.getenv("QUIRED_BIN");
+        if (override != null && !override.isEmpty()) {
+            return Path.of(override);
         }
-        String machine = System.getProperty("os.name") + "-" + System.getProperty("os.arch");
-        switch (machine) {
+        String platform = System.getProperty("os.name") + "-" + System.getProperty("os.arch");
+        switch (platform) {
             case "Linux-amd64":
-                return unpacked("x86_64");
+                return extract("x86_64");
             case "Linux-aarch64":
-                return unpacked("aarch64");
+                return extract("aarch64");
             default:
-                throw absent(machine);
+                throw unsupported(platform);
         }
     }
 
-    private static Path unpacked(String machine) throws IOException {
+    private static Path extract(String platform) throws IOException {
         Path server;
-        try (InputStream digest = ServerBinary.class.getResourceAsStream("bin/" + machine + "/digest")) {
+        try (InputStream digest = ServerBinary.class.getResourceAsStream("bin/" + platform + "/digest")) {
             if (digest == null) {
-                throw absent(machine);
+                throw unsupported(platform);
             }
             server = cache().resolve("quired").resolve(new String(digest.readAllBytes(), UTF_8)).resolve("quired");
         }
         if (!Files.exists(server)) {
             Files.createDirectories(server.getParent());
-            // Whoever comes meanwhile finds it whole, or not at all.
+            // Write and rename, so that a concurrent process never sees a partial file.
             Path part = Files.createTempFile(server.getParent(), "part", null);
-            try (InputStream packed = ServerBinary.class.getResourceAsStream("bin/" + machine + "/quired")) {
+            try (InputStream packed = ServerBinary.class.getResourceAsStream("bin/" + platform + "/quired")) {
                 Files.copy(packed, part, StandardCopyOption.REPLACE_EXISTING);
             }
             if (!part.toFile().setExecutable(true)) {
-                throw new IOException(part + " cannot be made a program; QUIRED_BIN may name another server");
+                throw new IOException(part + " cannot be made executable; set QUIRED_BIN to the path of quired");
             }
             Files.move(part, server, StandardCopyOption.ATOMIC_MOVE);
         }
@@ -52,13 +52,13 @@ final class ServerBinary {
     }
 
     private static Path cache() {
-        String named = System.getenv("XDG_CACHE_HOME");
-        return named != null && !named.isEmpty()
-                ? Path.of(named)
+        String xdg = System.getenv("XDG_CACHE_HOME");
+        return xdg != null && !xdg.isEmpty()
+                ? Path.of(xdg)
                 : Path.of(System.getProperty("user.home"), ".cache");
     }
 
-    private static IOException absent(String machine) {
-        return new IOException("quired has no server for " + machine + "; QUIRED_BIN may name one");
+    private static IOException unsupported(String platform) {
+        return new IOException("quired: no binary for " + platform + "; set QUIRED_BIN to the path of one");
     }
 }

@@ -1,0 +1,16 @@
+name: Nightly long run
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  long:
+    uses: ./.github/workflows/run.yml
+    with:
+      command: make test-long
+      timeout-minutes: 240
