@@ -1,4 +1,4 @@
-//! Commands reach storage only through the functions that check privileges (`server/service/src/access/namespaces.rs`).
+//! Commands reach storage only through the functions that check privileges (`server/context/src/namespaces.rs`).
 //!
 //! The storage interfaces are public because the daemon and background jobs use them, so visibility alone cannot keep
 //! a command from calling them. This test lists the exceptions. Each must check the privilege itself, or receive
@@ -26,7 +26,14 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
     ),
     // A sequencer can write anything.
     (
-        &["group().sequencer", "group.sequencer", "database()).sequencer", "database).sequencer"],
+        &[
+            "group().sequencer",
+            "group.sequencer",
+            "metadata().sequencer",
+            "replicated().sequencer",
+            "database()).sequencer",
+            "database).sequencer",
+        ],
         &[
             // These only wait for it, or read its state.
             "administration/fsync.rs",

@@ -2,6 +2,7 @@
 
 use quire_bson::{ArrayBuilder, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
+use sha2::{Digest, Sha256};
 use std::collections::HashSet;
 use std::fmt;
 
@@ -102,4 +103,9 @@ impl fmt::Display for RoleName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.role, self.database)
     }
+}
+
+/// The digest by which sessions know a user.
+pub fn digest_of(user: &str, database: &str) -> [u8; 32] {
+    Sha256::digest(format!("{user}@{database}")).into()
 }

@@ -27,7 +27,7 @@ mod users_info;
 
 pub(crate) use sasl::speculate;
 
-use quire_service::command::Command;
+use quire_context::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &authenticate::COMMAND,

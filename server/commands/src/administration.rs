@@ -1,6 +1,5 @@
 //! The commands that steer the server.
 
-mod apply_ops;
 mod cluster_parameters;
 mod feature_version;
 mod fsync;
@@ -21,10 +20,9 @@ pub use cluster_parameters::{default_read_limit, image_lifetime};
 pub(crate) use fsync::Hold;
 pub use search_commands::COMMANDS as SEARCH_COMMANDS;
 
-use quire_service::command::Command;
+use quire_context::Command;
 
 pub const COMMANDS: &[&Command] = &[
-    &apply_ops::COMMAND,
     &cluster_parameters::GET,
     &cluster_parameters::SET,
     &feature_version::COMMAND,

@@ -42,7 +42,7 @@ pub use create::create_as;
 pub use target::refuse_view;
 pub use time_series::describe as describe_series;
 
-use quire_service::command::Command;
+use quire_context::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &clone_as_capped::COMMAND,

@@ -34,7 +34,7 @@ pub use aggregate::{check_in_view, demand_stages};
 pub use collation::{of_collection as order_of_collection, read as read_collation};
 pub use find::each_found;
 
-use quire_service::command::Command;
+use quire_context::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &aggregate::COMMAND,

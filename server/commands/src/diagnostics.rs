@@ -19,7 +19,7 @@ mod tests;
 mod top;
 mod whats_my_uri;
 
-use quire_service::command::Command;
+use quire_context::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &build_info::COMMAND,

@@ -7,6 +7,6 @@ mod tests;
 
 pub use last_error::note;
 
-use quire_service::command::Command;
+use quire_context::Command;
 
 pub const COMMANDS: &[&Command] = &[&last_error::GET, &last_error::RESET, &nonce::COMMAND];

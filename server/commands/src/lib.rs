@@ -1,22 +1,26 @@
 //! Commands: what a client can ask for, one file each.
 //!
-//! Owns their tables, a family each. Together with what serves them (`quire-service`) they are the only
+//! Owns their tables, a family each. Together with what serves them (`quire-context`) they are the only
 //! place where results of storage and consensus become codes of the wire.
 
 pub mod access_control;
 pub mod administration;
+mod apply_ops;
 pub mod catalog;
 pub mod crud;
+mod current_op;
 pub mod diagnostics;
+mod first_batch;
 pub mod handshake;
 pub mod legacy;
+mod own_thread;
 pub mod replica_set;
 pub mod session_commands;
 pub mod test_commands;
 #[cfg(test)]
 mod tests;
 
-use quire_service::Command;
+use quire_context::Command;
 
 /// All commands by their families. One is added by its file, and by a `mod` and a line of
 /// `COMMANDS` in its family's.
@@ -24,6 +28,7 @@ pub const FAMILIES: &[&[&Command]] = &[
     access_control::COMMANDS,
     administration::COMMANDS,
     administration::SEARCH_COMMANDS,
+    &[&apply_ops::COMMAND],
     catalog::COMMANDS,
     crud::COMMANDS,
     diagnostics::COMMANDS,

@@ -8,7 +8,7 @@ mod start;
 mod tests;
 mod transactions;
 
-use quire_service::command::Command;
+use quire_context::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &end::COMMAND,

@@ -27,7 +27,7 @@ mod tests;
 mod time_tests;
 mod wait_for_fail_point;
 
-use quire_service::command::Command;
+use quire_context::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &api_versions::TEST_DEPRECATION,

@@ -4,7 +4,7 @@ mod reference;
 mod roles;
 
 use crate::FAMILIES;
-use quire_service::command::{
+use quire_request::command::{
     Audience, Authorization, CommandProperties, DataUse, DatabaseScope, PrivilegeAction, Resource,
 };
 

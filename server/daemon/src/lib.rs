@@ -43,7 +43,7 @@ fn run() -> Result<(), FatalError> {
         }
         Launch::Version => {
             exit::print(&quire_config::version(
-                &quire_service::Persona::default().version(),
+                &quire_compat::persona::Persona::default().version(),
                 GIT_REVISION,
             ));
             Ok(())

@@ -1,10 +1,10 @@
 //! `collectionUUID`: a command that is meant for one collection, and for no other of the same name.
 
 use quire_bson::{DocBuilder, RawValue, fields};
+use quire_context::Server;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{CommandProperties, DatabaseScope};
-use quire_service::operations::Operation;
-use quire_service::server::Server;
+use quire_request::command::{CommandProperties, DatabaseScope};
+use quire_request::operations::Operation;
 
 /// Refuses a command whose collection has another UUID than it says. A collection that gets its name
 /// while the command runs is not noticed.
@@ -19,7 +19,7 @@ pub fn check(
         return Err(fields::unknown(&format!("{}.collectionUUID", command.name)));
     }
     let (database, named) = operation.namespace.split_once('.').unwrap_or_default();
-    let catalog = server.group_of(database).documents.catalog();
+    let catalog = server.groups().of(database).documents.catalog();
     let meant = catalog.collections_of(database).find(|found| found.uuid == wanted);
     let meant = meant.map(|found| found.namespace.collection());
     if meant == Some(named) {

@@ -4,32 +4,33 @@
 //! running operation, its time limit, counting, slow-operation lines, and the form of its reply.
 
 use crate::carry_out::execute;
-use crate::{collection_uuid, gate, recorded_queries};
+use crate::trailer::Trailer;
+use crate::{collection_uuid, gate, injected, recorded_queries};
 use quire_access::EXTERNAL;
 use quire_bson::{RawDoc, RawValue};
 use quire_commands::administration::default_read_limit;
 use quire_commands::legacy;
+use quire_compat::{persona, stable_api};
+use quire_context::{Command, Context, Server, profiler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::COLLECTION_SCAN;
 use quire_failpoints::{CommandOutcome, FailCommand};
 use quire_protocol::Request;
 use quire_replset::read_preference::{ReadPreference, ReadPreferenceMode};
-use quire_service::access::{adopt_session, authorize, impersonate};
-use quire_service::audit::AuditedCommand;
-use quire_service::client::Client;
-use quire_service::command::{
-    Admission, Command, CommandProperties, DatabaseScope, LatencyClass, OperationClass,
+use quire_request::client::Client;
+use quire_request::command::{
+    Admission, CommandProperties, DatabaseScope, LatencyClass, OperationClass,
 };
-use quire_service::concerns::Concerns;
-use quire_service::generic::GenericArguments;
-use quire_service::operations::Operation;
-use quire_service::reply::{Answer, Reply};
-use quire_service::reported::FinishedCommand;
-use quire_service::server::{Context, Server};
-use quire_service::sessions::session_key;
-use quire_service::top::CollectionScan;
-use quire_service::trailer::Trailer;
-use quire_service::{injected, operations, persona, slow, stable_api};
+use quire_request::generic::GenericArguments;
+use quire_request::lsid::session_key;
+use quire_request::operations;
+use quire_request::operations::Operation;
+use quire_request::reply::{Answer, Reply};
+use quire_security::access::{adopt_session, authorize, impersonate};
+use quire_security::audit::{AuditContext, AuditedCommand};
+use quire_telemetry::reported::FinishedCommand;
+use quire_telemetry::top::CollectionScan;
+use quire_transactions::concerns::Concerns;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
@@ -45,7 +46,7 @@ pub async fn run(server: &Arc<Server>, client: &Arc<Client>, request: &Request) 
     match respond(server, client, request).await {
         Ok(response) => response,
         Err(error) => {
-            server.counters.failed(&error);
+            server.counters().failed(&error);
             Response::Answer(Trailer::bare(server).end(Err(error)))
         }
     }
@@ -58,13 +59,13 @@ async fn respond(
     request: &Request,
 ) -> Result<Response> {
     let name = request.command_name();
-    let persona = server.facts.persona;
+    let persona = server.facts().persona;
     let is_offered =
-        |command: &&Command| command.properties.is_offered(persona, &server.parameters);
-    let found = server.commands.find(name).filter(is_offered);
+        |command: &&Command| command.properties.is_offered(persona, server.parameters());
+    let found = server.commands().find(name).filter(is_offered);
     let _place = match found.map(|command| command.properties.admission) {
-        Some(Admission::Always | Admission::Ahead) => server.ingress.exempt(&server.parameters),
-        Some(Admission::Ordinary) | None => server.ingress.admit(&server.parameters, client)?,
+        Some(Admission::Always | Admission::Ahead) => server.ingress().exempt(server.parameters()),
+        Some(Admission::Ordinary) | None => server.ingress().admit(server.parameters(), client)?,
     };
     let Command { properties: command, run } = found.ok_or_else(|| unknown(name))?;
     check_target(command, request)?;
@@ -72,15 +73,15 @@ async fn respond(
     if generic.asks_for_help {
         return Ok(Response::Answer(Trailer::bare(server).end(Ok(help(command)))));
     }
-    let _impersonation = impersonate(server, client, request.body())?;
-    adopt_session(server, client, &mut generic)?;
+    let _impersonation = impersonate(server.security(), client, request.body())?;
+    adopt_session(server.security(), client, &mut generic)?;
     if request.secondary_ok() && request.body().get("$readPreference").is_none() {
         generic.read_preference = ReadPreference { mode: ReadPreferenceMode::SecondaryPreferred };
     }
     let new = new_operation(server, client, command, request, &generic);
-    let running = server.operations.begin(new);
+    let running = server.operations().begin(new);
     let operation = &running.operation;
-    let injected = match server.failpoints.fail_command.is_on() {
+    let injected = match server.failpoints().fail_command.is_on() {
         true => Box::pin(injected::before_command(server, client, command, operation)).await,
         false => None,
     };
@@ -89,6 +90,7 @@ async fn respond(
         Ok(concerns) => (concerns, None),
         Err(error) => (Concerns::default(), Some(error)),
     };
+    let query_record = OnceLock::new();
     let context = Context {
         server,
         client,
@@ -98,9 +100,16 @@ async fn respond(
         operation,
         transaction: None,
         injected,
+        query_record: &query_record,
         scripts: OnceLock::new(),
     };
-    let audited = AuditedCommand::begin(&context);
+    let audited = AuditedCommand::begin(&AuditContext {
+        security: server.security(),
+        client,
+        request,
+        generic: &generic,
+        operation,
+    });
     let outcome = match refused {
         None => {
             count(server, command.class);
@@ -127,7 +136,7 @@ async fn respond(
 
 /// Counts a reply against the memory that all requests have together.
 fn accounted(server: &Server, mut reply: Reply, has_written: bool) -> Result<Reply> {
-    reply.memory.account(reply.bytes(), &server.workspace.memory, has_written)?;
+    reply.memory.account(reply.bytes(), &server.workspace().memory, has_written)?;
     Ok(reply)
 }
 
@@ -167,11 +176,11 @@ fn new_operation(
     request: &Request,
     generic: &GenericArguments,
 ) -> Operation {
-    let (body, pool) = (request.body(), server.compute_pool.clone());
+    let (body, pool) = (request.body(), server.compute_pool().clone());
     let mut new = Operation::new(pool, client.clone(), command, operations::kept_body(body));
     new.is_write = command.data_use.is_write(body);
     new.namespace = namespace_of(command, request.database(), body);
-    new.memory = Some(server.workspace.memory.clone());
+    new.memory = Some(server.workspace().memory.clone());
     new.comment = generic.comment.clone();
     new.lsid = generic.lsid.clone();
     new.started_millis = server.now_millis();
@@ -199,12 +208,19 @@ fn admit(
             return Err(hung_up());
         }
     }
-    authorize(server, operation, request)?;
+    authorize(server.security(), operation, request)?;
     let (database, body) = (request.database(), request.body());
-    persona::arguments::check(server.facts.persona, command.name, request)?;
-    stable_api::check(server.facts.persona, &server.parameters, command, &generic.api, body)?;
+    persona::arguments::check(server.facts().persona, command.name, request)?;
+    stable_api::check(
+        server.facts().persona,
+        server.parameters(),
+        command.name,
+        &command.api,
+        &generic.api,
+        body,
+    )?;
     let now = operation.started_millis;
-    server.counters.api_usage.note(&operation.client, &generic.api, now);
+    server.counters().api_usage.note(&operation.client, &generic.api, now);
     gate::check((server, &operation.client), command, generic, database, body)?;
     collection_uuid::check(server, command, generic.collection_uuid, operation)?;
     let is_own = gate::is_own(server, command, database);
@@ -212,10 +228,16 @@ fn admit(
         operation.outlast_step_down();
     }
     // No other member hears of what is written there.
-    let concerns = Concerns::read(server, command, body, generic, operation.is_write && !is_own)?;
+    let concerns = Concerns::read(
+        server.transactions(),
+        command,
+        body,
+        generic,
+        operation.is_write && !is_own,
+    )?;
     if let Some(lsid) = &generic.lsid {
         let key = session_key(lsid.as_raw())?;
-        server.sessions.touch(&key, now, server.parameters.sessions_max())?;
+        server.sessions().touch(&key, now, server.parameters().sessions_max())?;
     }
     // getMore's limit bounds its wait for new documents, not the command.
     let limit = match generic.max_time_millis {
@@ -256,7 +278,7 @@ fn namespace_of(command: &CommandProperties, database: &str, body: RawDoc<'_>) -
 }
 
 fn count(server: &Server, class: OperationClass) {
-    let counters = &server.counters;
+    let counters = server.counters();
     let counter = match class {
         // Writes are counted by the statement, by their commands.
         OperationClass::Insert
@@ -286,7 +308,7 @@ fn scan_of(context: &Context<'_>, command: &CommandProperties) -> CollectionScan
 /// Counts a finished command and leaves its traces.
 async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
     let FinishedCommand { command, took, error, .. } = *finished;
-    let (counters, figures) = (&context.server.counters, &context.operation.figures);
+    let (counters, figures) = (context.server.counters(), &context.operation.figures);
     counters.finished(command, took, error);
     let examined = figures.keys_examined.load(Ordering::Relaxed);
     counters.keys_examined.fetch_add(examined, Ordering::Relaxed);
@@ -298,5 +320,5 @@ async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
         counters.top.add(&context.operation.namespace, command, took, scan);
     }
     recorded_queries::end(context, finished);
-    slow::note(context, finished).await;
+    profiler::note(context, finished).await;
 }

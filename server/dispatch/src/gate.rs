@@ -6,15 +6,15 @@
 mod numbers;
 
 use quire_bson::RawDoc;
+use quire_compat::persona::Behaviour;
+use quire_context::Server;
 use quire_errors::{Code, CommandError, Result};
+use quire_groups::LOCAL;
 use quire_replset::read_preference::{CommandPlace, check_may_serve};
-use quire_service::access::hear_time;
-use quire_service::client::Client;
-use quire_service::command::{CommandProperties, DataUse, DatabaseScope};
-use quire_service::generic::GenericArguments;
-use quire_service::own_group::LOCAL;
-use quire_service::persona::Behaviour;
-use quire_service::server::Server;
+use quire_request::client::Client;
+use quire_request::command::{CommandProperties, DataUse, DatabaseScope};
+use quire_request::generic::GenericArguments;
+use quire_security::access::hear_time;
 
 /// Refuses what this server may not run now.
 pub fn check(
@@ -25,9 +25,9 @@ pub fn check(
     body: RawDoc<'_>,
 ) -> Result<()> {
     numbers::check(server, command, generic, database, body)?;
-    let Some(set) = &server.replica_set else { return check_standalone(server, command, body) };
+    let Some(set) = server.replica_set() else { return check_standalone(server, command, body) };
     if let Some(time) = generic.cluster_time {
-        hear_time(server, client, set, time)?;
+        hear_time(server.security(), client, set, time)?;
     }
     if set.is_lone() {
         // It is primary for as long as it lives.
@@ -35,7 +35,7 @@ pub fn check(
     }
     if !generic.in_transaction && is_own(server, command, database) {
         if command.data_use.is_write(body) {
-            server.group_to_write(database)?;
+            server.groups().for_write(database)?;
         }
         return Ok(());
     }
@@ -54,12 +54,12 @@ pub fn check(
 pub fn is_own(server: &Server, command: &CommandProperties, database: &str) -> bool {
     command.scope == DatabaseScope::Collection
         && !matches!(command.data_use, DataUse::ReadsOrWrites(..))
-        && server.keeps_for_itself(database)
+        && server.groups().keeps_for_itself(database)
 }
 
 /// Data that can only be read refuse what writes with the text of MongoDB's read-only mode.
 fn check_standalone(server: &Server, command: &CommandProperties, body: RawDoc<'_>) -> Result<()> {
-    if !server.facts.read_only || !command.data_use.is_write(body) {
+    if !server.facts().read_only || !command.data_use.is_write(body) {
         return Ok(());
     }
     Err(CommandError::new(
@@ -72,7 +72,7 @@ fn check_standalone(server: &Server, command: &CommandProperties, body: RawDoc<'
 /// An explanation runs where the command could that it explains.
 fn place_of(server: &Server, command: &CommandProperties, body: RawDoc<'_>) -> CommandPlace {
     if !matches!(command.data_use, DataUse::Explains) {
-        let goes_anywhere = server.facts.persona.has(Behaviour::SinksOnSecondaries);
+        let goes_anywhere = server.facts().persona.has(Behaviour::SinksOnSecondaries);
         return match command.data_use.is_write(body) && !goes_anywhere {
             true => CommandPlace::Primary,
             false => command.data_use.place(),
@@ -80,7 +80,7 @@ fn place_of(server: &Server, command: &CommandProperties, body: RawDoc<'_>) -> C
     }
     let explained = body.nth(0).and_then(|element| element.value().as_document());
     let name = explained.and_then(|explained| explained.nth(0)).map(|element| element.key());
-    name.and_then(|name| server.commands.find(name))
+    name.and_then(|name| server.commands().find(name))
         .map_or(command.data_use, |explained| explained.properties.data_use)
         .place()
 }

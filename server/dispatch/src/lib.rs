@@ -7,8 +7,12 @@ mod carry_out;
 mod collection_uuid;
 mod dispatch;
 mod gate;
+mod injected;
 mod recorded_queries;
 mod registry;
+mod scripts;
+mod trailer;
 
 pub use dispatch::{Response, run};
 pub use registry::registry;
+pub use scripts::may_run_scripts;

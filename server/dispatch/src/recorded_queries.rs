@@ -1,11 +1,11 @@
 //! Which requests are counted for `$queryStats`, and what they take.
 
 use quire_bson::RawValue;
+use quire_context::Context;
 use quire_documents::Catalog;
-use quire_service::command::DataUse;
-use quire_service::query_stats::{QueryKey, QueryRecord, QueryRun};
-use quire_service::reported::FinishedCommand;
-use quire_service::server::Context;
+use quire_request::command::DataUse;
+use quire_telemetry::query_stats::{QueryKey, QueryRecord, QueryRun};
+use quire_telemetry::reported::FinishedCommand;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -20,16 +20,16 @@ pub fn begin(context: &Context<'_>) {
     if !reads || context.body().as_bytes().len() > REQUEST_BYTES_MAX {
         return;
     }
-    let per_second = server.parameters.queries_recorded_per_second();
-    if !server.query_stats.admits(operation.started_millis, per_second) {
+    let per_second = server.parameters().queries_recorded_per_second();
+    if !server.query_stats().admits(operation.started_millis, per_second) {
         return;
     }
     let kind = context.group().documents.look_in_catalog(|catalog| kind_of(context, catalog));
     let client = context.client.metadata();
     let key = QueryKey::of(context.body(), context.database(), client, kind);
     if let Some(key) = key {
-        let record = QueryRecord::new(server.query_stats.clone(), key);
-        let _ = operation.query_record.set(Arc::new(record));
+        let record = QueryRecord::new(server.query_stats().clone(), key);
+        let _ = context.query_record.set(Arc::new(record));
     }
 }
 
@@ -46,8 +46,7 @@ fn kind_of(context: &Context<'_>, catalog: &Catalog) -> &'static str {
 
 /// Puts a request into its record, be it the first of a query or one that goes on with it.
 pub fn end(context: &Context<'_>, finished: &FinishedCommand<'_>) {
-    let Some(record) = context.operation.query_record.get().filter(|_| finished.error.is_none())
-    else {
+    let Some(record) = context.query_record.get().filter(|_| finished.error.is_none()) else {
         return;
     };
     let figures = &context.operation.figures;

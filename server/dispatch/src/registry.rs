@@ -3,7 +3,7 @@
 //! Owns the one index of their names. How a command is added says `quire-commands`.
 
 use quire_commands::FAMILIES;
-use quire_service::command::CommandRegistry;
+use quire_context::CommandRegistry;
 use std::sync::LazyLock;
 
 static REGISTRY: LazyLock<CommandRegistry> = LazyLock::new(|| CommandRegistry::new(FAMILIES));

@@ -9,27 +9,34 @@ pub mod login;
 mod set;
 
 use parking_lot::Mutex;
+use quire_access::MemberKeys;
 use quire_bson::{DocBuf, Document, ObjectId, RawDoc};
+use quire_compat::facts::Facts;
+use quire_compat::parameters::Parameters;
+use quire_compat::persona::Persona;
 use quire_consensus::{Replica, ReplicaOptions, Retention};
+use quire_context::{Server, ServerParts};
 use quire_dispatch::Response;
 use quire_documents::{Documents, Effect, Layout, Namespace};
 use quire_engine::MemoryEngine;
 use quire_execution::wait::{BoxedFuture, Signal};
 use quire_execution::{Announcing, Clock, NewCollection, Sequencer, create_collection};
+use quire_groups::RaftGroup;
 use quire_keys::KeySpace;
 use quire_log::{SegmentLog, VOLATILE_SEGMENT_BYTES, VolatileFiles};
 use quire_protocol::{DecodeLimits, MessageFlags, MsgRequest, Request};
 use quire_query::Workspace;
 use quire_replset::ReplicaSet;
-use quire_service::host::{
+use quire_request::client::Client;
+use quire_request::clock_dial::{ClockDial, ClockSetting};
+use quire_request::encryption::TlsHost;
+use quire_request::host::{
     CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
     NetworkCounts, ShutdownRequest,
 };
-use quire_service::persona::Persona;
-use quire_service::{
-    AccessControl, Answer, AuditFormat, AuditLog, AuditSink, Client, ClockDial, ClockSetting,
-    Facts, MemberKeys, Parameters, RaftGroup, Server, TlsHost,
-};
+use quire_request::reply::Answer;
+use quire_security::access::AccessControl;
+use quire_security::audit::{AuditFormat, AuditLog, AuditSink};
 use std::collections::HashMap;
 use std::future::Future;
 use std::net::SocketAddr;
@@ -55,36 +62,39 @@ impl Default for Rig {
 
 impl Rig {
     pub fn new() -> Rig {
-        Rig::on(Arc::default(), |server| server)
+        Rig::on(Arc::default(), |parts| parts)
     }
 
     /// A server that differs from the usual one.
-    fn on(host: Arc<FakeHost>, change: impl FnOnce(Server) -> Server) -> Rig {
-        let server = Arc::new(change(server(&host, Persona::default(), None)));
+    fn on(host: Arc<FakeHost>, change: impl FnOnce(ServerParts) -> ServerParts) -> Rig {
+        let server = Arc::new(Server::new(change(parts(&host, Persona::default(), None))));
         Rig { server, client: Arc::new(Client::new(1, None)), host }
     }
 
     /// A server whose requests have this together.
     pub fn with(workspace: Workspace) -> Rig {
-        Rig::on(Arc::default(), |server| Server { workspace, ..server })
+        Rig::on(Arc::default(), |parts| ServerParts { workspace, ..parts })
     }
 
     /// A server that runs scripts.
     pub fn with_scripts() -> Rig {
         let engine = quire_javascript::JavaScript::unsandboxed();
-        Rig::on(Arc::default(), |server| Server { script_engine: Some(Arc::new(engine)), ..server })
+        Rig::on(Arc::default(), |parts| ServerParts {
+            script_engine: Some(Arc::new(engine)),
+            ..parts
+        })
     }
 
     /// A server that keeps an account of who did what, of all that a condition wants.
     pub fn with_audit_log(filter: Option<&str>) -> Rig {
         let host = Arc::new(FakeHost::default());
         let audit_log = AuditLog::new(host.clone(), AuditFormat::Bson, filter).unwrap();
-        Rig::on(host, |server| Server { audit_log: Some(audit_log), ..server })
+        Rig::on(host, |parts| ServerParts { audit_log: Some(audit_log), ..parts })
     }
 
     /// A server that was started with these parameters.
     pub fn with_parameters(given: &[(&str, &str)]) -> Rig {
-        Rig::on(Arc::default(), |server| Server { parameters: parameters(given), ..server })
+        Rig::on(Arc::default(), |parts| ServerParts { parameters: parameters(given), ..parts })
     }
 
     /// A server that asks its clients who they are, and has no user yet. Whoever has one of the keys is
@@ -92,7 +102,7 @@ impl Rig {
     pub fn guarded(keys: &[&str]) -> Rig {
         let keys: Vec<_> = keys.iter().map(|key| (*key).to_owned().into()).collect();
         let access = AccessControl::new(true, MemberKeys::new(&keys));
-        Rig::on(Arc::default(), |server| Server { access, ..server })
+        Rig::on(Arc::default(), |parts| ServerParts { access, ..parts })
     }
 
     /// The same, started with these parameters, without other members, and with an account of who did what.
@@ -101,7 +111,7 @@ impl Rig {
         let audit_log = Some(AuditLog::new(host.clone(), AuditFormat::Bson, None).unwrap());
         let access = AccessControl::new(true, MemberKeys::new(&[]));
         let parameters = parameters(given);
-        Rig::on(host, |server| Server { access, parameters, audit_log, ..server })
+        Rig::on(host, |parts| ServerParts { access, parameters, audit_log, ..parts })
     }
 
     /// Another connection to the same server.
@@ -126,7 +136,7 @@ impl Rig {
 
     /// Whether running a request may run scripts.
     pub fn may_run_scripts(&self, request: &Request) -> bool {
-        quire_service::may_run_scripts(&self.server, request)
+        quire_dispatch::may_run_scripts(&self.server, request)
     }
 
     /// Runs a command and gives its reply, whatever it says.
@@ -164,7 +174,7 @@ impl Rig {
 
     /// Enables test commands, as only a start can.
     pub fn for_tests(self) -> Rig {
-        self.server.parameters.set("enableTestCommands", true.into());
+        self.server.parameters().set("enableTestCommands", true.into());
         self
     }
 
@@ -198,13 +208,13 @@ impl Rig {
         let namespace = Namespace::new(database, collection).unwrap();
         let new = NewCollection { namespace, options: DocBuf::from(&options), layout };
         let server = self.server.as_ref();
-        block_on(create_collection(&server.group.sequencer, server, &new)).unwrap();
+        block_on(create_collection(&server.groups().of(database).sequencer, server, &new)).unwrap();
     }
 
     /// Makes an index over an empty collection, past all commands.
     pub fn index(&self, database: &str, collection: &str, spec: Document) {
         let spec = DocBuf::from(&spec);
-        let added = self.server.group.sequencer.change_catalog(|catalog| {
+        let added = self.server.groups().of(database).sequencer.change_catalog(|catalog| {
             let collection = catalog.find_by_name(database, collection).expect("a collection").id;
             let index = catalog.next_ids().index;
             let create = Effect::CreateIndex { collection, id: index, spec: spec.clone() };
@@ -215,7 +225,7 @@ impl Rig {
 
     /// Drops a collection, past all commands.
     pub fn drop_collection(&self, database: &str, collection: &str) {
-        let dropped = self.server.group.sequencer.change_catalog(|catalog| {
+        let dropped = self.server.groups().of(database).sequencer.change_catalog(|catalog| {
             let id = catalog.find_by_name(database, collection).expect("a collection").id;
             Ok((vec![Effect::DropCollection { id }], ()))
         });
@@ -225,7 +235,7 @@ impl Rig {
     /// Holds the indexes of a collection against its documents: every row has its entries and every entry its row.
     #[track_caller]
     pub fn check_indexes(&self, database: &str, collection: &str) {
-        let view = self.server.group.documents.view();
+        let view = self.server.groups().of(database).documents.view();
         let collection = view.catalog().find_by_name(database, collection).unwrap();
         let report = view.validate(collection, None).unwrap();
         assert!(report.is_valid(), "{:?}", report.findings);
@@ -233,7 +243,7 @@ impl Rig {
 
     /// All documents of a collection in the order of their rows, read past all commands.
     pub fn stored(&self, database: &str, collection: &str) -> Vec<Document> {
-        let view = self.server.group.documents.view();
+        let view = self.server.groups().of(database).documents.view();
         let mut found = Vec::new();
         if let Some(collection) = view.catalog().find_by_name(database, collection) {
             view.scan_rows(
@@ -287,7 +297,11 @@ pub fn flagged_request(
     quire_protocol::decode(message, DecodeLimits::default()).expect("a well-formed request")
 }
 
-fn server(host: &Arc<FakeHost>, persona: Persona, replica_set: Option<Arc<ReplicaSet>>) -> Server {
+fn parts(
+    host: &Arc<FakeHost>,
+    persona: Persona,
+    replica_set: Option<Arc<ReplicaSet>>,
+) -> ServerParts {
     let data = Arc::new(MemoryEngine::new(KeySpace::ALL.len()));
     let documents = Arc::new(Documents::open(data).expect("an empty store"));
     let files = Arc::new(VolatileFiles::default());
@@ -305,14 +319,14 @@ fn server(host: &Arc<FakeHost>, persona: Persona, replica_set: Option<Arc<Replic
     let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
     let facts = Facts { persona, ..facts() };
     let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
-    let server = Server::new(
+    let parts = ServerParts::new(
         quire_dispatch::registry(),
         group,
         host.clone(),
         facts,
         Parameters::of(persona),
     );
-    Server { replica_set, ..server }
+    ServerParts { replica_set, ..parts }
 }
 
 fn parameters(given: &[(&str, &str)]) -> Parameters {

@@ -2,17 +2,22 @@
 //! around it; and the same of a server that was started without a set.
 
 use crate::{FakeHost, Rig, block_on};
+use quire_access::MemberKeys;
 use quire_bson::{ObjectId, doc};
+use quire_compat::persona::Persona;
 use quire_consensus::{Replica, ReplicaOptions, Surroundings};
+use quire_context::{Server, ServerParts};
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
+use quire_groups::OwnGroup;
 use quire_log::{LogStore, StateMachine};
 use quire_query::Workspace;
 use quire_replset::set::{Advertised, Founding, Listener, Notice, PeerIdentity, ReplicaSetHost};
 use quire_replset::{HostPort, RaftId, ReplicaSet};
-use quire_service::host::Host;
-use quire_service::persona::Persona;
-use quire_service::{AccessControl, AuditFormat, AuditLog, Client, MemberKeys, OwnGroup, Server};
+use quire_request::client::Client;
+use quire_request::host::Host;
+use quire_security::access::AccessControl;
+use quire_security::audit::{AuditFormat, AuditLog};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -21,39 +26,45 @@ const NODE: RaftId = 7;
 impl Rig {
     /// A server that was started as a member of `rs` and has not been told of any set yet.
     pub fn without_configuration() -> Rig {
-        Rig::uninitiated(Persona::default(), |server| server)
+        Rig::uninitiated(Persona::default(), |parts| parts)
     }
 
     /// The same, which has the database `local` for itself.
     pub fn with_own_group() -> Rig {
-        Rig::uninitiated(Persona::default(), |server| Server { own_group: own_group(), ..server })
+        Rig::uninitiated(Persona::default(), |parts| ServerParts {
+            own_group: own_group(),
+            ..parts
+        })
     }
 
     /// A server that was started without a set, and tells its clients of itself so. This one came by a socket
     /// file.
     pub fn lone(advertised: Advertised) -> Rig {
         let host = Arc::new(FakeHost::default());
-        let server = super::server(&host, Persona::default(), None);
-        let (replica, sequencer) = (server.group.replica().clone(), server.group.sequencer.clone());
+        let parts = super::parts(&host, Persona::default(), None);
+        let (replica, sequencer) = (parts.group.replica().clone(), parts.group.sequencer.clone());
         let outside = Arc::new(Nobody { host: host.clone() });
         let set = ReplicaSet::of_one(founding(), advertised, outside, replica, sequencer);
         block_on(set.begin_time()).expect("a log that takes entries");
-        let server = Server { replica_set: Some(Arc::new(set)), ..server };
+        let server = Server::new(ServerParts { replica_set: Some(Arc::new(set)), ..parts });
         Rig { server: Arc::new(server), client: Arc::new(Client::new(1, None)), host }
     }
 
-    fn uninitiated(persona: Persona, change: impl FnOnce(Server) -> Server) -> Rig {
+    fn uninitiated(persona: Persona, change: impl FnOnce(ServerParts) -> ServerParts) -> Rig {
         Rig::uninitiated_on(Arc::new(FakeHost::default()), persona, change)
     }
 
     fn uninitiated_on(
         host: Arc<FakeHost>,
         persona: Persona,
-        change: impl FnOnce(Server) -> Server,
+        change: impl FnOnce(ServerParts) -> ServerParts,
     ) -> Rig {
         let set = Arc::new(ReplicaSet::new(founding(), Arc::new(Nobody { host: host.clone() })));
-        let server = Arc::new(change(super::server(&host, persona, Some(set.clone()))));
-        set.attach(server.group.replica().clone(), server.group.sequencer.clone());
+        let server = Arc::new(Server::new(change(super::parts(&host, persona, Some(set.clone())))));
+        set.attach(
+            server.groups().replicated().replica().clone(),
+            server.groups().replicated().sequencer.clone(),
+        );
         set.listen(Arc::new(Clients(Arc::downgrade(&server))));
         Rig { server, client: Arc::new(Client::new(1, None)), host }
     }
@@ -67,7 +78,7 @@ impl Rig {
 
     /// The same, whose requests have this together.
     pub fn primary_with(workspace: Workspace) -> Rig {
-        let rig = Rig::uninitiated(Persona::default(), |server| Server { workspace, ..server });
+        let rig = Rig::uninitiated(Persona::default(), |parts| ServerParts { workspace, ..parts });
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
     }
@@ -76,7 +87,7 @@ impl Rig {
     pub fn audited_primary() -> Rig {
         let host = Arc::new(FakeHost::default());
         let log = AuditLog::new(host.clone(), AuditFormat::Bson, None).unwrap();
-        let audited = |server| Server { audit_log: Some(log), own_group: own_group(), ..server };
+        let audited = |parts| ServerParts { audit_log: Some(log), own_group: own_group(), ..parts };
         let rig = Rig::uninitiated_on(host, Persona::default(), audited);
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig.host.audited.lock().clear();
@@ -86,7 +97,7 @@ impl Rig {
     /// The same, of another version.
     pub fn primary_as(version: &str) -> Rig {
         let persona = Persona::named(version).expect("a version");
-        let rig = Rig::uninitiated(persona, |server| server);
+        let rig = Rig::uninitiated(persona, |parts| parts);
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
     }
@@ -94,7 +105,7 @@ impl Rig {
     /// The same, which asks its clients who they are, and has no user yet. Whoever has the key is another member.
     pub fn guarded_primary(key: &str) -> Rig {
         let access = AccessControl::new(true, MemberKeys::new(&[key.to_owned().into()]));
-        let rig = Rig::uninitiated(Persona::default(), |server| Server { access, ..server });
+        let rig = Rig::uninitiated(Persona::default(), |parts| ServerParts { access, ..parts });
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
     }
@@ -122,7 +133,7 @@ impl Rig {
 
 /// What a member has for itself, in memory.
 fn own_group() -> Option<OwnGroup> {
-    let group = super::server(&Arc::default(), Persona::default(), None).group;
+    let group = super::parts(&Arc::default(), Persona::default(), None).group;
     Some(OwnGroup::new(move || Ok(group.clone()), |open| open()))
 }
 

@@ -6,9 +6,11 @@ use quire_bson::{DocBuf, Document};
 use quire_consensus::Retention;
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
-use quire_service::{
-    ClockSetting, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
-    MemoryUse, NetworkCounts, ShutdownRequest, TlsHost,
+use quire_request::clock_dial::ClockSetting;
+use quire_request::encryption::TlsHost;
+use quire_request::host::{
+    CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
+    NetworkCounts, ShutdownRequest,
 };
 use std::time::{Duration, SystemTime};
 

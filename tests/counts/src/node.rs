@@ -4,16 +4,21 @@
 
 use crate::host::StillHost;
 use quire_bson::ObjectId;
+use quire_compat::facts::Facts;
+use quire_compat::parameters::Parameters;
+use quire_compat::persona::Persona;
 use quire_consensus::{Replica, ReplicaOptions};
+use quire_context::{Server, ServerParts};
 use quire_dispatch::{Response, run};
 use quire_documents::Documents;
 use quire_engine::MemoryEngine;
 use quire_execution::wait::Signal;
 use quire_execution::{Announcing, Sequencer};
+use quire_groups::RaftGroup;
 use quire_keys::KeySpace;
 use quire_log::{SegmentLog, VOLATILE_SEGMENT_BYTES, VolatileFiles};
 use quire_protocol::{DecodeLimits, MESSAGE_BYTES_MAX, OpenReply, decode};
-use quire_service::{Client, Facts, Parameters, Persona, RaftGroup, Server};
+use quire_request::client::Client;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
@@ -44,10 +49,10 @@ impl CountedNode {
         let persona = Persona::default();
         let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
         let parameters = Parameters::of(persona);
-        let server =
-            Server::new(quire_dispatch::registry(), group, host, facts(persona), parameters);
+        let parts =
+            ServerParts::new(quire_dispatch::registry(), group, host, facts(persona), parameters);
         let client = Arc::new(Client::new(1, None));
-        Ok(CountedNode { server: Arc::new(server), client, reply: Vec::new() })
+        Ok(CountedNode { server: Arc::new(Server::new(parts)), client, reply: Vec::new() })
     }
 
     /// Decodes a request, runs it and encodes the reply.

@@ -3,8 +3,8 @@
 use crate::memory::peak_growth;
 use quire_bson::validate::{DEPTH_MAX, validate};
 use quire_bson::{DocBuilder, DocumentLimits, RawValue};
+use quire_compat::buckets::unpacked;
 use quire_documents::TimeSeries;
-use quire_service::computed::buckets::unpacked;
 
 /// What few bytes may grow to: several times what the measurements of one bucket may take.
 const BYTES_MAX: usize = 512 << 20;

@@ -52,7 +52,7 @@ static SERVER: LazyLock<Rig> = LazyLock::new(|| {
     rig.ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     let root = rig.connect_as("root", "secret");
     root.ok("db", doc! { "insert": "c", "documents": [{ "text": SECRET }] });
-    block_on(rig.server.access.provider_keys(&rig.server.parameters).ask_all(&*rig.host));
+    block_on(rig.server.security().provider_keys().ask_all(&*rig.host));
     rig
 });
 

@@ -3,12 +3,12 @@
 use quire_access::{EXTERNAL, UserName};
 use quire_auth::X509;
 use quire_bson::{DocBuilder, FieldReader};
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::access::enter_by_certificate;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
+use quire_security::access::enter_by_certificate;
 
 pub const COMMAND: Command = Command::new(
     "authenticate",
@@ -41,7 +41,7 @@ pub fn log_in(
         let words = "X.509 authentication must always use the $external database.";
         return Err(CommandError::new(Code::ProtocolError, words));
     }
-    enter_by_certificate(context.server, context.client, claimed, is_speculative)
+    enter_by_certificate(context.server.security(), context.client, claimed, is_speculative)
 }
 
 /// Appends who it is.

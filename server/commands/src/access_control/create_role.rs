@@ -5,13 +5,13 @@ use super::stored::{self, Principals};
 use quire_access::{
     EXTERNAL, Privileges, Restrictions, RoleName, RoleRecord, is_builtin, resolve, role_names,
 };
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::access::read_role;
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
+use quire_security::access::read_role;
 
 pub const COMMAND: Command = Command::new(
     "createRole",
@@ -113,7 +113,7 @@ pub fn check_inherited(context: &Context<'_>, name: &RoleName, roles: &[RoleName
     }
     stored::check_roles(context, roles)
         .map_err(|error| error.context(&format!("Cannot grant roles to '{name}'")))?;
-    let documents = &context.server.group.documents;
+    let documents = &context.server.groups().metadata().documents;
     let granted = resolve(roles, &mut |role| read_role(documents, role))?;
     match granted.roles.contains(name) {
         false => Ok(()),

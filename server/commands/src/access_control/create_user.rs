@@ -4,12 +4,12 @@ use super::new_password::NewPassword;
 use super::{demands, stored};
 use quire_access::{Restrictions, UserName, append_role_names, role_names};
 use quire_bson::{Binary, BinarySubtype, DocBuilder, RawDoc, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
 use stored::Principals;
 
 pub const COMMAND: Command = Command::new(
@@ -76,7 +76,7 @@ pub fn user_name(context: &Context<'_>) -> Result<UserName> {
 
 /// By it one user is told from the next of the same name.
 fn new_id(context: &Context<'_>) -> Binary {
-    let bits = || context.server.host.random();
+    let bits = || context.server.host().random();
     let mut bytes = [bits().to_be_bytes(), bits().to_be_bytes()].concat();
     // A UUID of the fourth kind.
     for (at, kept, set) in [(6, 0x0F, 0x40), (8, 0x3F, 0x80)] {

@@ -3,7 +3,7 @@
 use quire_access::{Privileges, RoleName, role_names};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
-use quire_service::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
+use quire_request::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
 
 /// The database that the command is sent to.
 pub fn own_database(asked: &AccessRequest<'_>) -> AccessTarget {

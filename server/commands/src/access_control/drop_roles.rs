@@ -5,10 +5,10 @@ use super::stored::{Principals, missing_role};
 use super::update_user::role_documents;
 use quire_access::RoleName;
 use quire_bson::{RawValue, doc};
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const ONE: Command = Command::new(
     "dropRole",

@@ -3,10 +3,10 @@
 use super::create_user::user_name;
 use super::stored::Principals;
 use quire_bson::doc;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const ONE: Command = Command::new(
     "dropUser",

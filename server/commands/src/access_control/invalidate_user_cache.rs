@@ -1,7 +1,8 @@
 //! `invalidateUserCache`: users are looked up anew. They always are when they change.
 
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
+use quire_context::{Command, Handler};
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "invalidateUserCache",

@@ -1,7 +1,8 @@
 //! `logout`: a connection is nobody's again.
 
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
+use quire_context::{Command, Handler};
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "logout",

@@ -6,13 +6,12 @@
 use super::stored::{Principals, documents_of};
 use quire_access::{RoleRecord, UserRecord};
 use quire_bson::{DocBuf, RawDoc, RawValue, doc};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
 use std::collections::HashSet;
 
 pub const COMMAND: Command = Command::new(

@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 use quire_access::{EXTERNAL, UserName, append_credentials};
 use quire_auth::{ScramCredentials, ScramFault, ScramMechanism, Zeroizing};
 use quire_bson::{DocBuilder, Document, FieldReader, RawDoc, RawValue};
+use quire_context::Context;
 use quire_errors::{CommandError, Result};
-use quire_service::access::salt;
-use quire_service::server::Context;
+use quire_security::access::salt;
 use std::sync::Arc;
 
 /// A password as a client gave it, with what is to be made of it.
@@ -72,8 +72,8 @@ impl NewPassword {
         };
         let server = context.server;
         let recipe = |mechanism| {
-            let iterations = server.parameters.scram_iterations(mechanism);
-            (mechanism, salt(server, mechanism), iterations)
+            let iterations = server.parameters().scram_iterations(mechanism);
+            (mechanism, salt(server.security(), mechanism), iterations)
         };
         let recipes: Vec<_> = wanted.into_iter().map(recipe).collect();
         let (name, is_digested) = (user.user.clone(), self.is_digested);
@@ -81,7 +81,7 @@ impl NewPassword {
         let told = made.clone();
         // It takes long on purpose.
         let make = move || *told.lock() = Some(derive(&name, &text, is_digested, &recipes));
-        server.host.beside(Box::new(make)).await;
+        server.host().beside(Box::new(make)).await;
         let made = made.lock().take();
         let made =
             made.ok_or_else(|| CommandError::internal("the credentials were not made"))??;

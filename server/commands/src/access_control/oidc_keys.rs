@@ -1,9 +1,9 @@
 //! `oidcListKeys` and `oidcRefreshKeys`: the keys by which identity providers sign their tokens.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const LIST: Command = Command::new(
     "oidcListKeys",
@@ -28,7 +28,7 @@ fn list(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
     Ok(Reply::with(|reply| {
         reply.append_with("keySets", |sets| {
-            for (issuer, keys) in server.access.provider_keys(&server.parameters).known() {
+            for (issuer, keys) in server.security().provider_keys().known() {
                 sets.append_with(issuer, |set| {
                     set.append_array("keys", |list| {
                         for fields in keys.fields() {
@@ -48,8 +48,8 @@ fn list(context: &Context<'_>) -> Result<Reply> {
 async fn refresh(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     let server = context.server;
-    let known = server.access.provider_keys(&server.parameters);
-    let failed = known.refresh(&*server.host).await;
+    let known = server.security().provider_keys();
+    let failed = known.refresh(server.host().as_ref()).await;
     if failed.is_empty() {
         return Ok(Reply::ok());
     }

@@ -7,11 +7,11 @@ use super::update_role::{change, privilege_documents};
 use super::update_user::{role_documents, some};
 use quire_access::{Privileges, role_names};
 use quire_bson::doc;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::access::read_role;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
+use quire_security::access::read_role;
 
 pub const GRANT_PRIVILEGES: Command = Command::new(
     "grantPrivilegesToRole",
@@ -75,7 +75,7 @@ async fn change_privileges(context: &Context<'_>, grant: Grant) -> Result<Reply>
         check_privileges(&name, &given)?;
     }
     for _ in 0..ATTEMPTS_MAX {
-        let role = read_role(&context.server.group.documents, &name)?;
+        let role = read_role(&context.server.groups().metadata().documents, &name)?;
         let before = role.ok_or_else(|| missing_role(&name))?.privileges;
         let mut after = before.clone();
         match grant {

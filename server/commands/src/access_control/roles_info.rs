@@ -7,15 +7,14 @@ use quire_access::{
     is_builtin, resolve,
 };
 use quire_bson::{DocBuf, DocBuilder, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::access::read_role;
-use quire_service::arguments::{integer, is_true};
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::arguments::{integer, is_true};
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
+use quire_security::access::read_role;
 
 pub const COMMAND: Command = Command::new(
     "rolesInfo",
@@ -107,7 +106,7 @@ fn describe(
     name: &RoleName,
     (with_privileges, with_restrictions): (bool, bool),
 ) -> Result<Option<DocBuf>> {
-    let documents = &context.server.group.documents;
+    let documents = &context.server.groups().metadata().documents;
     let made = read_role(documents, name)?;
     if made.is_none() && !is_builtin(name) {
         return Ok(None);
@@ -139,7 +138,7 @@ fn describe(
 
 /// What a user would have who had these roles.
 fn fragment(context: &Context<'_>, names: &[RoleName]) -> Result<Reply> {
-    let documents = &context.server.group.documents;
+    let documents = &context.server.groups().metadata().documents;
     let whole = resolve(names, &mut |role| read_role(documents, role))?;
     let privileges: &Privileges = &whole.privileges;
     Ok(Reply::with(|reply| {

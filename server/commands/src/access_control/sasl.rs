@@ -5,13 +5,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_access::EXTERNAL;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::access::{self, SaslMessage, SaslReply};
-use quire_service::arguments::{integer, read_arguments};
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::arguments::{integer, read_arguments};
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
+use quire_security::access::{self, SaslMessage, SaslReply};
 
 pub const START: Command = Command::new(
     "saslStart",
@@ -36,7 +36,7 @@ async fn start(context: &Context<'_>) -> Result<Reply> {
     if let (Some(RawValue::String(mechanism)), Some(RawValue::Binary { bytes, .. })) =
         (given("mechanism"), given("payload"))
     {
-        access::await_keys(context.server, mechanism, bytes).await;
+        access::await_keys(context.server.security(), mechanism, bytes).await;
     }
     let mut arguments = context.arguments()?;
     let begun = begin(context, &mut arguments, context.database(), false)?;
@@ -59,7 +59,7 @@ fn begin(
     let skips_last = options.get("skipEmptyExchange").and_then(RawValue::as_bool).unwrap_or(false);
     let payload = payload.as_slice();
     let message = SaslMessage { database, mechanism, payload, skips_last, is_speculative };
-    access::begin(context.server, context.client, &message)
+    access::begin(context.server.security(), context.client, &message)
 }
 
 /// Logs in within a handshake, or begins to, and gives what a client is told of it. Whoever cannot is told nothing,
@@ -89,7 +89,7 @@ async fn proceed(context: &Context<'_>) -> Result<Reply> {
     let payload = payload(&mut arguments)?;
     arguments.finish()?;
     let id = i32::try_from(id).unwrap_or(i32::MAX);
-    let answer = access::proceed(context.server, context.client, id, &payload).await?;
+    let answer = access::proceed(context.server.security(), context.client, id, &payload).await?;
     Ok(Reply::with(|reply| append(reply, &answer)))
 }
 

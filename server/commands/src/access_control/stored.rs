@@ -1,18 +1,19 @@
 //! The documents of users and roles.
 //!
 //! Owns writing them, by the way that all documents go. What is read of them is the affair of
-//! `quire-service`, which every request asks for it.
+//! `quire-security`, which every request asks for it.
 
 use quire_access::{RoleName, is_builtin};
 use quire_bson::{DocBuf, Document, RawDoc, RawValue};
+use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_execution::writes::{self, DeleteStatement, InsertOptions, Selection, UpdateStatement};
 use quire_query::ValueOrder;
 use quire_query::interruption::checkpoint;
 use quire_query::update::{Update, UpdateOptions};
-use quire_service::access::read_role;
-use quire_service::server::{Context, namespace};
+use quire_request::namespaces::namespace;
+use quire_security::access::read_role;
 use std::ops::ControlFlow;
 
 const DATABASE: &str = "admin";
@@ -144,8 +145,8 @@ pub fn documents_of(
 /// Refuses roles that there are not.
 pub fn check_roles(context: &Context<'_>, roles: &[RoleName]) -> Result<()> {
     for role in roles {
-        let exists =
-            is_builtin(role) || read_role(&context.server.group.documents, role)?.is_some();
+        let exists = is_builtin(role)
+            || read_role(&context.server.groups().metadata().documents, role)?.is_some();
         if !exists {
             return Err(missing_role(role));
         }

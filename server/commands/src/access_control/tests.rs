@@ -5,12 +5,11 @@ mod readers;
 mod roles_shown;
 mod tokens;
 
-use quire_access::RoleName;
+use quire_access::{PresentedCertificate, RoleName};
 use quire_auth::{ScramAsking, ScramMechanism};
 use quire_bson::{Bson, Document, doc};
 use quire_rig::login::binary;
 use quire_rig::{Rig, first_batch};
-use quire_service::access::PresentedCertificate;
 use std::net::SocketAddr;
 
 const SHA1: ScramMechanism = ScramMechanism::Sha1;
@@ -354,11 +353,11 @@ fn cursors_and_sessions_are_their_users() {
     root.ok("db", doc! {"killCursors": "c", "cursors": [id]});
     // The same id is another session.
     let lsid = doc! {"id": root.ok("admin", doc! {"startSession": 1}).get_document("id").unwrap().get("id")};
-    let sessions = root.server.sessions.count();
+    let sessions = root.server.sessions().count();
     for rig in [&a, &b] {
         rig.ok("db", doc! {"find": "c", "lsid": lsid.clone()});
     }
-    assert_eq!(root.server.sessions.count(), sessions + 2);
+    assert_eq!(root.server.sessions().count(), sessions + 2);
     let mut of_other = lsid;
     of_other.insert("uid", binary(vec![7; 32]));
     assert_eq!(code(&a, doc! {"find": "c", "lsid": of_other}), 13);

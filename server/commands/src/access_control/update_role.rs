@@ -7,13 +7,12 @@ use super::stored::{Principals, missing_role};
 use super::update_user::{change_restrictions, changes, role_documents};
 use quire_access::{Privileges, RoleName, append_privileges, role_names};
 use quire_bson::{ArrayBuilder, Bson, Document, RawValue, doc};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "updateRole",

@@ -7,14 +7,13 @@ use super::stored::{self, Principals};
 use quire_access::{Restrictions, UserName, role_names};
 use quire_auth::ScramMechanism;
 use quire_bson::{Bson, Document, RawDoc, RawValue, doc};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::access::read_user;
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
+use quire_security::access::read_user;
 
 pub const COMMAND: Command = Command::new(
     "updateUser",
@@ -101,7 +100,8 @@ fn drop_mechanisms(
     kept: &[ScramMechanism],
     unset: &mut Document,
 ) -> Result<()> {
-    let user = read_user(&context.server.group.documents, name)?.ok_or_else(|| missing(name))?;
+    let user = read_user(&context.server.groups().metadata().documents, name)?
+        .ok_or_else(|| missing(name))?;
     if kept.iter().any(|mechanism| user.credentials_for(*mechanism).is_none()) {
         return Err(CommandError::bad_value(
             "mechanisms field must be a subset of previously set mechanisms",

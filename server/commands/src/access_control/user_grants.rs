@@ -5,13 +5,13 @@ use super::update_user::{change, missing, role_documents, some};
 use super::{demands, stored};
 use quire_access::role_names;
 use quire_bson::doc;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::access::read_user;
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
+use quire_security::access::read_user;
 
 pub const GRANT: Command = Command::new(
     "grantRolesToUser",
@@ -45,7 +45,8 @@ async fn run(context: &Context<'_>, operator: &str) -> Result<Reply> {
     arguments.finish()?;
     some(context.operation.command.name, "roles", roles)?;
     let roles = role_names(roles, &name.database)?;
-    read_user(&context.server.group.documents, &name)?.ok_or_else(|| missing(&name))?;
+    read_user(&context.server.groups().metadata().documents, &name)?
+        .ok_or_else(|| missing(&name))?;
     stored::check_roles(context, &roles)?;
     let roles = role_documents(&roles);
     let which = if operator == "$pull" {

@@ -6,17 +6,16 @@ use quire_access::{
     GrantedRoles, UserName, UserRecord, append_privileges, append_role_names, resolve,
 };
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::ValueOrder;
 use quire_query::filter::Filter;
-use quire_service::access::read_role;
-use quire_service::arguments::{integer, is_true};
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::arguments::{integer, is_true};
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
+use quire_security::access::read_role;
 
 pub const COMMAND: Command = Command::new(
     "usersInfo",
@@ -191,7 +190,7 @@ fn describe(context: &Context<'_>, user: RawDoc<'_>, shown: Shown) -> Result<Doc
 
 /// Appends what comes to a user by his roles.
 fn append_inherited(context: &Context<'_>, b: &mut DocBuilder, user: &UserRecord) -> Result<()> {
-    let documents = &context.server.group.documents;
+    let documents = &context.server.groups().metadata().documents;
     let granted = resolve(&user.roles, &mut |role| read_role(documents, role))?;
     b.append_array("inheritedRoles", |list| append_role_names(list, &granted.roles));
     b.append_array("inheritedPrivileges", |list| append_privileges(list, &granted.privileges));

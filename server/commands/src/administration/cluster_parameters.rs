@@ -3,11 +3,11 @@
 //! Owns the table of them, and what each does.
 
 use quire_bson::{DocBuf, Document, FieldReader, RawDoc, RawValue, Timestamp, doc, fields};
+use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::{Context, Server};
-use quire_service::shared_settings::SharedSetting;
+use quire_groups::shared_settings::SharedSetting;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::time::Duration;
 
 pub const GET: Command = Command::new(
@@ -65,8 +65,9 @@ const TIME: &str = "clusterParameterTime";
 
 /// How long a read may take whose client says nothing of that.
 pub fn default_read_limit(server: &Server) -> Result<Option<Duration>> {
-    let millis =
-        MAX_TIME.setting.look(server, |doc| doc.get(READS).and_then(quire_bson::as_exact_i64))?;
+    let millis = MAX_TIME
+        .setting
+        .look(server.groups(), |doc| doc.get(READS).and_then(quire_bson::as_exact_i64))?;
     let millis = millis.flatten().and_then(|millis| u64::try_from(millis).ok());
     Ok(millis.filter(|millis| *millis > 0).map(Duration::from_millis))
 }
@@ -74,7 +75,7 @@ pub fn default_read_limit(server: &Server) -> Result<Option<Duration>> {
 /// For how many seconds documents are told as they were before a change; `None` for as long as the log has
 /// them.
 pub fn image_lifetime(server: &Server) -> Result<Option<u32>> {
-    let seconds = CHANGE_STREAMS.setting.look(server, |doc| {
+    let seconds = CHANGE_STREAMS.setting.look(server.groups(), |doc| {
         let seconds = doc.get(IMAGES)?.as_document()?.get(EXPIRY)?;
         u32::try_from(quire_bson::as_exact_i64(seconds)?).ok()
     })?;
@@ -118,7 +119,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
 }
 
 fn shown(server: &Server, parameter: &Parameter) -> Result<Document> {
-    let stored = parameter.setting.look(server, |doc| doc.to_document())?;
+    let stored = parameter.setting.look(server.groups(), |doc| doc.to_document())?;
     Ok(stored.unwrap_or_else(|| {
         let mut shown = doc! { "_id": parameter.setting.id };
         shown.insert(TIME, Timestamp { time: 0, increment: 0 });
@@ -148,11 +149,11 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
         .as_document()
         .ok_or_else(|| CommandError::bad_value("Cluster parameter value must be an object"))?;
     let mut setting = Document::new();
-    let set = context.server.replica_set.as_ref();
+    let set = context.server.replica_set();
     let time = set.map_or(Timestamp { time: 0, increment: 0 }, |set| set.operation_time());
     setting.insert(TIME, time);
     setting.extend((parameter.read)(value)?);
-    parameter.setting.store(context, DocBuf::from(&setting).as_raw()).await?;
+    context.store_setting(&parameter.setting, DocBuf::from(&setting).as_raw()).await?;
     Ok(Reply::ok())
 }
 

@@ -4,11 +4,11 @@
 //! confirms it and refuses to leave it. Upgrade scripts call it at their end.
 
 use quire_bson::RawValue;
+use quire_compat::persona::{Behaviour, Persona};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::persona::{Behaviour, Persona};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "setFeatureCompatibilityVersion",
@@ -27,7 +27,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let confirmed = args.flag("confirm")?;
     args.ignore("fromConfigServer");
     args.finish()?;
-    check(context.server.facts.persona, wanted, confirmed)?;
+    check(context.server.facts().persona, wanted, confirmed)?;
     Ok(Reply::ok())
 }
 

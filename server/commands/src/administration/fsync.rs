@@ -3,12 +3,12 @@
 //! Every acknowledged write is durable already, in the log. `fsync` makes the data itself durable, so
 //! that files copied while writes are held need no log to be replayed.
 
+use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
-use quire_service::arguments::is_true;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::{Context, Server};
+use quire_request::arguments::is_true;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::time::Duration;
 
 pub const FSYNC: Command = Command::new(
@@ -46,11 +46,11 @@ async fn fsync(context: &Context<'_>) -> Result<Reply> {
     }
     let hold = Hold::take(context);
     let caught_up = async {
-        for group in context.server.groups() {
+        for group in context.server.groups().all() {
             group.sequencer.caught_up().await;
         }
     };
-    if let Either::Second(()) = race(caught_up, context.server.host.sleep(patience)).await {
+    if let Either::Second(()) = race(caught_up, context.server.host().sleep(patience)).await {
         return Err(CommandError::new(Code::LockTimeout, "Fsync lock timed out"));
     }
     make_durable(context)?;
@@ -77,7 +77,7 @@ pub(crate) struct Hold<'a> {
 
 impl<'a> Hold<'a> {
     pub(crate) fn take(context: &'a Context<'a>) -> Hold<'a> {
-        Hold { context, count: context.server.hold_writes(), kept: false }
+        Hold { context, count: context.server.groups().hold_writes(), kept: false }
     }
 
     fn keep(mut self) -> u32 {
@@ -96,13 +96,14 @@ impl Drop for Hold<'_> {
 
 /// Takes one hold back from every log. Gives how many are left; `None` when there was none.
 fn release(server: &Server) -> Option<u32> {
-    let left: Vec<_> = server.groups().map(|group| group.sequencer.release_writes()).collect();
+    let left: Vec<_> =
+        server.groups().all().map(|group| group.sequencer.release_writes()).collect();
     // The set's is the first.
     left.into_iter().next().flatten()
 }
 
 fn make_durable(context: &Context<'_>) -> Result<()> {
-    let durable = context.server.groups().try_for_each(|group| group.replica().checkpoint());
+    let durable = context.server.groups().all().try_for_each(|group| group.replica().checkpoint());
     durable.map_err(|fatal| {
         CommandError::new(Code::OperationFailed, format!("fsync failed: {}", fatal.reason))
     })

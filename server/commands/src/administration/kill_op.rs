@@ -1,14 +1,14 @@
 //! `killOp`: tells a running operation to stop.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::access::{is_own, may};
-use quire_service::arguments::integer;
-use quire_service::command::{
-    AccessTarget, Authorization, Command, DataUse, Handler, PrivilegeAction, Resource, own_things,
+use quire_request::arguments::integer;
+use quire_request::command::{
+    AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_things,
 };
-use quire_service::operations::Stop;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::operations::Stop;
+use quire_request::reply::Reply;
+use quire_security::access::{is_own, may};
 
 pub const COMMAND: Command = Command::new(
     "killOp",
@@ -33,9 +33,17 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         return Err(CommandError::location(26823, format!("invalid op : {id}")));
     };
     // An operation that is over cannot be told any more, and nobody is told about that.
-    if let Some(operation) = context.server.operations.find(id) {
-        let is_own = is_own(context, operation.client.login.digest());
-        if !is_own && !may(context, &AccessTarget::Cluster, &[PrivilegeAction::Killop])? {
+    if let Some(operation) = context.server.operations().find(id) {
+        let is_own =
+            is_own(context.server.security(), context.client, operation.client.login.digest());
+        if !is_own
+            && !may(
+                context.server.security(),
+                context.client,
+                &AccessTarget::Cluster,
+                &[PrivilegeAction::Killop],
+            )?
+        {
             return Err(CommandError::new(Code::Unauthorized, "Unauthorized"));
         }
         tracing::info!(target: "COMMAND", id = 20482, op = id, "going to kill op");

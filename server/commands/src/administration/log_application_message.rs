@@ -1,9 +1,9 @@
 //! `logApplicationMessage`: a remark of an application, for whoever reads the audit log.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "logApplicationMessage",
@@ -22,7 +22,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         return Err(arguments.wrong_target(target, "string"));
     };
     arguments.finish()?;
-    if context.server.audit_log.is_none() {
+    if context.server.security().audit_log().is_none() {
         tracing::info!(
             target: "COMMAND",
             id = 7_100_242,

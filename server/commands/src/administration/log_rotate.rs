@@ -1,10 +1,10 @@
 //! `logRotate`: the log files are renamed and new ones begin.
 
 use quire_bson::{RawValue, fields};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "logRotate",
@@ -17,7 +17,7 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    let audit_log = context.server.audit_log.as_ref();
+    let audit_log = context.server.security().audit_log();
     let (rotates_server, audit_log) = match context.target() {
         RawValue::String("server") => (true, None),
         RawValue::String("audit") if audit_log.is_some() => (false, audit_log),
@@ -31,7 +31,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     };
     let failed = |why| CommandError::new(Code::FileRenameFailed, why);
     if rotates_server {
-        context.server.host.rotate_log().map_err(failed)?;
+        context.server.host().rotate_log().map_err(failed)?;
     }
     if let Some(audit_log) = audit_log {
         audit_log.rotate().map_err(failed)?;

@@ -4,10 +4,10 @@
 
 use crate::catalog::free_space_target;
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const AUTO_COMPACT: Command = Command::new(
     "autoCompact",
@@ -54,7 +54,7 @@ fn drop_connections(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let hosts = arguments.array("hostAndPort")?;
     arguments.finish()?;
-    let set = context.server.replica_set.as_ref();
+    let set = context.server.replica_set();
     let detail = set.and_then(|set| set.detail());
     let members = detail.iter().flat_map(|detail| &detail.config.members);
     let members: Vec<String> = members.map(|member| member.host.to_string()).collect();

@@ -1,15 +1,14 @@
 //! `profile`: which operations of a database are recorded, and when one counts as slow.
 
 use quire_bson::{RawValue, fields};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::arguments::{integer, number};
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::arguments::{integer, number};
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::profiling::{ProfileFilter, ProfilingLevel};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
+use quire_telemetry::profiling::{ProfileFilter, ProfilingLevel};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -43,13 +42,13 @@ struct Change {
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let change = parse(context)?;
-    let profiling = &context.server.profiling;
+    let profiling = context.server.profiling();
     let before = profiling.settings(context.database());
     let (slow_millis, sample_rate) = (profiling.slow_millis(), profiling.sample_rate());
     let records = matches!(change.level, Some(ProfilingLevel::Slow | ProfilingLevel::All));
     // Records are replicated, so a member that is not primary keeps none, and only logs.
-    if records && context.server.takes_writes() {
-        quire_service::recording::ensure_collection(context.server, context.database()).await?;
+    if records && context.server.groups().takes_writes() {
+        quire_context::profiler::ensure_collection(context.server, context.database()).await?;
     }
     apply(context, change);
     Ok(Reply::with(|b| {
@@ -108,7 +107,7 @@ fn sample_rate(value: Option<RawValue<'_>>) -> Result<Option<f64>> {
 }
 
 fn apply(context: &Context<'_>, change: Change) {
-    let profiling = &context.server.profiling;
+    let profiling = context.server.profiling();
     if let Some(millis) = change.slow_millis {
         profiling.set_slow_millis(millis);
     }

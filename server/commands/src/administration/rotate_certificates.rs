@@ -1,12 +1,12 @@
 //! `rotateCertificates`: the server reads its certificates anew. Whoever is connected stays so.
 
 use parking_lot::Mutex;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::encryption::not_encrypted;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::encryption::not_encrypted;
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -26,7 +26,7 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let message = arguments.optional_str("message")?;
     arguments.finish()?;
-    let host = context.server.host.clone();
+    let host = context.server.host().clone();
     if host.tls().is_none() {
         return Err(not_encrypted());
     }
@@ -52,8 +52,8 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
 mod tests {
     use parking_lot::Mutex;
     use quire_bson::doc;
+    use quire_request::encryption::{TlsHost, TlsStatus};
     use quire_rig::Rig;
-    use quire_service::{TlsHost, TlsStatus};
 
     /// Certificates that can be read anew once.
     struct OnceRead(Mutex<Vec<String>>);

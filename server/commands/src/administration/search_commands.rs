@@ -4,11 +4,11 @@
 //! service.
 
 use quire_bson::FieldReader;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_query::pipeline::no_search_service;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 const fn search(
     name: &'static str,

@@ -1,13 +1,13 @@
 //! `setParameter`: changes server parameters while the server runs.
 
 use quire_bson::Bson;
+use quire_compat::parameters::{Levels, tls_mode};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::encryption::not_encrypted;
-use quire_service::generic::is_generic;
-use quire_service::parameters::{Levels, tls_mode};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::encryption::not_encrypted;
+use quire_request::generic::is_generic;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "setParameter",
@@ -50,7 +50,7 @@ fn accept<'a>(context: &Context<'a>) -> Result<Vec<(&'a str, Bson)>> {
                 ),
             ));
         }
-        accepted.push((name, context.server.parameters.accept(name, element.value())?));
+        accepted.push((name, context.server.parameters().accept(name, element.value())?));
     }
     if accepted.is_empty() {
         return Err(CommandError::new(
@@ -68,15 +68,15 @@ fn set(context: &Context<'_>, name: &str, value: Bson) -> Result<Option<Bson>> {
     let text = value.to_string();
     let levels = Levels::of(name, &value);
     if let Some(mode) = tls_mode(name, &value) {
-        let tls = server.host.tls().ok_or_else(not_encrypted)?;
+        let tls = server.host().tls().ok_or_else(not_encrypted)?;
         tls.set_mode(&mode).map_err(CommandError::bad_value)?;
     }
-    let (was, warning) = server.parameters.set(name, value);
+    let (was, warning) = server.parameters().set(name, value);
     if let Some(levels) = levels {
         for (path, level) in levels.iter() {
             match level {
-                Some(level) if path.is_empty() => server.host.set_log_verbosity(level),
-                _ => server.host.set_component_verbosity(path, level),
+                Some(level) if path.is_empty() => server.host().set_log_verbosity(level),
+                _ => server.host().set_component_verbosity(path, level),
             }
         }
     }

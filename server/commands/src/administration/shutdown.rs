@@ -1,11 +1,11 @@
 //! `shutdown`: the process goes down in order.
 
+use quire_compat::persona::Behaviour;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::host::ShutdownRequest;
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::host::ShutdownRequest;
+use quire_request::reply::Reply;
 use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
@@ -24,7 +24,7 @@ const PATIENCE_SECONDS_BEFORE: u64 = 10;
 fn run(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
     let force = args.optional_bool("force")?.unwrap_or(false);
-    let patience = match context.server.facts.persona.has(Behaviour::Quiesce) {
+    let patience = match context.server.facts().persona.has(Behaviour::Quiesce) {
         true => PATIENCE_SECONDS,
         false => PATIENCE_SECONDS_BEFORE,
     };
@@ -39,6 +39,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         client = context.client.remote_text(),
         "Shutting down on a client's command"
     );
-    context.server.host.shut_down(request);
+    context.server.host().shut_down(request);
     Ok(Reply::ok())
 }

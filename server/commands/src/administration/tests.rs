@@ -8,7 +8,7 @@ fn a_parameter_is_set_and_the_old_value_answered() {
     let rig = Rig::new();
     let reply = rig.ok("admin", doc! {"setParameter": 1, "ttlMonitorSleepSecs": 5});
     assert_eq!(reply, doc! {"was": 60, "ok": 1.0});
-    assert_eq!(rig.server.parameters.ttl_monitor_sleep(), Duration::from_secs(5));
+    assert_eq!(rig.server.parameters().ttl_monitor_sleep(), Duration::from_secs(5));
     let again = rig.ok("admin", doc! {"setParameter": 1, "ttlMonitorSleepSecs": 6.0});
     assert_eq!(again.get("was"), Some(&Bson::Int32(5)));
 }
@@ -44,7 +44,7 @@ fn parameters_that_cannot_be_set_are_refused_and_nothing_changes() {
         command.extend(settings);
         assert_eq!(rig.refused("admin", command), (code, message.to_owned()));
     }
-    assert!(!rig.server.parameters.quiet());
+    assert!(!rig.server.parameters().quiet());
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn writes_wait_while_they_are_held_and_go_on_afterwards() {
     let insert = request("test", doc! {"insert": "c", "documents": [{"_id": 1}]}, &[]);
     let other = rig.connect();
     let mut waiting = Box::pin(quire_dispatch::run(&other.server, &other.client, &insert));
-    let timer = quire_service::Host::sleep(rig.host.as_ref(), Duration::from_millis(30));
+    let timer = quire_request::host::Host::sleep(rig.host.as_ref(), Duration::from_millis(30));
     assert!(matches!(block_on(race(waiting.as_mut(), timer)), Either::Second(())));
     assert!(rig.stored("test", "c").is_empty());
     rig.ok("admin", doc! {"fsyncUnlock": 1});
@@ -99,7 +99,7 @@ fn a_waiting_operation_is_shown_and_can_be_killed() {
     let insert = request("test", insert, &[]);
     let other = rig.connect();
     let mut waiting = Box::pin(quire_dispatch::run(&other.server, &other.client, &insert));
-    let timer = quire_service::Host::sleep(rig.host.as_ref(), Duration::from_millis(5));
+    let timer = quire_request::host::Host::sleep(rig.host.as_ref(), Duration::from_millis(5));
     block_on(race(waiting.as_mut(), timer));
     let shown = rig.ok("admin", doc! {"currentOp": 1, "ns": "test.c", "$all": true});
     let operations = shown.get_array("inprog").unwrap();

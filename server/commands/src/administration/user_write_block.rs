@@ -1,10 +1,9 @@
 //! `setUserWriteBlockMode`: the databases of clients can only be read.
 
+use quire_context::{Command, Context, Handler, write_block};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::write_block;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "setUserWriteBlockMode",
@@ -16,7 +15,7 @@ pub const COMMAND: Command = Command::new(
 .in_admin();
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    if context.server.replica_set.is_none() {
+    if context.server.replica_set().is_none() {
         return Err(CommandError::new(
             Code::IllegalOperation,
             "setUserWriteBlockMode cannot be run on standalones",
@@ -76,7 +75,7 @@ mod tests {
         const A_WHILE: Duration = Duration::from_millis(20);
         let rig = Rig::primary();
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
-        let group = &rig.server.group;
+        let group = rig.server.groups().replicated();
         let id = group.documents.catalog().find_by_name("db", "c").unwrap().id;
         let hold = block_on(group.sequencer.hold_collection(id));
         let one = doc! {"q": {"_id": 1}, "u": {"$set": {"n": 1}}};
@@ -84,7 +83,7 @@ mod tests {
             let writing =
                 scope.spawn(|| rig.connect().ok("db", doc! {"update": "c", "updates": [one]}));
             // Who looks for a document was let through.
-            let running = || rig.server.operations.list();
+            let running = || rig.server.operations().list();
             while !running().iter().any(|write| write.figures.plan.lock().is_some()) {
                 assert!(!writing.is_finished());
                 std::thread::sleep(Duration::from_millis(1));

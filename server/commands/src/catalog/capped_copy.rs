@@ -6,14 +6,14 @@
 use super::create::{append_whole, capped_size};
 use crate::crud::PipelineDocuments;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
+use quire_context::Context;
+use quire_context::views::{self, Resolved};
 use quire_documents::{Collection, Layout, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::WriteContext;
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
-use quire_service::arguments::integer;
-use quire_service::command::PrivilegeAction;
-use quire_service::server::Context;
-use quire_service::views::{self, Resolved};
+use quire_request::arguments::integer;
+use quire_request::command::PrivilegeAction;
 
 /// Options that a capped collection does not take over.
 const DROPPED: [&str; 5] = ["capped", "size", "max", "clusteredIndex", "expireAfterSeconds"];
@@ -54,7 +54,8 @@ pub(super) async fn copy(
     let writer = WriteContext { bypass_validation: true, ..writer };
     let sequencer = writer.sequencer;
     let shape = |there: Option<&Collection>| check(there).map(|()| shape(from, size));
-    let replacement = Replacement::begin(sequencer, server, &server.temporaries, to, shape).await?;
+    let replacement =
+        Replacement::begin(sequencer, server, server.temporaries(), to, shape).await?;
     Watch::wrote(context.operation.as_ref());
     let copied = fill(context, (from, &source), size, writer, &replacement).await;
     let done = match copied {

@@ -2,13 +2,14 @@
 
 use super::{capped_copy, target};
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_creatable;
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::{Context, namespace};
+use quire_request::namespaces::namespace;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "cloneCollectionAsCapped",

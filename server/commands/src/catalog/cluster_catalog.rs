@@ -2,10 +2,10 @@
 
 use super::list_collections::entries;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawValue};
+use quire_context::Context;
 use quire_errors::{CommandError, Result};
-use quire_service::access::may;
-use quire_service::command::{AccessTarget, PrivilegeAction};
-use quire_service::server::Context;
+use quire_request::command::{AccessTarget, PrivilegeAction};
+use quire_security::access::may;
 
 /// Returns the stage's documents, for the databases in which the user may run `listCollections`.
 pub fn stage(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>> {
@@ -24,7 +24,12 @@ pub fn stage(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>
     };
     let mut documents = Vec::new();
     for database in databases {
-        if !may(context, &AccessTarget::database(database), &[PrivilegeAction::ListCollections])? {
+        if !may(
+            context.server.security(),
+            context.client,
+            &AccessTarget::database(database),
+            &[PrivilegeAction::ListCollections],
+        )? {
             continue;
         }
         for entry in entries(context, &catalog, database, false) {

@@ -8,16 +8,16 @@ use collection::CollectionChange;
 use index::IndexChange;
 use quire_bson::fields::is_absent;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_compat::stable_api::{Api, not_stable};
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
+use quire_oplog::oplog_view::Modification;
 use quire_query::Vocabulary;
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::computed::oplog::Modification;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::{Api, not_stable};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -3,13 +3,13 @@
 use super::sizes::{self, Sizes};
 use super::{collection_usage, target};
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
+use quire_context::views::DescribedNamespace;
+use quire_context::{Command, Context, Handler, Server};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::computed::oplog;
-use quire_service::reply::Reply;
-use quire_service::server::{Context, Server};
-use quire_service::views::DescribedNamespace;
+use quire_oplog::oplog_view;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "collStats",
@@ -52,16 +52,17 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 
 /// The figures of the oplog as this command gives them, where there is one.
 pub fn append_oplog_stats(b: &mut DocBuilder, server: &Server) {
-    if let Some(figures) = oplog::figures(server) {
-        b.append_str("ns", &format!("{}.{}", oplog::DATABASE, oplog::NAME));
+    if let Some(figures) = oplog_view::figures(server.groups()) {
+        b.append_str("ns", &format!("{}.{}", oplog_view::DATABASE, oplog_view::NAME));
         sizes::append_oplog(b, &figures, 1);
     }
 }
 
 /// The figures of the oplog, if it is what is asked for and there is one.
-fn oplog_of(context: &Context<'_>, namespace: &Namespace) -> Option<oplog::OplogStats> {
-    let named = (namespace.database(), namespace.collection()) == (oplog::DATABASE, oplog::NAME);
-    named.then(|| oplog::figures(context.server)).flatten()
+fn oplog_of(context: &Context<'_>, namespace: &Namespace) -> Option<oplog_view::OplogStats> {
+    let named =
+        (namespace.database(), namespace.collection()) == (oplog_view::DATABASE, oplog_view::NAME);
+    named.then(|| oplog_view::figures(context.server.groups())).flatten()
 }
 
 /// The one document of `$collStats` about the collection that the pipeline is over.
@@ -98,9 +99,9 @@ pub fn stage(
     let collection = asked.collection.as_deref();
     let namespace = asked.namespace.to_string();
     b.append_str("ns", &namespace);
-    b.append_str("host", &server.facts.address());
+    b.append_str("host", &server.facts().address());
     b.append("localTime", RawValue::DateTime(server.now_millis()));
-    let usage = server.counters.top.of(&namespace);
+    let usage = server.counters().top.of(&namespace);
     if let Some(latencies) = latencies {
         let histograms = collection_usage::wants_histograms(latencies)?;
         b.append_with("latencyStats", |b| {

@@ -2,8 +2,8 @@
 
 use quire_bson::{DocBuilder, FieldReader, RawDoc};
 use quire_errors::Result;
-use quire_service::counters::LATENCY_BOUNDS_MICROS;
-use quire_service::top::{CollectionUsage, SpreadUsage};
+use quire_telemetry::counters::LATENCY_BOUNDS_MICROS;
+use quire_telemetry::top::{CollectionUsage, SpreadUsage};
 
 /// Whether `latencyStats` asks for histograms. It may say other things: the exporter for Prometheus does,
 /// and MongoDB looks at none of them.

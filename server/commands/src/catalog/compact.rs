@@ -3,14 +3,14 @@
 //! The store does that all the time in the background; this does it at once, on a thread of its own.
 
 use super::{sizes, target};
+use crate::own_thread::on_a_thread;
 use quire_bson::FieldReader;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
-use quire_service::arguments::number;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::own_thread::on_a_thread;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::number;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "compact",

@@ -3,12 +3,11 @@
 //! Its writers wait meanwhile; readers see the old one until the new one is whole.
 
 use super::{capped_copy, target};
+use quire_context::{Command, Context, Handler, computed};
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::computed;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "convertToCapped",

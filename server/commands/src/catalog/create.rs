@@ -8,20 +8,19 @@ mod options;
 use super::{listed, view_definition};
 use options::CreateOptions;
 use quire_bson::{RawDoc, RawValue, shell_text};
+use quire_compat::stable_api::{Api, check_pipeline};
+use quire_context::namespaces::target_of;
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Layout, Namespace, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::Sequencer;
 use quire_execution::{
-    BUCKETS, Creation, NewCollection, create_collection_within, create_with_uuid,
+    BUCKETS, Creation, NewCollection, Sequencer, create_collection_within, create_with_uuid,
 };
 use quire_query::Vocabulary;
-use quire_service::access::target_of;
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::{Api, check_pipeline};
+use quire_request::reply::Reply;
 
 pub use options::{
     LEVELS, actions, append_images, append_whole, capped_size, check_encryption_is_enforced,
@@ -121,7 +120,7 @@ pub async fn create_as(context: &Context<'_>, uuid: [u8; 16]) -> Result<()> {
 fn wanted(context: &Context<'_>) -> Result<NewCollection> {
     let namespace = context.namespace()?;
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
-    let in_a_set = context.server.replica_set.as_ref().is_some_and(|set| !set.is_lone());
+    let in_a_set = context.server.replica_set().is_some_and(|set| !set.is_lone());
     let options = CreateOptions::read(&namespace, context.arguments()?, &constants, in_a_set)?;
     if let Some(view) = &options.view {
         view_definition::check(context.server, &namespace, view, &options.order, &constants)?;
@@ -129,7 +128,7 @@ fn wanted(context: &Context<'_>) -> Result<NewCollection> {
     // By the name of its buckets a time series is meant.
     let series = namespace.collection().strip_prefix(BUCKETS).filter(|_| options.is_series);
     let namespace = match series {
-        Some(series) => quire_service::server::namespace(namespace.database(), series)?,
+        Some(series) => quire_request::namespaces::namespace(namespace.database(), series)?,
         None => namespace,
     };
     Ok(NewCollection { namespace, layout: options.layout(), options: options.shown })

@@ -7,19 +7,19 @@ mod on_buckets;
 use super::{index_spec, listed, target};
 use index_spec::Conflict;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, fields};
+use quire_compat::stable_api::{Api, not_stable};
+use quire_context::computed::buckets;
+use quire_context::{Command, Context, Handler};
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, IndexId, IndexSpec, IndexState, Namespace,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{self, Build};
 use quire_execution::{CommitDeadline, plan_collection};
+use quire_groups::commit_quorums::CommitQuorum;
 use quire_query::Vocabulary;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::commit_quorums::CommitQuorum;
-use quire_service::computed::buckets;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::{Api, not_stable};
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -98,30 +98,30 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
     let server = context.server;
     let names = specs.iter().map(|spec| spec.name.clone()).collect();
-    let quorum = server.commit_quorums.begin(&namespace, names, quorum);
+    let quorum = server.commit_quorums().begin(&namespace, names, quorum);
     loop {
         // The generation is read first: a builder that stops in between ends the wait at once.
-        let generation = server.index_builds.changed().generation();
+        let generation = server.index_builds().changed().generation();
         match plan(context, &namespace, &specs).await? {
             Plan::Nothing { count, created } => return Ok(nothing_to_do(count, created)),
             Plan::Made { before, after, created } => {
-                quorum.wait(context.server.replica_set.as_deref()).await?;
+                quorum.wait(context.server.replica_set().map(Arc::as_ref)).await?;
                 return Ok(built(before, after, created));
             }
             Plan::Wait { collection, indexes } => {
                 let watch = context.operation.as_ref();
-                match server.index_builds.claim(collection, indexes, watch) {
+                match server.index_builds().claim(collection, indexes, watch) {
                     Some(build) => {
-                        index_build::adopt(sequencer, &server.index_builds, build)
+                        index_build::adopt(sequencer, server.index_builds(), build)
                             .await
                             .map_err(redacted)?;
                     }
-                    None => server.index_builds.changed().changed_since(generation).await,
+                    None => server.index_builds().changed().changed_since(generation).await,
                 }
             }
             Plan::Build { before, after, build } => {
                 index_build::build(sequencer, build).await.map_err(redacted)?;
-                quorum.wait(context.server.replica_set.as_deref()).await?;
+                quorum.wait(context.server.replica_set().map(Arc::as_ref)).await?;
                 return Ok(built(before, after, false));
             }
         }
@@ -137,11 +137,11 @@ fn read(
     let mut arguments = context.arguments()?;
     let given = arguments.array("indexes")?;
     // No other member has an index of what this one has for itself.
-    let is_own = context.server.keeps_for_itself(namespace.database());
+    let is_own = context.server.groups().keeps_for_itself(namespace.database());
     let quorum = arguments.take("commitQuorum").filter(|_| !is_own);
     let drop_unknown = arguments.flag("ignoreUnknownIndexOptions")?;
     arguments.finish()?;
-    let quorum = CommitQuorum::read(context.server.replica_set.as_deref(), quorum)?;
+    let quorum = CommitQuorum::read(context.server.replica_set().map(Arc::as_ref), quorum)?;
     if given.is_empty() {
         return Err(CommandError::bad_value("Must specify at least one index to create"));
     }
@@ -297,7 +297,7 @@ fn plan_for<'a>(
     let ids = effects.iter().map(|(id, _)| *id).collect();
     // Claimed before the index is there, so that nobody else begins to build it.
     let watch = context.operation.as_ref();
-    let Some(build) = context.server.index_builds.claim(collection.id, ids, watch) else {
+    let Some(build) = context.server.index_builds().claim(collection.id, ids, watch) else {
         return Err(CommandError::internal("an index that is not there yet is being built"));
     };
     let effects = effects.into_iter().map(|(_, effect)| effect).collect();

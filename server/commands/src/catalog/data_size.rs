@@ -2,15 +2,14 @@
 
 use super::target;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, compare_docs};
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, CollectionCounts, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "dataSize",

@@ -2,11 +2,11 @@
 
 use super::sizes::{self, Sizes};
 use quire_bson::fields;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::arguments::number;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::number;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "dbStats",
@@ -92,7 +92,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
             reply.append_f64("totalFreeStorageSize", scaled(free));
         }
         reply.append_i64("scaleFactor", i64::try_from(scale).unwrap_or(i64::MAX));
-        if let Some(disk) = context.server.host.disk() {
+        if let Some(disk) = context.server.host().disk() {
             reply.append_f64("fsUsedSize", scaled(disk.total.saturating_sub(disk.free)));
             reply.append_f64("fsTotalSize", scaled(disk.total));
         }

@@ -1,14 +1,15 @@
 //! `drop`: a collection or view that goes, with its indexes.
 
+use quire_compat::persona::Behaviour;
+use quire_compat::stable_api::Api;
+use quire_context::computed::views;
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Catalog, Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::computed::{oplog, views};
-use quire_service::persona::Behaviour;
-use quire_service::profiling::ProfilingLevel;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_oplog::oplog_view;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
+use quire_telemetry::profiling::ProfilingLevel;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -47,12 +48,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         })
         .await?;
     let Some(dropped) = dropped else {
-        return match context.server.facts.persona.has(Behaviour::DropOfMissing) {
+        return match context.server.facts().persona.has(Behaviour::DropOfMissing) {
             true => Ok(Reply::ok()),
             false => Err(CommandError::new(Code::NamespaceNotFound, "ns not found")),
         };
     };
-    context.server.counters.top.forget(&namespace.to_string());
+    context.server.counters().top.forget(&namespace.to_string());
     Ok(Reply::with(|reply| {
         if let Some(indexes) = dropped.indexes {
             reply.append_i32("nIndexesWas", i32::try_from(indexes).unwrap_or(i32::MAX));
@@ -73,14 +74,14 @@ fn going<'c>(catalog: &'c Catalog, namespace: &Namespace) -> Vec<&'c Arc<Collect
 /// The server's own collections stay, but for those a client may clean up.
 fn check_droppable(context: &Context<'_>, namespace: &Namespace) -> Result<()> {
     let name = namespace.collection();
-    let is_oplog = (namespace.database(), name) == (oplog::DATABASE, oplog::NAME);
-    if is_oplog && context.server.replica_set.is_some() {
+    let is_oplog = (namespace.database(), name) == (oplog_view::DATABASE, oplog_view::NAME);
+    if is_oplog && context.server.replica_set().is_some() {
         return Err(CommandError::new(
             Code::IllegalOperation,
             "can't drop live oplog while replicating",
         ));
     }
-    let profiled = context.server.profiling.settings(namespace.database()).level;
+    let profiled = context.server.profiling().settings(namespace.database()).level;
     if name == "system.profile" && profiled != ProfilingLevel::Off {
         return Err(CommandError::new(
             Code::IllegalOperation,

@@ -1,13 +1,13 @@
 //! `dropDatabase`: all collections and views of a database go together.
 
+use quire_compat::persona::Behaviour;
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
 use quire_documents::Effect;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::number;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::arguments::number;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "dropDatabase",
@@ -43,9 +43,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             Ok((drops, existed))
         })
         .await?;
-    context.server.counters.top.forget_database(database);
+    context.server.counters().top.forget_database(database);
     Ok(Reply::with(|reply| {
-        if existed && context.server.facts.persona.has(Behaviour::DropNamesDatabase) {
+        if existed && context.server.facts().persona.has(Behaviour::DropNamesDatabase) {
             reply.append_str("dropped", database);
         }
     }))

@@ -2,12 +2,12 @@
 
 use super::{index_spec, listed, target};
 use quire_bson::{RawDoc, RawValue, fields, shell_text};
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Effect, Index};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -2,8 +2,8 @@
 //! nothing here and are kept as they were given, where such an engine would take them.
 
 use quire_bson::{RawDoc, RawValue};
+use quire_compat::facts::STORAGE_ENGINES;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::facts::STORAGE_ENGINES;
 
 /// Refuses settings that no storage engine has, by their engines.
 pub fn check(settings: RawDoc<'_>) -> Result<()> {

@@ -1,20 +1,18 @@
 //! `listCollections`: the collections and views of a database.
 
 use super::listed;
+use crate::first_batch;
 use quire_bson::{DocBuf, RawValue};
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler, computed};
 use quire_documents::Catalog;
 use quire_errors::Result;
 use quire_query::filter::Filter;
-use quire_service::access::limits_of;
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::computed;
-use quire_service::first_batch;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::reply::Reply;
+use quire_security::access::limits_of;
 
 pub const COMMAND: Command = Command::new(
     "listCollections",
@@ -50,7 +48,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     };
     let catalog = context.group().documents.catalog();
     let mut documents: Vec<DocBuf> = Vec::new();
-    let limits = limits_of(context)?.filter(|_| only_authorized);
+    let limits = limits_of(context.server.security(), context.client)?.filter(|_| only_authorized);
     let is_reached = |shown: &DocBuf| {
         let name = shown.as_raw().get("name").and_then(RawValue::as_str).unwrap_or_default();
         let target = AccessTarget::collection(context.database(), name);
@@ -74,7 +72,7 @@ pub(super) fn entries(
     database: &str,
     name_only: bool,
 ) -> Vec<DocBuf> {
-    let persona = context.server.facts.persona;
+    let persona = context.server.facts().persona;
     let mut entries = Vec::new();
     for collection in catalog.collections_of(database) {
         entries.push(listed::collection(persona, collection, name_only));

@@ -2,16 +2,15 @@
 
 use super::sizes::Sizes;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler, Server};
 use quire_errors::Result;
 use quire_query::filter::Filter;
-use quire_service::access::{limits_of, may};
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::{Context, Server};
-use quire_service::stable_api::Api;
+use quire_request::reply::Reply;
+use quire_security::access::{limits_of, may};
 use std::collections::BTreeSet;
 
 pub const COMMAND: Command = Command::new(
@@ -47,8 +46,14 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         }
         None => Filter::everything(),
     };
-    let sees_all = may(context, &AccessTarget::Cluster, &[PrivilegeAction::ListDatabases])?;
-    let limits = limits_of(context)?.filter(|_| only_authorized.unwrap_or(!sees_all));
+    let sees_all = may(
+        context.server.security(),
+        context.client,
+        &AccessTarget::Cluster,
+        &[PrivilegeAction::ListDatabases],
+    )?;
+    let limits = limits_of(context.server.security(), context.client)?
+        .filter(|_| only_authorized.unwrap_or(!sees_all));
     let is_reached =
         |name: &&str| limits.as_ref().is_none_or(|limits| limits.privileges.reach_into(name));
     let catalog = context.group().documents.catalog();
@@ -89,7 +94,7 @@ fn describe(name: &str, size: Option<i64>, empty: bool) -> DocBuf {
 
 /// About how many bytes a database takes where it is stored.
 fn size_on_disk(server: &Server, database: &str) -> Result<i64> {
-    let view = server.group_of(database).documents.live();
+    let view = server.groups().of(database).documents.live();
     let mut bytes = 0u64;
     for collection in view.catalog().collections_of(database) {
         let sizes = Sizes::of(server, &view, collection)?;

@@ -1,15 +1,14 @@
 //! `listIndexes`: the indexes of a collection, those that are being built included.
 
 use super::{listed, target};
+use crate::first_batch;
 use quire_bson::DocBuilder;
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler, computed};
 use quire_documents::Index;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::computed;
-use quire_service::first_batch;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -41,7 +40,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         return first_batch::answer(context, namespace.to_string(), Vec::new(), batch_size);
     }
     let catalog = context.group().documents.catalog();
-    let persona = context.server.facts.persona;
+    let persona = context.server.facts().persona;
     let collection =
         target::existing(&catalog, &namespace, || format!("ns does not exist: {namespace}"))?;
     let describe = |index: &Arc<Index>| {

@@ -3,9 +3,9 @@
 //! Owns the documents of `listCollections` and `listIndexes`, and how a UUID is written.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_compat::persona::{Behaviour, Persona};
 use quire_documents::{Collection, Index, Layout, TimeSeries};
 use quire_execution::BUCKETS;
-use quire_service::persona::{Behaviour, Persona};
 
 /// One element of `listCollections`.
 pub fn collection(persona: Persona, collection: &Collection, name_only: bool) -> DocBuf {

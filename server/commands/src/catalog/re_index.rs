@@ -5,13 +5,13 @@
 
 use super::create_indexes::create_effects;
 use super::{listed, target};
+use quire_context::maintenance::BackgroundWork;
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Effect, IndexId, IndexState};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{self, Build};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::maintenance::BackgroundWork;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "reIndex",
@@ -26,7 +26,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
     context.arguments()?.finish()?;
     let server = context.server;
-    if server.replica_set.as_ref().is_some_and(|set| !set.is_lone()) {
+    if server.replica_set().is_some_and(|set| !set.is_lone()) {
         return Err(CommandError::new(
             Code::IllegalOperation,
             "reIndex is only allowed on a standalone mongod instance.",
@@ -52,7 +52,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         reply.append_i32("nIndexes", count(rebuilt.shown_indexes().len()));
         reply.append_array("indexes", |indexes| {
             for index in rebuilt.shown_indexes() {
-                let shown = listed::index(server.facts.persona, rebuilt, index);
+                let shown = listed::index(server.facts().persona, rebuilt, index);
                 indexes.push_doc(shown.as_raw());
             }
         });
@@ -86,7 +86,7 @@ async fn replace<'a>(
             }
             let created = create_effects(catalog, collection.id, &specs)?;
             let ids: Vec<IndexId> = created.iter().map(|(id, _)| *id).collect();
-            let build = context.server.index_builds.claim(collection.id, ids, watch);
+            let build = context.server.index_builds().claim(collection.id, ids, watch);
             let drop = |id| Effect::DropIndex { collection: collection.id, index: id };
             let mut effects: Vec<Effect> = old().map(|index| drop(index.id)).collect();
             effects.extend(created.into_iter().map(|(_, effect)| effect));

@@ -4,16 +4,15 @@
 
 use super::target;
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Catalog, Collection, CollectionId, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Sequencer, check_case, check_creatable};
-use quire_service::arguments::is_true;
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::arguments::is_true;
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -109,7 +108,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.finish()?;
     let (from, to) = (parse("source", from)?, parse("target", to)?);
     check_names(&from, &to)?;
-    let is_own = |name: &Namespace| context.server.keeps_for_itself(name.database());
+    let is_own = |name: &Namespace| context.server.groups().keeps_for_itself(name.database());
     if is_own(&from) != is_own(&to) {
         return Err(CommandError::new(
             Code::IllegalOperation,

@@ -1,10 +1,11 @@
 //! `setIndexCommitQuorum`: changes which members have an index before its builder is told.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::commit_quorums::CommitQuorum;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_groups::commit_quorums::CommitQuorum;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
+use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "setIndexCommitQuorum",
@@ -30,12 +31,12 @@ fn set(context: &Context<'_>) -> Result<Reply> {
             ),
         )
     };
-    if context.server.replica_set.is_none() {
+    if context.server.replica_set().is_none() {
         return Err(not_found());
     }
-    let set = context.server.replica_set.as_deref();
+    let set = context.server.replica_set().map(Arc::as_ref);
     let quorum = CommitQuorum::read(set, Some(quorum))?.ok_or_else(not_found)?;
-    match context.server.commit_quorums.set(&namespace, &names, &quorum) {
+    match context.server.commit_quorums().set(&namespace, &names, &quorum) {
         true => Ok(Reply::ok()),
         false => Err(not_found()),
     }
@@ -80,7 +81,7 @@ mod tests {
         assert_eq!(rig.refused("db", set("a")).0, 27);
         assert_eq!(Rig::new().refused("db", set("a")).0, 27);
         let namespace = quire_documents::Namespace::new("db", "c").unwrap();
-        let quorums = &rig.server.commit_quorums;
+        let quorums = rig.server.commit_quorums();
         let build = quorums.begin(&namespace, vec!["b".to_owned(), "a".to_owned()], None);
         rig.ok("db", set("a"));
         drop(build);

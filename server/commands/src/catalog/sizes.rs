@@ -4,11 +4,11 @@
 //! documents are exact; what is stored is the engine's estimate of the compressed bytes.
 
 use quire_bson::{DocBuilder, FieldReader};
+use quire_context::Server;
 use quire_documents::{Collection, IndexState, ReadView};
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
-use quire_service::computed::oplog;
-use quire_service::server::Server;
+use quire_oplog::oplog_view;
 
 /// The size of one collection, in bytes.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub struct Sizes {
 impl Sizes {
     pub fn of(server: &Server, view: &ReadView, collection: &Collection) -> Result<Sizes> {
         let counts = view.counts(collection.id).map_err(local_failure)?;
-        let documents = &server.group_of(collection.namespace.database()).documents;
+        let documents = &server.groups().of(collection.namespace.database()).documents;
         let mut stored = documents.stored_bytes(collection, counts);
         let shown = collection.shown_indexes();
         // What clients are not shown stands in front, and counts as a part of the rows.
@@ -74,7 +74,7 @@ pub fn append_count(b: &mut DocBuilder, name: &str, count: u64) {
 }
 
 /// Appends the same fields of the oplog. Its documents are counted as the entries that hold them.
-pub fn append_oplog(b: &mut DocBuilder, figures: &oplog::OplogStats, scale: u64) {
+pub fn append_oplog(b: &mut DocBuilder, figures: &oplog_view::OplogStats, scale: u64) {
     let scaled = |bytes: u64| bytes / scale.max(1);
     append_count(b, "size", scaled(figures.bytes));
     append_count(b, "count", figures.entries);

@@ -4,10 +4,10 @@
 //! encrypted, or what else is wrong.
 
 use super::target;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMPACT: Command = Command::new(
     "compactStructuredEncryptionData",

@@ -6,7 +6,7 @@
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{IndexSpec, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::integer;
+use quire_request::arguments::integer;
 
 /// What `granularity` may be. With it go the seconds to which the time is rounded where a bucket begins, and
 /// those that it spans.

@@ -7,16 +7,16 @@ mod options;
 
 use super::sizes::append_count;
 use super::{listed, target};
+use crate::own_thread::on_a_thread;
 use options::{Repair, SetMembership};
 use quire_bson::{RawDoc, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Index, ReadView, ValidationReport};
 use quire_errors::{Code, Result};
 use quire_execution::{DocumentRules, local_failure, rules_of};
 use quire_query::Constants;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::own_thread::on_a_thread;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -2,16 +2,15 @@
 
 use super::create_indexes::check_stable_index;
 use quire_bson::{FieldReader, RawDoc, RawValue};
+use quire_compat::stable_api::check_pipeline;
+use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::Vocabulary;
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::check_pipeline;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "validateDBMetadata",
@@ -41,7 +40,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     if let Some(name) = collection {
         check_name(name)?;
     }
-    let vocabulary = context.server.facts.persona.vocabulary();
+    let vocabulary = context.server.facts().persona.vocabulary();
     let catalog = context.group().documents.catalog();
     let is_asked = |found: &&std::sync::Arc<Collection>| {
         let namespace = &found.namespace;

@@ -4,12 +4,12 @@
 //! those that stages read, ends at a collection, without a circle and within the bound on depth.
 
 use quire_bson::{DocBuf, RawDoc, RawValue};
+use quire_context::Server;
 use quire_documents::{Catalog, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::pipeline::{Pipeline, foreign_collections};
 use quire_query::{Constants, ValueOrder};
-use quire_service::command::{AccessRequest, Demands, PrivilegeAction};
-use quire_service::server::Server;
+use quire_request::command::{AccessRequest, Demands, PrivilegeAction};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ pub fn check(
         ));
     }
     check_pipeline(server, namespace, view.pipeline.as_raw(), constants)?;
-    let catalog = server.group_of(namespace.database()).documents.catalog();
+    let catalog = server.groups().of(namespace.database()).documents.catalog();
     check_base(&catalog, namespace, view, order)
 }
 
@@ -93,7 +93,7 @@ pub fn check_base(
     view: &ViewDefinition,
     order: &ValueOrder,
 ) -> Result<()> {
-    let base = quire_service::server::namespace(namespace.database(), &view.view_on)?;
+    let base = quire_request::namespaces::namespace(namespace.database(), &view.view_on)?;
     if let Some(below) = catalog.find(&base).filter(|below| below.is_view())
         && below.order() != *order
     {
@@ -137,7 +137,7 @@ impl Below<'_> {
                 ));
             }
             let view_on = view.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();
-            self.check(quire_service::server::namespace(next.database(), view_on)?)?;
+            self.check(quire_request::namespaces::namespace(next.database(), view_on)?)?;
             let stages = view.option("pipeline").and_then(RawValue::as_array);
             self.check_stages(stages.unwrap_or(RawDoc::EMPTY))?;
             self.known.insert(next);
@@ -150,7 +150,7 @@ impl Below<'_> {
         let database = self.chain.first().map(|view| view.database().to_owned());
         for name in foreign_collections(stages) {
             let database = database.as_deref().unwrap_or_default();
-            self.check(quire_service::server::namespace(database, name)?)?;
+            self.check(quire_request::namespaces::namespace(database, name)?)?;
         }
         Ok(())
     }

@@ -13,22 +13,20 @@ mod tests;
 use super::batch::{CursorOptions, ReplyBatch, open_cursor, reply};
 use super::reading::{PreparedQuery, hint, prepare_resolved};
 use super::{collation, explain};
+use crate::crud::query_settings::kept::heed;
 use quire_bson::{FieldReader, RawDoc, RawValue};
+use quire_compat::stable_api::{Api, check_pipeline};
+use quire_context::{Command, Context, Handler, views};
 use quire_errors::{Code, CommandError, Result};
+use quire_oplog::change_streams::are_watched;
 use quire_query::pipeline::{Pipeline, fills_sink};
 use quire_query::{Constants, ValueOrder, Vocabulary};
-use quire_service::arguments::read_arguments;
-use quire_service::change_streams::are_watched;
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, ReadLevels,
+use quire_request::arguments::read_arguments;
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, ReadConcernLevel, ReadLevels,
     Resource,
 };
-use quire_service::concerns::ReadConcernLevel;
-use quire_service::query_settings::kept::heed;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::{Api, check_pipeline};
-use quire_service::views;
+use quire_request::reply::Reply;
 pub(crate) use sinks::PipelineDocuments;
 use sinks::{Sink, SinkContext};
 pub use sources::{check_in_view, prepare as prepare_source, prepare_on as prepare_source_on};
@@ -84,7 +82,7 @@ fn check_read_level(body: RawDoc<'_>, level: ReadConcernLevel) -> Result<()> {
 
 fn is_set(flag: RawValue<'_>) -> bool {
     flag.as_bool()
-        .unwrap_or_else(|| quire_service::arguments::number(flag).is_some_and(|n| n != 0.0))
+        .unwrap_or_else(|| quire_request::arguments::number(flag).is_some_and(|n| n != 0.0))
 }
 
 /// The name that a pipeline over a database goes by.
@@ -194,8 +192,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         }
         return explain::aggregate_by_option(context, &request).await;
     }
-    if context.operation.is_write && !context.server.takes_writes() {
-        if context.server.keeps_for_itself(context.database()) {
+    if context.operation.is_write && !context.server.groups().takes_writes() {
+        if context.server.groups().keeps_for_itself(context.database()) {
             let message = "what is in 'local' cannot be kept by a member that takes no writes: the primary has another";
             return Err(CommandError::new(Code::CommandNotSupported, message));
         }
@@ -254,7 +252,7 @@ pub fn prepare(
         let namespace = format!("{}.{DATABASE_TARGET}", context.database());
         return Ok(Planned { namespace, prepared, sink, constants });
     };
-    let namespace = quire_service::server::namespace(context.database(), name)?;
+    let namespace = quire_request::namespaces::namespace(context.database(), name)?;
     let shown = namespace.to_string();
     let of_sessions = list_sessions::open(context, &namespace, request.pipeline)?;
     if sources::starts_with_source(request.pipeline) {

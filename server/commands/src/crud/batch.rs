@@ -5,18 +5,18 @@
 use super::foreign::Foreign;
 use super::parking::put_aside;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, Open, RawDoc, RawValue};
+use quire_context::Context;
+use quire_cursors::{Cursor, CursorUse};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::yield_now;
 use quire_execution::{Query, QueryTurn, TimeSlice, Watch};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::PipelineRow;
 use quire_query::pipeline::{Flow, Stopped};
-use quire_service::access::owner;
-use quire_service::checkouts::TransactionStatement;
-use quire_service::cursors::{Cursor, CursorUse};
-use quire_service::reply::Reply;
-use quire_service::reply_memory::ReplyMemory;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
+use quire_request::reply_memory::ReplyMemory;
+use quire_security::access::owner;
+use quire_transactions::checkouts::TransactionStatement;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -132,7 +132,7 @@ pub async fn fill(
     }
     // Only of what does not end is it asked how long it takes.
     let began = query.tells_changes().then(Instant::now);
-    let budget = &context.server.workspace.memory;
+    let budget = &context.server.workspace().memory;
     if let Some(doc) = held_back.take()
         && !batch.take(doc.as_raw(), wanted, budget)?
     {
@@ -168,7 +168,7 @@ fn turn(
     let view = context.view()?;
     query.resume(&view)?;
     let missing = wanted.saturating_sub(batch.count());
-    let budget = &context.server.workspace.memory;
+    let budget = &context.server.workspace().memory;
     let mut take = |row: PipelineRow<'_>| {
         if !batch.take(row.doc, missing, budget)? {
             *held_back = Some(DocBuf::from(row.doc));
@@ -210,7 +210,7 @@ pub async fn open_cursor(
     let mut held_back = None;
     let batch = fill(context, "firstBatch", &mut query, &mut held_back, Some(wanted)).await?;
     if batch.is_cut && options.single_batch {
-        return Err(ReplyMemory::refusal(&context.server.workspace.memory).into());
+        return Err(ReplyMemory::refusal(&context.server.workspace().memory).into());
     }
     let left = options.limit.map(|limit| limit.saturating_sub(batch.count()));
     // A tailable cursor stays, also when its limit lets nothing more through.
@@ -220,13 +220,13 @@ pub async fn open_cursor(
     let mut id = 0;
     if !ended {
         put_aside(context, &mut query).await?;
-        let memory = MemoryCharge::new(&context.server.workspace.memory, MemoryUser::Cursors);
+        let memory = MemoryCharge::new(&context.server.workspace().memory, MemoryUser::Cursors);
         let cursor = Cursor {
             id: 0,
             namespace: namespace.clone(),
             query,
             lsid: context.generic.lsid.clone(),
-            owner: owner(context.server, context.client),
+            owner: owner(context.server.security(), context.client),
             demands: operation.demands.lock().clone(),
             transaction: context.transaction.map(TransactionStatement::cursor_owner),
             api: context.generic.api,
@@ -234,7 +234,7 @@ pub async fn open_cursor(
             tailable: options.tailable,
             await_data: options.await_data,
             originating: Arc::new(operation.body.clone()),
-            query_record: operation.query_record.get().cloned(),
+            query_record: context.query_record.get().cloned(),
             comment: operation.comment.clone(),
             plan_summary,
             usage: CursorUse::opened(context.server.now_millis(), batch.count()),
@@ -245,7 +245,7 @@ pub async fn open_cursor(
             scripts: context.scripts_used(),
             memory,
         };
-        id = context.server.cursors.open(cursor, context.server.host.random())?;
+        id = context.server.cursors().open(cursor, context.server.host().random())?;
     }
     Ok(reply(context, batch, id, &namespace))
 }
@@ -254,7 +254,7 @@ pub async fn open_cursor(
 pub fn reply(context: &Context<'_>, batch: ReplyBatch, id: i64, namespace: &str) -> Reply {
     let figures = &context.operation.figures;
     figures.returned.fetch_add(batch.count(), Ordering::Relaxed);
-    context.server.counters.docs_returned.fetch_add(batch.count(), Ordering::Relaxed);
+    context.server.counters().docs_returned.fetch_add(batch.count(), Ordering::Relaxed);
     figures.cursor.store(id, Ordering::Relaxed);
     let mut cursor = batch.documents.close(batch.cursor);
     cursor.append_i64("id", id).append_str("ns", namespace);

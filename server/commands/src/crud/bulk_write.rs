@@ -16,22 +16,21 @@ mod tests;
 use super::write_batch::StatementBatch;
 use super::write_demands::{BYPASS, demand_update, update_actions};
 use super::{collation, delete, insert, update};
+use crate::first_batch;
 use quire_bson::RawDoc;
+use quire_compat::persona::Behaviour;
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{InsertOptions, WriteContext};
 use quire_query::{Constants, ValueOrder};
-use quire_service::arguments::integer;
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler, OperationClass,
-    PrivilegeAction,
+use quire_request::arguments::integer;
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, OperationClass, PrivilegeAction,
 };
-use quire_service::first_batch;
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::retrying;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::reply::Reply;
+use quire_transactions::retrying;
 use request::{Action, BulkOperation, BulkWriteRequest};
 use results::Results;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! The `collation` of commands and their statements, and what holds where none is given.
 
 use quire_bson::{FieldReader, RawDoc};
+use quire_context::Context;
 use quire_documents::Namespace;
 use quire_errors::Result;
 use quire_query::{Constants, ValueOrder};
-use quire_service::server::Context;
 use std::sync::Arc;
 
 /// Takes the `collation` of a command or statement; `None` leaves it to the collection.

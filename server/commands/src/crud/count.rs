@@ -7,18 +7,16 @@ use super::batch::each;
 use super::collation;
 use super::reading::{AskedAnswer, PreparedQuery, hint, prepare_query};
 use quire_bson::{ArrayBuilder, RawDoc, RawValue};
+use quire_compat::stable_api::Api;
+use quire_context::views::{self, Resolved};
+use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_query::{Constants, ValueOrder};
-use quire_service::arguments::read_arguments;
-use quire_service::command::{
-    Authorization, Command, DataUse, Handler, PrivilegeAction, ReadLevels, Resource,
-};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
-use quire_service::views::{self, Resolved};
+use quire_request::arguments::read_arguments;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadLevels, Resource};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -3,19 +3,17 @@
 use super::write_batch::{StatementBatch, is_ordered};
 use super::{collation, statements, write_reply};
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue, as_exact_i64, shell_value};
+use quire_compat::stable_api::{Api, check_written};
+use quire_context::profiler::StatementTimer;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, DeleteStatement, Selection, WriteContext};
 use quire_query::ValueOrder;
-use quire_service::command::{
-    Authorization, Command, DataUse, Handler, OperationClass, PrivilegeAction, Resource,
-};
-use quire_service::reply::Reply;
-use quire_service::reported::FinishedStatement;
-use quire_service::retrying;
-use quire_service::server::Context;
-use quire_service::slow::StatementTimer;
-use quire_service::stable_api::{Api, check_written};
+use quire_request::command::{Authorization, DataUse, OperationClass, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
+use quire_telemetry::reported::FinishedStatement;
+use quire_transactions::retrying;
 use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(
@@ -140,7 +138,7 @@ async fn delete(
     statement: &DeleteArguments<'_>,
     many: &str,
 ) -> Result<u64> {
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     counters.delete.fetch_add(1, Ordering::Relaxed);
     if statement.multi {
         retrying::refuse_many(writer, many)?;

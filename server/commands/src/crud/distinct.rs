@@ -6,21 +6,19 @@ mod tests;
 use super::batch::{append_snapshot_time, each};
 use super::collation;
 use super::reading::{AskedAnswer, PreparedQuery, hint, prepare_query};
+use crate::crud::query_settings::kept::heed;
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, RawElement, RawValue};
+use quire_context::views::{self, Resolved};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_memory::MemoryBudget;
 use quire_query::interruption::checkpoint;
 use quire_query::path::array_position;
 use quire_query::{Constants, ValueOrder};
-use quire_service::arguments::read_arguments;
-use quire_service::command::{
-    Authorization, Command, DataUse, Handler, PrivilegeAction, ReadLevels, Resource,
-};
-use quire_service::query_settings::kept::heed;
-use quire_service::reply::Reply;
-use quire_service::reply_memory::ReplyMemory;
-use quire_service::server::Context;
-use quire_service::views::{self, Resolved};
+use quire_request::arguments::read_arguments;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadLevels, Resource};
+use quire_request::reply::Reply;
+use quire_request::reply_memory::ReplyMemory;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

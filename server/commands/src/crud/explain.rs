@@ -14,21 +14,20 @@ use super::distinct::{self, DistinctRequest};
 use super::find::{self, FindRequest};
 use super::map_reduce;
 use super::reading::PreparedQuery;
+use crate::crud::query_settings::kept::heed;
 use quire_bson::{RawDoc, RawValue};
+use quire_compat::stable_api::Api;
+use quire_context::views::{self, Resolved};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::PlanNode;
 use quire_protocol::Request;
 use quire_query::Vocabulary;
 use quire_query::pipeline::Pipeline;
-use quire_service::command::{
-    AccessRequest, Authorization, Command, CommandProperties, DataUse, Demands, Handler,
-    PrivilegeAction,
+use quire_request::command::{
+    AccessRequest, Authorization, CommandProperties, DataUse, Demands, PrivilegeAction,
 };
-use quire_service::query_settings::kept::heed;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
-use quire_service::views::{self, Resolved};
+use quire_request::reply::Reply;
 use shape::Ran;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -200,7 +199,7 @@ pub async fn aggregate_by_option(
 fn ask<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
     heed(context, command, true)?;
     let name = command.nth(0).map_or("", |element| element.key());
-    match context.server.commands.find(name).map(|known| known.properties.name) {
+    match context.server.commands().find(name).map(|known| known.properties.name) {
         Some("find") => of_find(context, command),
         Some("aggregate") => {
             of_aggregate(context, command, &AggregateRequest::read(command, true)?)
@@ -228,7 +227,7 @@ fn target(context: &Context<'_>, command: RawDoc<'_>, action: PrivilegeAction) -
             format!("collection name has invalid type {}", value.type_name()),
         ));
     };
-    let namespace = quire_service::server::namespace(context.database(), collection)?;
+    let namespace = quire_request::namespaces::namespace(context.database(), collection)?;
     views::resolve_for(context, namespace, action)
 }
 

@@ -4,14 +4,13 @@ use super::batch::each;
 use super::reading::prepare_pipeline;
 use md5::{Digest, Md5};
 use quire_bson::{DocBuf, RawDoc, RawValue, as_exact_i64, doc};
+use quire_context::{Command, Context, Handler, views};
 use quire_errors::{CommandError, Result};
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, ReadLevels,
-    Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, ReadLevels, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::{Context, namespace};
-use quire_service::views;
+use quire_request::namespaces::namespace;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "filemd5",

@@ -13,7 +13,11 @@ pub use request::FindRequest;
 
 use super::batch::{CursorOptions, each, open_cursor};
 use super::reading::{PreparedQuery, hint, key_fields, tells_of_rows, tells_places};
+use crate::crud::query_settings::kept::heed;
 use quire_bson::{ArrayBuilder, RawDoc};
+use quire_compat::stable_api::Api;
+use quire_context::views::{self, Resolved};
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
@@ -25,14 +29,10 @@ use quire_query::pipeline::Pipeline;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::sort::SortPattern;
 use quire_query::{Constants, NeededFields, RowDetail};
-use quire_service::command::{
-    Authorization, Command, DataUse, Handler, OperationClass, PrivilegeAction, ReadLevels, Resource,
+use quire_request::command::{
+    Authorization, DataUse, OperationClass, PrivilegeAction, ReadLevels, Resource,
 };
-use quire_service::query_settings::kept::heed;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
-use quire_service::views::{self, Resolved};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

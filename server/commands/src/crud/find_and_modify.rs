@@ -5,6 +5,9 @@ use super::write_batch::{StatementBatch, WriteReport};
 use super::write_demands::{demand_bypass, update_actions};
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_compat::persona::dollar_names;
+use quire_compat::stable_api::{Api, check_written};
+use quire_context::{Command, Context, Handler};
 use quire_documents::{ShownChange, StatementResult};
 use quire_errors::{CommandError, Result};
 use quire_execution::writes::{self, FoundAndModified, Selection, UpdateStatement};
@@ -14,14 +17,11 @@ use quire_query::filter::Filter;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
 use quire_query::{Constants, PipelineRow, RowDetail, ValueOrder};
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::persona::dollar_names;
-use quire_service::reply::Reply;
-use quire_service::retrying::{self, RetriedFindAndModify};
-use quire_service::server::Context;
-use quire_service::stable_api::{Api, check_written};
+use quire_request::reply::Reply;
+use quire_transactions::retrying::{self, RetriedFindAndModify};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -167,7 +167,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let writer = batch.showing(writer, &show);
     let found = match request.update {
         Some(update) => {
-            dollar_names::check_update(context.server.facts.persona, update)?;
+            dollar_names::check_update(context.server.facts().persona, update)?;
             let options = UpdateOptions { array_filters: request.array_filters, multi: false };
             let update = Update::parse(update, &constants, options)?;
             let upsert = request.upsert;
@@ -268,7 +268,7 @@ fn projection(request: &Request<'_>, constants: &Arc<Constants>) -> Result<Optio
 
 fn note(context: &Context<'_>, found: &FoundAndModified) {
     let figures = &context.operation.figures;
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     let one = |counter: &std::sync::atomic::AtomicU64| counter.fetch_add(1, Ordering::Relaxed);
     match (&found.before, &found.after) {
         (Some(_), Some(_)) => {

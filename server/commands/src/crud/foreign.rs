@@ -8,13 +8,13 @@ mod tests;
 
 use super::aggregate::{prepare_source, prepare_source_on};
 use super::reading::{PreparedQuery, prepare_resolved};
+use quire_context::{Context, views};
 use quire_documents::{Catalog, Namespace, ReadView};
 use quire_errors::Result;
 use quire_execution::{COLLECTION_SCAN, ForeignPlanner, Query};
 use quire_query::Constants;
 use quire_query::pipeline::{ForeignQuery, ForeignSource, Pipeline};
-use quire_service::server::{Context, namespace};
-use quire_service::views;
+use quire_request::namespaces::namespace;
 use std::sync::Arc;
 
 /// Plans what the stages of a request's query ask for.

@@ -7,18 +7,19 @@ use super::batch::{ReplyBatch, fill, reply};
 use super::parking::put_aside;
 use quire_bson::fields::is_absent;
 use quire_bson::{FieldReader, RawValue};
+use quire_compat::stable_api::Api;
+use quire_context::scripts::check;
+use quire_context::{Command, Context, Handler};
+use quire_cursors::Cursor;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::Query;
 use quire_execution::wait::{Either, race};
-use quire_service::access::may_go_on;
-use quire_service::checkouts::TransactionStatement;
-use quire_service::command::{Authorization, Command, DataUse, Handler, OperationClass};
-use quire_service::computed::oplog;
-use quire_service::cursors::Cursor;
-use quire_service::reply::Reply;
-use quire_service::scripts::check;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_failpoints::SeenRequest;
+use quire_oplog::oplog_view;
+use quire_request::command::{Authorization, DataUse, OperationClass};
+use quire_request::reply::Reply;
+use quire_security::access::may_go_on;
+use quire_transactions::checkouts::TransactionStatement;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -92,15 +93,15 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let lsid = context.generic.lsid.as_ref();
     let owner = (lsid, context.transaction.map(TransactionStatement::number));
     let mut held =
-        server.cursors.check_out(request.id, &request.namespace, owner, context.operation)?;
+        server.cursors().check_out(request.id, &request.namespace, owner, context.operation)?;
     let cursor = held.get()?;
     check_allowed(context, cursor)?;
     // Whatever fails from here on fails for the command that opened the cursor.
     let _ = context.operation.figures.originating.set(cursor.originating.clone());
     if let Some(record) = &cursor.query_record {
-        let _ = context.operation.query_record.set(record.clone());
+        let _ = context.query_record.set(record.clone());
     }
-    quire_service::injected::after_cursor_checkout(context)?;
+    after_cursor_checkout(context)?;
     let began = Instant::now();
     begin(context, cursor)?;
     let batch = match next_or_awaited(context, cursor, request.batch_size).await {
@@ -129,7 +130,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 
 /// Whoever has lost the rights by which he opened a cursor reads no further, and a stream could tell him for ever.
 fn check_allowed(context: &Context<'_>, cursor: &Cursor) -> Result<()> {
-    match may_go_on(context, &cursor.demands)? {
+    match may_go_on(context.server.security(), context.client, &cursor.demands)? {
         true => Ok(()),
         false => Err(CommandError::new(
             Code::Unauthorized,
@@ -191,8 +192,8 @@ async fn next_or_awaited(
     let ends = Instant::now() + context.generic.time_limit().unwrap_or(AWAIT_DATA);
     let own = cursor.query.news();
     // The oplog stands among what a member has for itself, and tells what the set has.
-    let group = match cursor.namespace == oplog::NAMESPACE {
-        true => &context.server.group,
+    let group = match cursor.namespace == oplog_view::NAMESPACE {
+        true => context.server.groups().replicated(),
         false => context.group(),
     };
     let news = own.as_ref().unwrap_or(group.sequencer.applied_signal());
@@ -208,10 +209,32 @@ async fn next_or_awaited(
                 return Ok(batch);
             }
         }
-        let rung = race(news.changed_since(generation), context.server.host.sleep(left));
+        let rung = race(news.changed_since(generation), context.server.host().sleep(left));
         if let Either::First(()) = context.operation.figures.wait(rung).await {
             context.operation.check()?;
             check_allowed(context, cursor)?;
         }
     }
+}
+
+/// Lets `failGetMoreAfterCursorCheckout` have its way with a `getMore` that holds its cursor.
+fn after_cursor_checkout(context: &Context<'_>) -> Result<()> {
+    let point = &context.server.failpoints().fail_get_more_after_cursor_checkout;
+    if !point.is_on() {
+        return Ok(());
+    }
+    let (client, operation) = (context.client, context.operation);
+    let request = SeenRequest {
+        command: operation.command.name,
+        aliases: &[],
+        namespace: &operation.namespace,
+        app_name: client.app_name(),
+        thread: &client.name(),
+        is_internal: client.is_internal(),
+    };
+    let Some(injected) = point.enter_if(|data| data.concerns(&request)) else { return Ok(()) };
+    if injected.close_connection {
+        operation.hang_up();
+    }
+    Err(injected.error())
 }

@@ -4,18 +4,17 @@ use super::write_batch::{StatementBatch, is_ordered};
 use super::write_demands::demand_bypass;
 use super::{statements, write_reply};
 use quire_bson::RawDoc;
+use quire_compat::persona::dollar_names;
+use quire_compat::stable_api::{Api, check_written};
+use quire_context::computed::buckets;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_execution::check_writable;
 use quire_execution::writes::{self, InsertOptions, InsertOutcome, WriteContext};
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, OperationClass,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, OperationClass, PrivilegeAction, Resource,
 };
-use quire_service::computed::buckets;
-use quire_service::persona::dollar_names;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::{Api, check_written};
+use quire_request::reply::Reply;
 use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(
@@ -47,7 +46,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let options = InsertOptions {
         ordered: is_ordered(context, arguments.optional_bool("ordered")?),
         keep_empty_timestamps: arguments.flag("bypassEmptyTsReplacement")?,
-        refuse: dollar_names::refused_by(context.server.facts.persona),
+        refuse: dollar_names::refused_by(context.server.facts().persona),
     };
     let bypass_validation = arguments.flag("bypassDocumentValidation")?;
     arguments.finish()?;
@@ -83,7 +82,7 @@ pub(super) async fn carry_out(
     documents: &[RawDoc<'_>],
     options: InsertOptions,
 ) -> Result<InsertOutcome> {
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     counters.insert.fetch_add(documents.len() as u64, Ordering::Relaxed);
     let inserted = writes::insert(writer, documents, options).await?;
     counters.docs_inserted.fetch_add(inserted.count, Ordering::Relaxed);

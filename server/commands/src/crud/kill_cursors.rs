@@ -2,15 +2,15 @@
 
 use quire_bson::fields::is_absent;
 use quire_bson::{ArrayBuilder, RawDoc, RawValue, fields};
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_protocol::RequestKind;
-use quire_service::access::{is_own, may};
-use quire_service::command::{
-    AccessTarget, Authorization, Command, DataUse, Handler, PrivilegeAction, Resource, own_things,
+use quire_request::command::{
+    AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_things,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::reply::Reply;
+use quire_security::access::{is_own, may};
 
 pub const COMMAND: Command = Command::new(
     "killCursors",
@@ -36,7 +36,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }
     let (mut killed, mut unknown) = (Vec::new(), Vec::new());
     for id in ids {
-        let gone = context.server.cursors.kill(id);
+        let gone = context.server.cursors().kill(id);
         if gone { killed.push(id) } else { unknown.push(id) }
     }
     let list = |ids: &[i64], array: &mut ArrayBuilder| {
@@ -54,14 +54,16 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 
 /// One's own cursors are one's own to forget.
 fn check_may_kill(context: &Context<'_>, id: i64) -> Result<()> {
-    let Some((owner, namespace)) = context.server.cursors.owner_of(id) else { return Ok(()) };
-    if is_own(context, owner) {
+    let Some((owner, namespace)) = context.server.cursors().owner_of(id) else { return Ok(()) };
+    if is_own(context.server.security(), context.client, owner) {
         return Ok(());
     }
     let (database, collection) = namespace.split_once('.').unwrap_or_default();
     let target = AccessTarget::collection(database, collection);
     let any = &[PrivilegeAction::KillAnyCursor];
-    if may(context, &target, any)? || may(context, &AccessTarget::Cluster, any)? {
+    if may(context.server.security(), context.client, &target, any)?
+        || may(context.server.security(), context.client, &AccessTarget::Cluster, any)?
+    {
         return Ok(());
     }
     let message = format!("not authorized to kill cursor {id}, which is another user's");

@@ -13,14 +13,14 @@ use super::aggregate::{self, AggregateRequest, Planned};
 use super::batch::each;
 use super::write_demands::BYPASS;
 use quire_bson::{DocBuf, RawDoc, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, ReadLevels, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, ReadLevels,
+    Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
 use request::{MapReduceRequest, MapReduceTarget};
 
 pub const COMMAND: Command = Command::new(

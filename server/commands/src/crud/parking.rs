@@ -8,13 +8,13 @@
 mod tests;
 
 use super::foreign::Foreign;
+use quire_context::Context;
 use quire_errors::Result;
 use quire_execution::wait::yield_now;
 use quire_execution::{Query, QueryTurn, TimeSlice, Watch};
 use quire_query::pipeline::{Flow, Stopped};
 use quire_query::spill::DocumentSpill;
 use quire_query::{DiskUse, PipelineRow};
-use quire_service::server::Context;
 
 /// So little stays where it is.
 const HELD_BYTES_MAX: usize = 4 << 10;
@@ -25,7 +25,7 @@ const GROWTH_MAX: u64 = 4;
 /// Puts a query aside whose client may ask for more.
 pub async fn put_aside(context: &Context<'_>, query: &mut Query) -> Result<()> {
     let held = query.rest();
-    let workspace = &context.server.workspace;
+    let workspace = context.server.workspace();
     let DiskUse::Allowed(store) = &workspace.disk else { return Ok(()) };
     if held <= HELD_BYTES_MAX || !workspace.memory.is_tight() || !query.has_read_all() {
         return Ok(());

@@ -4,15 +4,15 @@
 use super::collation;
 use crate::catalog::refuse_view;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
 use quire_execution::{IndexFilter, IndexFilters, PlanShape, plans_of};
 use quire_query::filter::Filter;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::sort::SortPattern;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const CLEAR: Command = Command::new(

@@ -1,15 +1,17 @@
 //! The commands by which an operator has all queries of a shape planned as he says, or refused.
 
+pub(super) mod kept;
+
 use super::distinct::DistinctRequest;
 use super::find::FindRequest;
+use crate::crud::query_settings::kept::KeptSettings;
 use quire_bson::{DocBuf, RawDoc, RawValue, fields, shell_text};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::QueryShape;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::query_settings::QuerySettings;
-use quire_service::query_settings::kept::{self, KeptSettings};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::query_settings::QuerySettings;
+use quire_request::reply::Reply;
 
 pub const REMOVE: Command = Command::new(
     "removeQuerySettings",

@@ -5,6 +5,9 @@
 
 use super::aggregate::prepare_source;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_context::Context;
+use quire_context::computed::{Computed, ComputedWalk};
+use quire_context::views::Resolved;
 use quire_documents::{Collection, FieldOrder, IndexKind};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
@@ -12,15 +15,12 @@ use quire_execution::{
     HitDetails, NOTHING, NothingToFind, PlanNode, PlanRequest, PlanShapeHash, Query, RejectedPlan,
     Scan, ShownKeyField, choose_as_asked, filter_for,
 };
+use quire_oplog::change_streams::{ChangeStream, LargeEvents};
 use quire_query::filter::Filter;
 use quire_query::path::FieldPath;
 use quire_query::pipeline::{Pipeline, Provided, StageSpec};
 use quire_query::sort::SortPattern;
 use quire_query::{Constants, NeededFields, RowDetail};
-use quire_service::change_streams::{ChangeStream, LargeEvents};
-use quire_service::computed::{Computed, ComputedWalk};
-use quire_service::server::Context;
-use quire_service::views::Resolved;
 use std::sync::Arc;
 
 /// A query ready to run, and what is told about it.

@@ -11,13 +11,13 @@ use super::insert::carry_out;
 use super::write_batch::StatementBatch;
 use super::write_reply;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, as_exact_i64, difference};
+use quire_compat::buckets::unpacked;
+use quire_context::Context;
 use quire_documents::{Collection, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::{self, DeleteStatement, InsertOptions, Selection, WriteContext};
 use quire_query::interruption::checkpoint;
-use quire_service::computed::buckets::unpacked;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
 use records::{BucketRecord, BucketRecords};
 use std::collections::HashMap;
 

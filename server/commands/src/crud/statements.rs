@@ -1,9 +1,9 @@
 //! The statements of a write command: in an array of the body, or in a sequence beside it.
 
 use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue, fields};
+use quire_compat::facts::WRITE_BATCH_MAX;
+use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::facts::WRITE_BATCH_MAX;
-use quire_service::server::Context;
 
 /// All statements of the command, whose field and sequence have this name.
 pub fn read<'a>(

@@ -8,8 +8,8 @@ mod plans;
 mod text;
 
 use quire_bson::{Bson, Document, doc};
+use quire_request::operations::Stop;
 use quire_rig::{Rig, first_batch};
-use quire_service::operations::Stop;
 use std::sync::atomic::Ordering;
 
 /// Runs the same work on several connections at once and gives what each of them answered.
@@ -168,10 +168,10 @@ fn a_statement_sees_what_those_before_it_did() {
 fn statements_by_id_go_through_the_queue_together() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 0}]});
-    let before = rig.server.group.replica().stats();
+    let before = rig.server.groups().replicated().replica().stats();
     let updates: Vec<_> = (0..200).map(|n| increment(doc! {"_id": n % 50})).collect();
     rig.run_with("db", doc! {"update": "c"}, &[("updates", &updates)]);
-    let after = rig.server.group.replica().stats();
+    let after = rig.server.groups().replicated().replica().stats();
     assert_eq!(after.committed_entries - before.committed_entries, 200);
     assert!(after.inline_groups - before.inline_groups <= 1, "only the last waits alone");
     assert!(rig.stored("db", "c").iter().all(|doc| doc.get_i32("n").unwrap() == 4));
@@ -327,10 +327,10 @@ fn a_write_that_is_killed_fails_as_a_whole_and_keeps_what_it_did() {
             let updates = vec![statement; 200];
             return rig.run("db", doc! {"update": "c", "updates": updates});
         }
-        while rig.server.counters.docs_updated.load(Ordering::Relaxed) == 0 {
+        while rig.server.counters().docs_updated.load(Ordering::Relaxed) == 0 {
             std::thread::yield_now();
         }
-        rig.server.operations.stop_all(Stop::Killed);
+        rig.server.operations().stop_all(Stop::Killed);
         doc! {}
     });
     assert_eq!(replies[0].get_i32("code").unwrap(), 11601, "{}", replies[0]);
@@ -358,7 +358,7 @@ fn a_multi_update_ends_when_its_collection_is_dropped() {
             let statement = doc! {"q": {}, "u": {"$inc": {"n": 1}}, "multi": true};
             return rig.run("db", doc! {"update": "c", "updates": vec![statement; 50]});
         }
-        while rig.server.counters.docs_updated.load(Ordering::Relaxed) == 0 {
+        while rig.server.counters().docs_updated.load(Ordering::Relaxed) == 0 {
             std::thread::yield_now();
         }
         rig.drop_collection("db", "c");

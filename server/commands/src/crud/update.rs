@@ -4,23 +4,22 @@ use super::write_batch::{StatementBatch, WriteReport, is_ordered};
 use super::write_demands::{demand_bypass, demand_update, update_actions};
 use super::{collation, statements, write_reply};
 use quire_bson::{Bson, DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
+use quire_compat::persona::dollar_names;
+use quire_compat::stable_api::{Api, check_written};
+use quire_context::profiler::StatementTimer;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, Selection, UpdateStatement, Updated, WriteContext};
 use quire_query::pipeline::check_stage_names;
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
 use quire_query::{Constants, ValueOrder, Vocabulary};
-use quire_service::command::{
-    AccessRequest, Authorization, Command, DataUse, Demands, Handler, OperationClass,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, Authorization, DataUse, Demands, OperationClass, PrivilegeAction, Resource,
 };
-use quire_service::persona::dollar_names;
-use quire_service::reply::Reply;
-use quire_service::reported::FinishedStatement;
-use quire_service::retrying;
-use quire_service::server::Context;
-use quire_service::slow::StatementTimer;
-use quire_service::stable_api::{Api, check_written};
+use quire_request::reply::Reply;
+use quire_telemetry::reported::FinishedStatement;
+use quire_transactions::retrying;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -168,7 +167,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.flag("bypassEmptyTsReplacement")?;
     let variables = arguments.optional_doc("let")?;
     arguments.finish()?;
-    let vocabulary = context.server.facts.persona.vocabulary();
+    let vocabulary = context.server.facts().persona.vocabulary();
     let statements = documents.into_iter().map(|doc| UpdateArguments::read(vocabulary, doc));
     let statements: Vec<_> = statements.collect::<Result<_>>()?;
     let mut batch = StatementBatch::begin(context, statements.len(), ordered).await?;
@@ -219,11 +218,11 @@ async fn update(
     writer: &WriteContext<'_>,
     statement: &UpdateArguments<'_>,
 ) -> Result<Updated> {
-    context.server.counters.update.fetch_add(1, Ordering::Relaxed);
+    context.server.counters().update.fetch_add(1, Ordering::Relaxed);
     if statement.multi {
         retrying::refuse_many(writer, "multi=true")?;
     }
-    dollar_names::check_update(context.server.facts.persona, statement.update)?;
+    dollar_names::check_update(context.server.facts().persona, statement.update)?;
     let updated = writes::update(writer, &statement.parse(writer.constants)?).await;
     let updated = updated.map_err(|error| context.redact_error(writer.namespace, error))?;
     count(context, &updated);
@@ -232,7 +231,7 @@ async fn update(
 
 fn count(context: &Context<'_>, updated: &Updated) {
     let figures = &context.operation.figures;
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     figures.matched.fetch_add(updated.matched, Ordering::Relaxed);
     figures.modified.fetch_add(updated.modified, Ordering::Relaxed);
     counters.docs_updated.fetch_add(updated.modified, Ordering::Relaxed);

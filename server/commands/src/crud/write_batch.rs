@@ -6,12 +6,12 @@
 
 use super::write_reply::append_write_errors;
 use quire_bson::DocBuilder;
+use quire_context::Context;
 use quire_documents::StatementResult;
 use quire_errors::{CommandError, ErrorDetailBudget, Result};
 use quire_execution::writes::{CommitBacklog, Show, WriteContext, ends_command};
-use quire_service::labels::ends_transaction;
-use quire_service::retrying::{self, Retryable, SettledCommand};
-use quire_service::server::Context;
+use quire_transactions::labels::ends_transaction;
+use quire_transactions::retrying::{self, Retryable, SettledCommand};
 
 /// See the module.
 pub struct StatementBatch<'a, 'c> {
@@ -38,7 +38,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         statements: usize,
         ordered: bool,
     ) -> Result<StatementBatch<'a, 'c>> {
-        let retryable = retrying::check_out(context, statements).await?;
+        let retryable = retrying::check_out(&context.session(), statements).await?;
         let (backlog, errors, retried) = (CommitBacklog::default(), Vec::new(), Vec::new());
         let details = ErrorDetailBudget::default();
         Ok(StatementBatch { context, retryable, backlog, ordered, errors, details, retried })

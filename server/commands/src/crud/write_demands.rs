@@ -1,8 +1,8 @@
 //! What writes take besides the action of their name.
 
 use quire_bson::RawDoc;
-use quire_service::arguments::is_true;
-use quire_service::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
+use quire_request::arguments::is_true;
+use quire_request::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
 
 /// The option by which documents are written that a validator would refuse.
 pub const BYPASS: &str = "bypassDocumentValidation";

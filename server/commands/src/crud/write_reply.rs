@@ -1,10 +1,10 @@
 //! What write commands answer: to whom, and about statements that failed.
 
 use quire_bson::{DocBuilder, RawValue};
+use quire_context::Context;
 use quire_errors::CommandError;
-use quire_service::arguments::number;
-use quire_service::reply::{Reply, append_write_error};
-use quire_service::server::Context;
+use quire_request::arguments::number;
+use quire_request::reply::{Reply, append_write_error};
 
 /// Bytes of errors that are told in full. Of those behind it only the codes are, so that the reply to
 /// a large batch stays a legal document.

@@ -1,9 +1,9 @@
 //! `buildInfo`: which version this is.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "buildInfo",
@@ -16,5 +16,5 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    Ok(Reply::of(&context.server.facts.build_info(context.server.script_engine.is_some())))
+    Ok(Reply::of(&context.server.facts().build_info(context.server.script_engine().is_some())))
 }

@@ -4,10 +4,10 @@
 //! else.
 
 use quire_bson::{Bson, DocBuilder, Document};
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "connPoolStats",
@@ -51,7 +51,7 @@ fn append(b: &mut DocBuilder, link: &Link) {
 
 /// None on a standalone, and before there is a set.
 fn links(context: &Context<'_>) -> Vec<Link> {
-    let status = context.server.replica_set.as_ref().and_then(|set| set.status().ok());
+    let status = context.server.replica_set().and_then(|set| set.status().ok());
     let members = status.as_ref().and_then(|status| status.get_array("members").ok());
     let members = members.into_iter().flatten().filter_map(Bson::as_document);
     let link = |member: &Document| {

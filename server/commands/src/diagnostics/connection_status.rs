@@ -1,11 +1,11 @@
 //! `connectionStatus`: who this connection is.
 
 use quire_access::{append_privileges, append_role_names};
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::access::rights_of;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
+use quire_security::access::rights_of;
 
 pub const COMMAND: Command = Command::new(
     "connectionStatus",
@@ -20,7 +20,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let privileges = args.flag("showPrivileges")?;
     args.finish()?;
     // Looked up first: whoever was dropped is nobody by now.
-    let rights = rights_of(context.server, context.client)?;
+    let rights = rights_of(context.server.security(), context.client)?;
     let user = context.client.login.current();
     let rights = rights.filter(|_| user.is_some()).unwrap_or_default();
     Ok(Reply::with(|b| {

@@ -1,17 +1,16 @@
 //! `currentOp`: what runs right now.
 
+use crate::current_op::{self, CurrentOpFilter};
 use quire_bson::{DocBuf, DocBuilder};
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_query::filter::Filter;
-use quire_service::arguments::is_true;
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::arguments::is_true;
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::current_op::{self, CurrentOpFilter};
-use quire_service::generic::is_generic;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::generic::is_generic;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "currentOp",

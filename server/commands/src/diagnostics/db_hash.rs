@@ -3,17 +3,15 @@
 //! All collections are read from one view, on a thread of its own because that can take minutes. The
 //! thread ends early when nobody waits for it any more.
 
+use crate::own_thread::on_a_thread;
 use md5::{Digest, Md5};
 use quire_bson::{FieldReader, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, EngineError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
-use quire_service::command::{
-    AccessTarget, Authorization, Command, DataUse, Handler, PrivilegeAction, Resource,
-};
-use quire_service::own_thread::on_a_thread;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{AccessTarget, Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -119,7 +117,7 @@ fn reply(context: &Context<'_>, collections: &[Arc<Collection>], digests: &[Stri
     let took = context.operation.started.elapsed().as_millis();
     let name = |collection: &Arc<Collection>| collection.namespace.collection().to_owned();
     Reply::with(|reply| {
-        reply.append_str("host", &context.server.facts.address());
+        reply.append_str("host", &context.server.facts().address());
         reply.append_with("collections", |b| {
             for (collection, digest) in collections.iter().zip(digests) {
                 b.append_str(&name(collection), digest);

@@ -1,9 +1,9 @@
 //! `features`: what was built in.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "features",
@@ -18,7 +18,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     args.ignore("oidReset");
     args.finish()?;
     Ok(Reply::with(|b| {
-        if context.server.script_engine.is_some() {
+        if context.server.script_engine().is_some() {
             b.append_with("js", |js| {
                 js.append_bool("utf8", true);
             });

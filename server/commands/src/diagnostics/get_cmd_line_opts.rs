@@ -1,10 +1,10 @@
 //! `getCmdLineOpts`: how this process was started.
 
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getCmdLineOpts",
@@ -17,7 +17,7 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    let facts = &context.server.facts;
+    let facts = context.server.facts();
     Ok(Reply::with(|b| {
         b.append_array("argv", |argv| {
             for argument in &facts.argv {

@@ -6,10 +6,10 @@
 use super::server_status;
 use crate::catalog::append_oplog_stats;
 use quire_bson::{DocBuilder, Document, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getDiagnosticData",
@@ -25,7 +25,7 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
-    let set = server.replica_set.as_ref();
+    let set = server.replica_set();
     // Who has no configuration yet has no status.
     let status = set.and_then(|set| set.status().ok());
     Ok(Reply::with(|b| {
@@ -42,7 +42,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
                         part(b, context, |b| append_oplog_stats(b, server));
                     });
                 }
-                append(b, context, "systemMetrics", &server.host.system_metrics());
+                append(b, context, "systemMetrics", &server.host().system_metrics());
             });
         });
     }))

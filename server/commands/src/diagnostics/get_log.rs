@@ -1,10 +1,10 @@
 //! `getLog`: the last lines of the log.
 
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getLog",
@@ -33,7 +33,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
             });
         }));
     }
-    let Some((lines, total)) = context.server.host.log_lines(name) else {
+    let Some((lines, total)) = context.server.host().log_lines(name) else {
         return Err(CommandError::new(Code::OperationFailed, format!("No log named '{name}'")));
     };
     Ok(Reply::with(|b| {

@@ -2,13 +2,13 @@
 
 use quire_bson::fields::is_absent;
 use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
+use quire_compat::parameters::ShownParameter;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::is_true;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::generic::is_generic;
-use quire_service::parameters::ShownParameter;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::is_true;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::generic::is_generic;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getParameter",
@@ -34,7 +34,7 @@ enum SetAt {
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     let selection = selection(context.target())?;
-    let parameters = &context.server.parameters;
+    let parameters = context.server.parameters();
     let shown: Vec<ShownParameter> = if selection.all {
         let all = parameters.show_all().into_iter();
         all.filter(|shown| match selection.set_at {

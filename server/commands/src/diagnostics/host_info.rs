@@ -1,10 +1,10 @@
 //! `hostInfo`: the machine this runs on.
 
 use quire_bson::{Bson, DateTime, Document};
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "hostInfo",
@@ -16,7 +16,7 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    let mut info = context.server.host.host_info();
+    let mut info = context.server.host().host_info();
     let mut system = Document::new();
     system.insert("currentTime", DateTime::from_millis(context.server.now_millis()));
     if let Some(Bson::Document(facts)) = info.get("system") {

@@ -1,13 +1,11 @@
 //! `listCommands`: what one can ask for.
 
 use quire_bson::{DocBuilder, RawValue};
+use quire_compat::stable_api::ApiVersion;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{
-    Authorization, Command, CommandProperties, DataUse, DatabaseScope, Handler,
-};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::ApiVersion;
+use quire_request::command::{Authorization, CommandProperties, DataUse, DatabaseScope};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "listCommands",
@@ -20,9 +18,9 @@ pub const COMMAND: Command = Command::new(
 fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|b| {
         b.append_with("commands", |b| {
-            let parameters = &context.server.parameters;
-            let all = context.server.commands.all().into_iter();
-            let persona = context.server.facts.persona;
+            let parameters = context.server.parameters();
+            let all = context.server.commands().all().into_iter();
+            let persona = context.server.facts().persona;
             for command in all.filter(|command| command.is_offered(persona, parameters)) {
                 b.append_with(command.name, |b| describe(b, command));
             }

@@ -11,12 +11,12 @@ mod replication;
 mod transactions;
 
 use quire_bson::{DocBuilder, RawValue};
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::arguments::number;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::generic::is_generic;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::number;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::generic::is_generic;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "serverStatus",
@@ -73,11 +73,11 @@ pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
 /// What a standalone or a server without TLS has nothing to tell about is not even asked for; nor is what a
 /// member does not count, and of which only a server without others knows that it is nothing.
 fn is_shown(context: &Context<'_>, name: &str) -> bool {
-    let set = context.server.replica_set.as_ref();
+    let set = context.server.replica_set();
     let is_there = match name {
         replication::NAME | replication::OPLOG => set.is_some(),
         metrics::REPLICATED => set.is_none_or(|set| set.is_lone()),
-        encryption::SECURITY | encryption::VERSIONS => context.server.host.tls().is_some(),
+        encryption::SECURITY | encryption::VERSIONS => context.server.host().tls().is_some(),
         _ => true,
     };
     is_there && is_wanted(context, name)
@@ -100,7 +100,7 @@ fn is_true(value: RawValue<'_>) -> bool {
 }
 
 fn append_process(b: &mut DocBuilder, context: &Context<'_>) {
-    let facts = &context.server.facts;
+    let facts = context.server.facts();
     let uptime = facts.started.elapsed();
     b.append_str("host", &facts.address());
     b.append_str("version", &facts.persona.version());

@@ -1,11 +1,11 @@
 //! `top`: how busy each collection is.
 
 use quire_bson::DocBuilder;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::top::{CollectionUsage, OperationUsage};
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
+use quire_telemetry::top::{CollectionUsage, OperationUsage};
 
 pub const COMMAND: Command = Command::new(
     "top",
@@ -18,12 +18,12 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     let is_there = |(database, name): (&str, &str)| {
-        let documents = &context.server.group_of(database).documents;
+        let documents = &context.server.groups().of(database).documents;
         documents.look_in_catalog(|catalog| catalog.find_by_name(database, name).is_some())
     };
     let usages = context
         .server
-        .counters
+        .counters()
         .top
         .list(|namespace| namespace.split_once('.').is_some_and(is_there));
     Ok(Reply::with(|b| {

@@ -6,21 +6,21 @@
 use crate::access_control::speculate;
 use quire_access::UserName;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_compat::facts::{DOCUMENT_BYTES_MAX, MESSAGE_BYTES_MAX, WRITE_BATCH_MAX};
+use quire_compat::persona::Behaviour;
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{BoxedFuture, race};
 use quire_protocol::RequestKind;
 use quire_replset::ReplicaSet;
 use quire_replset::hello::{Hello as Shown, HelloMember, HelloSpelling};
 use quire_replset::set::LocalStatus;
-use quire_service::Client;
-use quire_service::access;
-use quire_service::arguments::integer;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::facts::{DOCUMENT_BYTES_MAX, MESSAGE_BYTES_MAX, WRITE_BATCH_MAX};
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::server::{Context, Server};
-use quire_service::stable_api::Api;
+use quire_request::arguments::integer;
+use quire_request::client::Client;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
+use quire_security::access;
 use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
@@ -78,7 +78,7 @@ async fn hello(context: &Context<'_>) -> Result<Reply> {
     let compressors = negotiate(context, hello.compression);
     context.client.agree_on(compressors.clone());
     wait_for_change(context, &hello).await;
-    if context.server.replica_set.is_some() {
+    if context.server.replica_set().is_some() {
         check_not_leaving(context.server)?;
     }
     let (version, local_status) = look(context.server);
@@ -88,7 +88,7 @@ async fn hello(context: &Context<'_>) -> Result<Reply> {
         login.append(b);
     });
     let waits =
-        hello.wait.is_some() && context.server.facts.persona.has(Behaviour::TopologyVersion);
+        hello.wait.is_some() && context.server.facts().persona.has(Behaviour::TopologyVersion);
     reply.more = waits && context.request.exhaust_allowed();
     context.client.note_streamed(reply.more.then_some(version));
     Ok(reply)
@@ -155,8 +155,10 @@ fn user_name(value: RawValue<'_>) -> Result<UserName> {
 
 /// Spares a client the messages in which it would ask the same by itself.
 fn answer_login(context: &Context<'_>, hello: &Hello<'_>) -> Result<LoginAnswers> {
-    let mechanisms =
-        hello.mechanisms_of.as_ref().map(|user| access::mechanisms_of(context.server, user));
+    let mechanisms = hello
+        .mechanisms_of
+        .as_ref()
+        .map(|user| access::mechanisms_of(context.server.security(), user));
     let begun = hello.login.and_then(|login| speculate(context, login));
     Ok(LoginAnswers { mechanisms: mechanisms.transpose()?, begun })
 }
@@ -178,18 +180,18 @@ impl LoginAnswers {
 
 /// The compressors both sides know, in the client's order of preference.
 fn negotiate(context: &Context<'_>, offered: Option<RawDoc<'_>>) -> Vec<&'static str> {
-    let own = &context.server.facts.compressors;
+    let own = &context.server.facts().compressors;
     let offered = offered.into_iter().flat_map(RawDoc::iter).filter_map(|e| e.value().as_str());
     offered.filter_map(|name| own.iter().find(|known| **known == name).copied()).collect()
 }
 
 /// Waits while the client already knows what it would be told.
 async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
-    if !context.server.facts.persona.has(Behaviour::TopologyVersion) {
+    if !context.server.facts().persona.has(Behaviour::TopologyVersion) {
         return;
     }
     let (Some(known), Some(wait)) = (hello.known, hello.wait) else { return };
-    let topology = &context.server.topology;
+    let topology = context.server.topology();
     let generation = topology.changed.generation();
     let same_process = matches!(
         known.get("processId"),
@@ -200,17 +202,17 @@ async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
     if !same_process || counter != Some(topology.counter()) {
         return;
     }
-    let news = race(topology.changed.changed_since(generation), context.server.host.sleep(wait));
+    let news = race(topology.changed.changed_since(generation), context.server.host().sleep(wait));
     context.operation.figures.wait(news).await;
 }
 
 /// How this member stands, and the version under which it may be told.
 fn look(server: &Server) -> (i64, Option<LocalStatus>) {
-    let topology = &server.topology;
+    let topology = server.topology();
     loop {
         // Read first: a client that is told of an old state under a new version would not ask again.
         let version = topology.counter();
-        let Some(set) = &server.replica_set else {
+        let Some(set) = server.replica_set() else {
             topology.note_writable(version);
             return (version, None);
         };
@@ -228,7 +230,8 @@ fn look(server: &Server) -> (i64, Option<LocalStatus>) {
 
 /// Who monitors a member that goes down must turn to another: what it hears is an error that says so.
 fn check_not_leaving(server: &Server) -> Result<()> {
-    let left = server.topology.time_left().filter(|_| server.facts.persona.has(Behaviour::Quiesce));
+    let left =
+        server.topology().time_left().filter(|_| server.facts().persona.has(Behaviour::Quiesce));
     let Some(left) = left else { return Ok(()) };
     let mut more = DocBuilder::new();
     let millis = i64::try_from(left.as_millis()).unwrap_or(i64::MAX);
@@ -244,7 +247,7 @@ fn append_role(b: &mut DocBuilder, context: &Context<'_>, local_status: Option<&
         "hello" => HelloSpelling::Hello,
         _ => HelloSpelling::IsMaster,
     };
-    let set = server.replica_set.as_ref();
+    let set = server.replica_set();
     let set = set.filter(|set| set.is_shown_at(context.client.reached));
     match set.zip(local_status) {
         Some((set, local_status)) => append_set(b, set, local_status, context.client, spelling),
@@ -257,7 +260,7 @@ fn append_standalone(b: &mut DocBuilder, server: &Server, spelling: HelloSpellin
         HelloSpelling::Hello => "isWritablePrimary",
         HelloSpelling::IsMaster => "ismaster",
     };
-    b.append_bool(name, !server.topology.is_shutting_down());
+    b.append_bool(name, !server.topology().is_shutting_down());
 }
 
 /// What a member of a set shows of the set and of itself to a client.
@@ -291,24 +294,24 @@ fn describe(
     compressors: &[&'static str],
 ) {
     let server = context.server;
-    let persona = server.facts.persona;
+    let persona = server.facts().persona;
     let asked = hello.hello_ok || context.request.kind() == RequestKind::Query;
     if asked && persona.has(Behaviour::HelloCommand) {
         b.append_bool("helloOk", true);
     }
     if persona.has(Behaviour::TopologyVersion) {
-        b.append_bson("topologyVersion", &server.topology.version(version));
+        b.append_bson("topologyVersion", &server.topology().version(version));
     }
     b.append_i32("maxBsonObjectSize", DOCUMENT_BYTES_MAX);
     b.append_i32("maxMessageSizeBytes", MESSAGE_BYTES_MAX);
     b.append_i32("maxWriteBatchSize", WRITE_BATCH_MAX);
     b.append("localTime", RawValue::DateTime(server.now_millis()));
-    b.append_i32("logicalSessionTimeoutMinutes", server.parameters.session_timeout_minutes());
+    b.append_i32("logicalSessionTimeoutMinutes", server.parameters().session_timeout_minutes());
     b.append_i32("connectionId", i32::try_from(context.client.id).unwrap_or(i32::MAX));
     b.append_i32("minWireVersion", 0);
     b.append_i32("maxWireVersion", persona.wire_version());
-    b.append_bool("readOnly", server.facts.read_only);
-    if let Some(text) = server.parameters.automation_descriptor() {
+    b.append_bool("readOnly", server.facts().read_only);
+    if let Some(text) = server.parameters().automation_descriptor() {
         b.append_str("automationServiceDescriptor", &text);
     }
     if !compressors.is_empty() {
@@ -328,7 +331,7 @@ fn log_metadata(context: &Context<'_>) {
         ctx = context.client.name(),
         remote = context.client.remote_text(),
         client = context.client.name(),
-        json.doc = quire_service::json::text(&metadata.to_document()),
+        json.doc = quire_compat::json::text(&metadata.to_document()),
         "client metadata"
     );
 }

@@ -1,10 +1,10 @@
 //! `ping`: is anybody there?
 
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "ping",

@@ -17,13 +17,13 @@ fn a_stream_tells_each_change_once_and_waits_in_between() {
         &[],
         MessageFlags::EXHAUST_ALLOWED,
     );
-    rig.server.topology.change();
+    rig.server.topology().change();
     let first = rig.respond(&request);
     assert!(first.more, "the stream goes on");
     let mut next = pin!(quire_dispatch::run(&rig.server, &rig.client, &request));
     let waited = block_on(race(&mut next, std::future::ready(())));
     assert!(matches!(waited, Either::Second(())), "nothing has changed since");
-    rig.server.topology.change();
+    rig.server.topology().change();
     assert!(answer(block_on(next)).more);
 }
 

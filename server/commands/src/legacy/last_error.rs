@@ -3,14 +3,14 @@
 //! Clients that read the replies to their writes need neither.
 
 use quire_bson::{RawDoc, RawValue};
+use quire_compat::persona::Behaviour;
+use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::integer;
-use quire_service::client::Client;
-use quire_service::command::{Authorization, Command, CommandProperties, DataUse, Handler};
-use quire_service::last_outcome::LastOutcome;
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::server::{Context, Server};
+use quire_request::arguments::integer;
+use quire_request::client::Client;
+use quire_request::command::{Authorization, CommandProperties, DataUse};
+use quire_request::last_outcome::LastOutcome;
+use quire_request::reply::Reply;
 
 pub const GET: Command = Command::new(
     "getLastError",
@@ -35,7 +35,7 @@ pub const RESET: Command = Command::new(
 /// Keeps what `getLastError` will be asked about.
 pub fn note(server: &Server, client: &Client, command: &CommandProperties, reply: RawDoc<'_>) {
     let is_asking = [GET.properties.name, "hello", "isMaster"].contains(&command.name);
-    if !is_asking && server.facts.persona.has(Behaviour::LastError) {
+    if !is_asking && server.facts().persona.has(Behaviour::LastError) {
         client.note_outcome(LastOutcome::of(command.class, reply));
     }
 }

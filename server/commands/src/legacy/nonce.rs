@@ -1,8 +1,9 @@
 //! `getnonce`: the first step of an authentication that nobody uses any more.
 
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
+use quire_compat::persona::Behaviour;
+use quire_context::{Command, Handler};
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getnonce",
@@ -11,7 +12,7 @@ pub const COMMAND: Command = Command::new(
     DataUse::None,
     Handler::Now(|context| {
         context.arguments()?.finish()?;
-        let nonce = format!("{:016x}", context.server.host.random());
+        let nonce = format!("{:016x}", context.server.host().random());
         Ok(Reply::with(|b| _ = b.append_str("nonce", &nonce)))
     }),
 )

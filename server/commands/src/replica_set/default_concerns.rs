@@ -1,14 +1,15 @@
 //! `setDefaultRWConcern` and `getDefaultRWConcern`: the concerns of those who name none.
 
 use quire_bson::{DateTime, Document, RawDoc, doc};
+use quire_compat::persona::Behaviour;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::write_concern::{W, WriteConcern};
 use quire_replset::{ReplicaSet, status};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::concerns::{self, Defaults, Provenance, ReadConcern, ReadConcernLevel};
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadConcernLevel, Resource};
+use quire_request::reply::Reply;
+use quire_transactions::concerns::{self, Defaults, Provenance, ReadConcern};
+use std::sync::Arc;
 
 pub const GET: Command = Command::new(
     "getDefaultRWConcern",
@@ -33,7 +34,7 @@ pub const SET: Command = Command::new(
 /// The set; a standalone has a refusal of its own for these two.
 fn set_of<'a>(context: &Context<'a>) -> Result<&'a ReplicaSet> {
     let name = context.operation.command.name;
-    context.server.replica_set.as_deref().ok_or_else(|| {
+    context.server.replica_set().map(Arc::as_ref).ok_or_else(|| {
         CommandError::location(51300, format!("'{name}' is not supported on standalone nodes."))
     })
 }
@@ -43,7 +44,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
     let in_memory = args.flag("inMemory")?;
     args.finish()?;
-    let defaults = Defaults::stored(context.server)?;
+    let defaults = Defaults::stored(context.server.groups())?;
     let mut shown = shown(context, set, &defaults)?;
     if in_memory {
         shown.insert("inMemory", true);
@@ -56,9 +57,10 @@ fn shown(context: &Context<'_>, set: &ReplicaSet, defaults: &Defaults) -> Result
     let detail = set.local_status().detail.ok_or_else(status::not_initialized)?;
     let write = match &defaults.write {
         Some(write) => (write.clone(), Provenance::Global),
-        None => {
-            (concerns::implicit_write_concern(context.server, &detail.config), Provenance::Implicit)
-        }
+        None => (
+            concerns::implicit_write_concern(context.server.facts().persona, &detail.config),
+            Provenance::Implicit,
+        ),
     };
     let read = match defaults.read {
         Some(level) => (level, Provenance::Global),
@@ -88,7 +90,7 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
              present",
         ));
     }
-    let mut defaults = Defaults::stored(context.server)?;
+    let mut defaults = Defaults::stored(context.server.groups())?;
     if let Some(write) = write {
         defaults.write = write_concern(write, &defaults)?;
     }
@@ -99,7 +101,7 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
         "updateOpTime": set.operation_time(),
         "updateWallClockTime": DateTime::from_millis(context.server.now_millis()),
     });
-    concerns::DEFAULTS.store(context, defaults.to_bson().as_raw()).await?;
+    context.store_setting(&concerns::DEFAULTS, defaults.to_bson().as_raw()).await?;
     shown(context, set, &defaults).map(|shown| Reply::of(&shown))
 }
 

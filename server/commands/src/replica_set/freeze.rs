@@ -1,10 +1,10 @@
 //! `replSetFreeze`: a member does not stand for election for a while.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::arguments::integer;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::integer;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetFreeze",

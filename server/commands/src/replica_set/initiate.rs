@@ -1,9 +1,9 @@
 //! `replSetInitiate`: a set comes into being.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetInitiate",
@@ -15,7 +15,7 @@ pub const COMMAND: Command = Command::new(
 .in_admin();
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let Some(set) = &context.server.replica_set else {
+    let Some(set) = context.server.replica_set() else {
         return Err(CommandError::new(
             Code::NoReplicationEnabled,
             "This node was not started with replication enabled.",

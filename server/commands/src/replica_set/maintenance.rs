@@ -1,10 +1,10 @@
 //! `replSetMaintenance`: a member is taken out of service, or put back.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::arguments::number;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::number;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetMaintenance",

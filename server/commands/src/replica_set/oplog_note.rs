@@ -3,10 +3,10 @@
 //! Tools mark points in the history with it; test suites push the set's time forward.
 
 use quire_bson::{RawValue, Timestamp};
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "appendOplogNote",
@@ -18,7 +18,7 @@ pub const COMMAND: Command = Command::new(
 .in_admin();
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let Some(set) = &context.server.replica_set else {
+    let Some(set) = context.server.replica_set() else {
         return Err(CommandError::new(
             Code::NoReplicationEnabled,
             "Must have replication set up to run \"appendOplogNote\"",

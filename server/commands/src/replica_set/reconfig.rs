@@ -1,10 +1,10 @@
 //! `replSetReconfig`: another configuration takes the place of the one in force.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::concerns::Defaults;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
+use quire_transactions::concerns::Defaults;
 
 pub const COMMAND: Command = Command::new(
     "replSetReconfig",
@@ -24,7 +24,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return Err(CommandError::bad_value("no configuration specified"));
     };
     // What an unadorned write waits for may change only if an operator has said what it is.
-    let has_default = Defaults::stored(context.server)?.write.is_some();
+    let has_default = Defaults::stored(context.server.groups())?.write.is_some();
     set.note_default_write_concern(has_default);
     set.reconfigure(config, force).await?;
     Ok(Reply::ok())

@@ -3,10 +3,10 @@
 use parking_lot::Mutex;
 use quire_bson::{FieldReader, RawValue};
 use quire_consensus::Retention;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -33,11 +33,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let megabytes = double(&mut arguments, "size", LEAST, Some(MOST))?;
     let hours = double(&mut arguments, "minRetentionHours", 0.0, None)?;
     arguments.finish()?;
-    let set = context.server.replica_set.as_deref();
+    let set = context.server.replica_set().map(Arc::as_ref);
     if set.is_none_or(|set| set.local_status().detail.is_none()) {
         return Err(CommandError::new(Code::NamespaceNotFound, "oplog does not exist"));
     }
-    let (replica, host) = (context.group().replica().clone(), context.server.host.clone());
+    let (replica, host) = (context.group().replica().clone(), context.server.host().clone());
     let outcome = Arc::new(Mutex::new(None));
     let told = outcome.clone();
     let resize = move || {
@@ -56,7 +56,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         });
         *told.lock() = Some(resized);
     };
-    context.server.host.beside(Box::new(resize)).await;
+    context.server.host().beside(Box::new(resize)).await;
     let resized = outcome.lock().take().unwrap_or_else(|| Err("it broke off".to_owned()));
     resized.map_err(|reason| {
         let message = format!("the size of the oplog could not be kept: {reason}");

@@ -1,12 +1,12 @@
 //! `replSetStepDown`: the primary makes place for another member.
 
+use quire_compat::persona::Behaviour;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_replset::set::StepDownOptions;
-use quire_service::arguments::integer;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::integer;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetStepDown",
@@ -24,9 +24,9 @@ const CATCH_UP_SECONDS: u32 = 10;
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let set = context.replica_set()?;
     set.step_down(parse(context)?).await?;
-    if hang(context).await || context.server.facts.persona.has(Behaviour::CloseOnStepDown) {
+    if hang(context).await || context.server.facts().persona.has(Behaviour::CloseOnStepDown) {
         context.operation.hang_up();
-        context.server.host.close_connections();
+        context.server.host().close_connections();
     }
     Ok(Reply::ok())
 }
@@ -34,7 +34,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 /// Lets the fail point hold up the end of a step-down. Gives whether it did; clients lose their
 /// connections then.
 async fn hang(context: &Context<'_>) -> bool {
-    let point = &context.server.failpoints.stepdown_hang;
+    let point = &context.server.failpoints().stepdown_hang;
     if point.enter().is_none() {
         return false;
     }

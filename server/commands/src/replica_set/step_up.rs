@@ -1,9 +1,9 @@
 //! `replSetStepUp`: a member stands for election at once.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetStepUp",

@@ -3,12 +3,12 @@
 //! Here the primary sends to everybody, so there is nothing to choose: what makes no sense is
 //! refused as ever, and what makes sense is answered and changes nothing.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::set::LocalStatus;
 use quire_replset::{HostPort, MemberState, status};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetSyncFrom",

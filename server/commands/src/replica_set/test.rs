@@ -1,11 +1,11 @@
 //! `replSetTest`: waiting for a state, for test suites.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_replset::MemberState;
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction, Resource};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::reply::Reply;
 use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
@@ -31,7 +31,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let Some(state) = state else {
         return Err(CommandError::bad_value(format!("Unrecognized numerical state: {wanted}")));
     };
-    let timer = context.server.host.sleep(patience);
+    let timer = context.server.host().sleep(patience);
     match race(wait_for(context, state), timer).await {
         Either::First(reached) => reached.map(|()| Reply::ok()),
         Either::Second(()) => Err(CommandError::new(
@@ -43,7 +43,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 
 async fn wait_for(context: &Context<'_>, state: MemberState) -> Result<()> {
     let set = context.replica_set()?;
-    let changed = &context.server.topology.changed;
+    let changed = &context.server.topology().changed;
     loop {
         let seen = changed.generation();
         if set.local_status().state == state {

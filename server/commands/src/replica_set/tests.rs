@@ -120,7 +120,7 @@ fn a_waiting_monitor_hears_of_a_step_down_at_once() {
 #[test]
 fn a_member_that_leaves_tells_its_monitors_so() {
     let rig = Rig::primary();
-    rig.server.topology.shut_down(std::time::Duration::from_secs(3));
+    rig.server.topology().shut_down(std::time::Duration::from_secs(3));
     let reply = rig.run("db", doc! {"hello": 1});
     assert_eq!(reply.get_i32("code").unwrap(), 91);
     let left = reply.get_i64("remainingQuiesceTimeMillis").unwrap();
@@ -161,7 +161,7 @@ fn without_a_successor_only_force_makes_a_primary_step_down() {
     assert_eq!(reply.get_str("info").unwrap(), "unfreezing");
     let wait = doc! {"replSetTest": 1, "waitForMemberState": 1, "timeoutMillis": 10_000};
     assert_eq!(rig.refused("admin", wait.clone()).0, 59);
-    rig.server.parameters.set("enableTestCommands", true.into());
+    rig.server.parameters().set("enableTestCommands", true.into());
     admin(&rig, wait);
 }
 

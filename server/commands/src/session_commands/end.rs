@@ -2,11 +2,11 @@
 
 use super::kill::end_rest;
 use super::patterns::sessions;
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 use std::collections::HashSet;
 
 pub const COMMAND: Command = Command::new(
@@ -22,7 +22,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let ended = sessions(context)?;
     context.arguments()?.finish()?;
     let server = context.server;
-    server.sessions.end(&ended, server.parameters.sessions_max());
+    server.sessions().end(&ended, server.parameters().sessions_max());
     let ended: HashSet<_> = ended.into_iter().collect();
     end_rest(context, &|session| ended.contains(session));
     Ok(Reply::ok())

@@ -4,16 +4,17 @@
 
 use super::patterns::{SessionPattern, patterns, sessions, users};
 use quire_bson::{DocBuf, RawDoc};
+use quire_context::{Command, Context, Handler};
+use quire_documents::SessionKey;
 use quire_errors::Result;
-use quire_service::access::owner;
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource, own_things,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    own_things,
 };
-use quire_service::operations::Stop;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::sessions::{SessionKey, session_key};
+use quire_request::lsid::session_key;
+use quire_request::operations::Stop;
+use quire_request::reply::Reply;
+use quire_security::access::owner;
 use std::collections::HashSet;
 
 pub const KILL_SESSIONS: Command = Command::new(
@@ -58,7 +59,7 @@ async fn kill_sessions(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     let killed: HashSet<_> = killed.into_iter().collect();
     // An empty list means all sessions of this user; where nobody logs in, that is everybody's.
-    let own = owner(context.server, context.client);
+    let own = owner(context.server.security(), context.client);
     let is_own = |session: &SessionKey| own.is_none_or(|own| session.user == own);
     kill(context, &|session| match killed.is_empty() {
         true => is_own(session),
@@ -90,7 +91,7 @@ async fn kill_matching(context: &Context<'_>, patterns: &[SessionPattern]) {
 type Matches<'m> = dyn Fn(&SessionKey) -> bool + Sync + 'm;
 
 async fn kill(context: &Context<'_>, matches: &Matches<'_>) {
-    let operations = &context.server.operations;
+    let operations = context.server.operations();
     let mut killed = operations.list();
     killed.retain(|operation| {
         let own = operation.id == context.operation.id;
@@ -108,8 +109,8 @@ async fn kill(context: &Context<'_>, matches: &Matches<'_>) {
 
 /// Closes the cursors of the sessions that `matches` picks, and ends their transactions.
 pub(super) fn end_rest(context: &Context<'_>, matches: &Matches<'_>) {
-    context.server.end_transactions(|session, _| matches(session));
-    context.server.cursors.kill_where(|_, lsid| is_in(lsid, matches));
+    context.server.transactions().end_transactions(|session, _| matches(session));
+    context.server.cursors().kill_where(|_, lsid| is_in(lsid, matches));
 }
 
 fn is_in(lsid: Option<&DocBuf>, matches: &Matches<'_>) -> bool {

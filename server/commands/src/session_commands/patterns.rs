@@ -2,11 +2,13 @@
 //!
 //! Owns reading the arrays of sessions, users and patterns that the session commands take.
 
+use quire_access::digest_of;
 use quire_bson::{RawDoc, RawValue, fields};
+use quire_context::Context;
+use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::access::session_of;
-use quire_service::server::Context;
-use quire_service::sessions::{SessionKey, digest_of, session_key};
+use quire_request::lsid::session_key;
+use quire_security::access::session_of;
 
 /// Sessions picked by one pattern.
 #[derive(Debug, PartialEq, Eq)]
@@ -50,7 +52,10 @@ fn documents<'a>(context: &Context<'a>) -> Result<Vec<RawDoc<'a>>> {
 
 /// The sessions of `endSessions`, `refreshSessions` and `killSessions`.
 pub(super) fn sessions(context: &Context<'_>) -> Result<Vec<SessionKey>> {
-    documents(context)?.into_iter().map(|lsid| session_of(context, lsid)).collect()
+    documents(context)?
+        .into_iter()
+        .map(|lsid| session_of(context.server.security(), context.client, lsid))
+        .collect()
 }
 
 /// The users of `killAllSessions`; an empty list means everybody.

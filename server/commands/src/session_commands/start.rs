@@ -1,13 +1,14 @@
 //! `startSession` and `refreshSessions`: sessions begin and stay.
 
 use super::patterns::sessions;
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler};
+use quire_documents::SessionKey;
 use quire_errors::Result;
-use quire_service::access::own_digest;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::sessions::{SessionKey, lsid_of};
-use quire_service::stable_api::Api;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::lsid::lsid_of;
+use quire_request::reply::Reply;
+use quire_security::access::own_digest;
 
 pub const START: Command = Command::new(
     "startSession",
@@ -29,17 +30,18 @@ pub const REFRESH: Command = Command::new(
 /// Takes no arguments, and as in MongoDB looks at none.
 fn start(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
-    let key = SessionKey { id: new_id(context), user: own_digest(server, context.client) };
-    server.sessions.touch(&key, server.now_millis(), server.parameters.sessions_max())?;
+    let key =
+        SessionKey { id: new_id(context), user: own_digest(server.security(), context.client) };
+    server.sessions().touch(&key, server.now_millis(), server.parameters().sessions_max())?;
     Ok(Reply::with(|b| {
         b.append_bson("id", &lsid_of(&key));
-        b.append_i32("timeoutMinutes", server.parameters.session_timeout_minutes());
+        b.append_i32("timeoutMinutes", server.parameters().session_timeout_minutes());
     }))
 }
 
 /// A random UUID.
 fn new_id(context: &Context<'_>) -> [u8; 16] {
-    let (high, low) = (context.server.host.random(), context.server.host.random());
+    let (high, low) = (context.server.host().random(), context.server.host().random());
     let mut id = (u128::from(high) << 64 | u128::from(low)).to_be_bytes();
     id[6] = id[6] & 0x0f | 0x40;
     id[8] = id[8] & 0x3f | 0x80;
@@ -51,7 +53,7 @@ fn refresh(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     let server = context.server;
     for key in &refreshed {
-        server.sessions.touch(key, server.now_millis(), server.parameters.sessions_max())?;
+        server.sessions().touch(key, server.now_millis(), server.parameters().sessions_max())?;
     }
     Ok(Reply::ok())
 }

@@ -14,9 +14,9 @@ fn a_session_lives_from_its_first_use_to_its_end() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"ping": 1, "lsid": lsid(1)});
     rig.ok("admin", doc! {"refreshSessions": [lsid(2)]});
-    assert_eq!(rig.server.sessions.count(), 2);
+    assert_eq!(rig.server.sessions().count(), 2);
     rig.ok("admin", doc! {"endSessions": [lsid(1), lsid(2), lsid(3)]});
-    assert_eq!(rig.server.sessions.count(), 0);
+    assert_eq!(rig.server.sessions().count(), 0);
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn a_session_that_is_started_here_has_an_id_and_a_time_to_live() {
     };
     assert_eq!((id.subtype, id.bytes.len()), (BinarySubtype::Uuid, 16));
     rig.ok("admin", doc! {"ping": 1, "lsid": started.get_document("id").unwrap().clone()});
-    assert_eq!(rig.server.sessions.count(), 1);
+    assert_eq!(rig.server.sessions().count(), 1);
 }
 
 #[test]
@@ -143,13 +143,13 @@ fn what_runs_in_a_session_is_over_when_it_was_killed() {
                 other.refused("db", more).0
             });
             let runs =
-                || rig.server.operations.list().iter().any(|op| op.command.name == "getMore");
+                || rig.server.operations().list().iter().any(|op| op.command.name == "getMore");
             while !runs() {
                 std::thread::yield_now();
             }
             rig.ok("admin", kill);
             assert!(!runs(), "round {round}");
-            assert_eq!(rig.server.cursors.counts().open, 0, "round {round}");
+            assert_eq!(rig.server.cursors().counts().open, 0, "round {round}");
             assert_eq!(waiting.join().unwrap(), 11601, "round {round}");
         });
     }
@@ -163,7 +163,7 @@ fn killing_spares_whoever_is_not_meant() {
         let mut find = doc! {"find": "c", "batchSize": 1};
         find.insert("lsid", lsid(1));
         rig.ok("db", find);
-        rig.server.cursors.counts().open
+        rig.server.cursors().counts().open
     };
     assert_eq!(open(), 1);
     for kill in [
@@ -174,7 +174,7 @@ fn killing_spares_whoever_is_not_meant() {
     ] {
         rig.ok("admin", kill);
     }
-    assert_eq!(rig.server.cursors.counts().open, 1);
+    assert_eq!(rig.server.cursors().counts().open, 1);
 }
 
 #[test]

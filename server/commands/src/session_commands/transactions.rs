@@ -1,11 +1,11 @@
 //! `commitTransaction` and `abortTransaction`: a transaction ends.
 
+use quire_compat::stable_api::Api;
+use quire_context::{Command, Context, Handler, write_block};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler, own_things};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
-use quire_service::stable_api::Api;
-use quire_service::{transactions, write_block};
+use quire_request::command::{Authorization, DataUse, own_things};
+use quire_request::reply::Reply;
+use quire_transactions::transactions;
 
 pub const COMMIT: Command = Command::new(
     "commitTransaction",
@@ -31,13 +31,13 @@ pub const ABORT: Command = Command::new(
 
 async fn commit(context: &Context<'_>) -> Result<Reply> {
     check_arguments(context)?;
-    transactions::commit(context, write_block::check).await?;
+    transactions::commit(&context.session(), write_block::check).await?;
     Ok(Reply::ok())
 }
 
 async fn abort(context: &Context<'_>) -> Result<Reply> {
     check_arguments(context)?;
-    transactions::abort(context).await?;
+    transactions::abort(&context.session()).await?;
     Ok(Reply::ok())
 }
 

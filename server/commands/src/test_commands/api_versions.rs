@@ -1,10 +1,11 @@
 //! Commands that do nothing and stand each in other versions of the Stable API, so that a driver's
 //! tests can see what a client is told that declares one.
 
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::stable_api::{Api, ApiVersion};
+use quire_compat::persona::Behaviour;
+use quire_compat::stable_api::{Api, ApiVersion};
+use quire_context::{Command, Handler};
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 const NOTHING: Handler = Handler::Now(|context| {
     context.arguments()?.finish()?;

@@ -1,13 +1,13 @@
 //! `captrunc`: takes the newest documents out of a capped collection.
 
 use quire_bson::{DocBuf, doc};
+use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Direction, Range};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_execution::writes::{self, DeleteStatement, Selection};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction};
+use quire_request::reply::Reply;
 use std::ops::ControlFlow;
 
 pub const COMMAND: Command = Command::new(

@@ -1,10 +1,10 @@
 //! `clearLog`: forgets the lines that `getLog` shows.
 
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "clearLog",
@@ -28,6 +28,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
             "Only the 'global' log can be cleared",
         ));
     }
-    context.server.host.clear_log();
+    context.server.host().clear_log();
     Ok(Reply::ok())
 }

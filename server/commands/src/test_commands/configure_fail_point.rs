@@ -1,13 +1,13 @@
 //! `configureFailPoint`: switching a fault on and off.
 
 use quire_bson::{RawDoc, RawValue};
+use quire_compat::json;
+use quire_compat::persona::fault_data;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_failpoints::FailPointMode;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::json;
-use quire_service::persona::fault_data;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 /// As in MongoDB it is for everybody, also where clients log in: who starts a server for tests wants its faults, and
 /// drivers' own suites switch them by connections that nobody has logged in on.
@@ -26,10 +26,10 @@ pub const COMMAND: Command = Command::new(
 fn run(context: &Context<'_>) -> Result<Reply> {
     let name = name(context)?;
     let body = context.body();
-    let point = context.server.failpoints.find(name)?;
+    let point = context.server.failpoints().find(name)?;
     let mode = FailPointMode::parse(body.get("mode"))?;
     let data = data(body)?;
-    fault_data::check(context.server.facts.persona, name, data)?;
+    fault_data::check(context.server.facts().persona, name, data)?;
     let entered = point.configure(mode, data)?;
     tracing::warn!(
         target: "COMMAND",

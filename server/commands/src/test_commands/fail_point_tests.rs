@@ -222,7 +222,7 @@ fn a_blocked_command_can_be_killed_and_its_time_limit_runs_on() {
     let waiting = std::thread::scope(|scope| {
         let pinging = scope.spawn(|| rig.connect().refused("db", doc! { "ping": 1 }));
         let blocked = || {
-            let running = rig.server.operations.list();
+            let running = rig.server.operations().list();
             running.into_iter().find(|operation| operation.command.name == "ping")
         };
         let id = loop {
@@ -455,7 +455,7 @@ fn a_step_down_hangs_until_its_point_is_off_and_clients_lose_their_connections_t
     let hung = quire_dispatch::run(&other.server, &other.client, &entered);
     assert!(matches!(block_on(race(&mut stepping, hung)), Either::Second(_)));
     assert_eq!(other.refused("db", insert()).0, 10107);
-    let moment = rig.server.host.sleep(Duration::from_millis(20));
+    let moment = rig.server.host().sleep(Duration::from_millis(20));
     assert!(matches!(block_on(race(&mut stepping, moment)), Either::Second(())));
     let closings = || rig.host.closings.load(std::sync::atomic::Ordering::Relaxed);
     assert_eq!(closings(), 0);

@@ -2,12 +2,12 @@
 //!
 //! MongoDB's writes it past the oplog as well; here every write is in the log.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_execution::check_writable;
 use quire_execution::writes::{self, InsertOptions};
-use quire_service::command::{Authorization, Command, DataUse, Handler, PrivilegeAction};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse, PrivilegeAction};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "godinsert",

@@ -1,10 +1,10 @@
 //! `_isSelf`: by which a process finds out that an address is its own.
 
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "_isSelf",
@@ -18,7 +18,7 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    let process = context.server.facts.process;
+    let process = context.server.facts().process;
     Ok(Reply::with(|b| {
         b.append("id", RawValue::ObjectId(process));
     }))

@@ -1,10 +1,10 @@
 //! `driverOIDTest`: an ObjectId as it came, and in words.
 
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "driverOIDTest",

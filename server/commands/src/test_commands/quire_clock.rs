@@ -5,11 +5,11 @@
 //! goes back, as everywhere.
 
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::ClockSetting;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::clock_dial::ClockSetting;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -31,13 +31,13 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
     let before = server.now_millis();
     if let Some(setting) = asked(context, before)? {
-        server.host.set_clock(setting);
+        server.host().set_clock(setting);
         let passed = server.now_millis().saturating_sub(before);
         if let Ok(passed @ 1..) = u64::try_from(passed) {
             server.time_has_passed(Duration::from_millis(passed)).await;
         }
     }
-    let stands = matches!(server.host.clock(), ClockSetting::Stands(_));
+    let stands = matches!(server.host().clock(), ClockSetting::Stands(_));
     Ok(Reply::with(|b| {
         b.append("now", RawValue::DateTime(server.now_millis()));
         b.append_bool("stands", stands);
@@ -70,7 +70,7 @@ fn asked(context: &Context<'_>, now: i64) -> Result<Option<ClockSetting>> {
         let message = format!("The clock can be set from 1970 to 2100, not to {then} ms");
         return Err(CommandError::bad_value(message));
     }
-    let stood = matches!(context.server.host.clock(), ClockSetting::Stands(_));
+    let stood = matches!(context.server.host().clock(), ClockSetting::Stands(_));
     let setting = match stands.unwrap_or(stood) {
         true => ClockSetting::Stands(then),
         false => ClockSetting::Runs(then),

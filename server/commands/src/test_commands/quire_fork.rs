@@ -1,12 +1,12 @@
 //! `quireFork`: a database that begins as another one is, or was when a snapshot was made.
 
 use super::quire_snapshot::OVER_ALL_DATABASES;
+use quire_context::{Command, Context, Handler};
 use quire_documents::check_database;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{DatabaseFork, fork_database};
-use quire_service::command::{Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::DataUse;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "quireFork",
@@ -29,13 +29,13 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     check_database(to)
         .map_err(|error| CommandError::new(Code::InvalidNamespace, error.to_string()))?;
     let server = context.server;
-    if server.keeps_for_itself(to) {
+    if server.groups().keeps_for_itself(to) {
         let message = format!("each member has '{to}' for itself");
         return Err(CommandError::new(Code::IllegalOperation, message));
     }
-    quire_service::write_block::admit_user_write(context)?;
+    quire_context::write_block::admit_user_write(context)?;
     if drop_target {
-        server.end_transactions(|_, transaction| transaction.open.writes_in(to));
+        server.transactions().end_transactions(|_, transaction| transaction.open.writes_in(to));
     }
     let fork = DatabaseFork { from, to, state, drop_target };
     fork_database(&context.group().sequencer, server.as_ref(), fork).await?;

@@ -1,11 +1,11 @@
 //! `quireRestore`: all databases as they were when a snapshot was made, or those that are named.
 
 use super::quire_snapshot::{OVER_ALL_DATABASES, name, sized};
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_execution::restore_state;
-use quire_service::command::{Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::DataUse;
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "quireRestore",
@@ -34,9 +34,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     };
     args.finish()?;
     let server = context.server;
-    quire_service::write_block::admit_user_write(context)?;
+    quire_context::write_block::admit_user_write(context)?;
     // A transaction that a test has left open would keep all others waiting for its time to be up.
-    server.end_transactions(|_, transaction| match &databases {
+    server.transactions().end_transactions(|_, transaction| match &databases {
         None => transaction.open.has_written(),
         Some(named) => named.iter().any(|database| transaction.open.writes_in(database)),
     });

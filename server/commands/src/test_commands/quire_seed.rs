@@ -1,11 +1,11 @@
 //! `quireSeed`: chance in the hand of a test.
 
 use quire_bson::RawValue;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::arguments::integer;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::integer;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "quireSeed",
@@ -29,8 +29,8 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         },
     };
     args.finish()?;
-    context.server.chance.seed(seed);
-    if let Some(set) = &context.server.replica_set {
+    context.server.chance().seed(seed);
+    if let Some(set) = context.server.replica_set() {
         set.seed_elections(seed);
     }
     Ok(Reply::ok())

@@ -1,14 +1,13 @@
 //! `quireSnapshot` and `quireDropSnapshot`: saving all databases as they are, however large.
 
+use quire_context::{Command, Context, Handler};
 use quire_documents::check_database;
 use quire_errors::{CommandError, Result};
 use quire_execution::{StateSize, forget_state, save_state};
-use quire_service::command::{
-    AccessRequest, AccessTarget, Authorization, Command, DataUse, Demands, Handler,
-    PrivilegeAction, Resource,
+use quire_request::command::{
+    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
 };
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::reply::Reply;
 
 pub const SAVE: Command = Command::new(
     "quireSnapshot",

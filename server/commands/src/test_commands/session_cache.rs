@@ -1,10 +1,10 @@
 //! `refreshLogicalSessionCacheNow` and `reapLogicalSessionCacheNow`: at once what is done about
 //! sessions now and then.
 
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const REFRESH: Command = Command::new(
     "refreshLogicalSessionCacheNow",
@@ -26,13 +26,13 @@ pub const REAP: Command = Command::new(
 
 async fn refresh(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    context.server.refresh_sessions().await?;
+    context.server.session_upkeep().refresh_sessions().await?;
     Ok(Reply::ok())
 }
 
 async fn reap(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    context.server.expire_sessions();
+    context.server.session_upkeep().expire_sessions();
     context.server.forget_sessions().await;
     Ok(Reply::ok())
 }

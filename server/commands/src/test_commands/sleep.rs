@@ -4,10 +4,10 @@
 //! they do not, keep writes from happening, and so does this; reads go on.
 
 use crate::administration::Hold;
+use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
@@ -29,7 +29,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     if hold.is_some() {
         context.group().sequencer.caught_up().await;
     }
-    context.server.host.sleep(duration).await;
+    context.server.host().sleep(duration).await;
     Ok(Reply::ok())
 }
 

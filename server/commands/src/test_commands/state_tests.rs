@@ -109,7 +109,7 @@ fn a_hundred_databases_begin_as_one_and_go_their_own_ways() {
         assert!(ids.iter().all(|user| user.get_i32("_id").unwrap() != n % 50));
     }
     assert_eq!(users(&rig, "shop"), before);
-    let catalog = rig.server.group.documents.catalog();
+    let catalog = rig.server.groups().replicated().documents.catalog();
     let users = catalog.find_by_name("shop", "users").unwrap();
     assert_eq!(users.depth(), 2, "nobody has written to it, so one layer is enough for all");
 }

@@ -1,12 +1,12 @@
 use quire_bson::{ObjectId, doc};
+use quire_request::command::Audience;
 use quire_rig::Rig;
-use quire_service::command::Audience;
 use std::time::{Duration, Instant};
 
 #[test]
 fn no_command_for_tests_exists_on_a_server_that_is_not_for_tests() {
     let rig = Rig::new();
-    let all = rig.server.commands.all().into_iter();
+    let all = rig.server.commands().all().into_iter();
     for command in all.filter(|command| command.audience == Audience::Tests) {
         let name = command.name;
         let refused = rig.refused("admin", doc! { name: 1 });
@@ -14,7 +14,7 @@ fn no_command_for_tests_exists_on_a_server_that_is_not_for_tests() {
     }
     let listed = rig.ok("admin", doc! { "listCommands": 1 });
     assert!(!listed.get_document("commands").unwrap().contains_key("testVersion2"));
-    rig.server.parameters.set("enableTestCommands", true.into());
+    rig.server.parameters().set("enableTestCommands", true.into());
     let listed = rig.ok("admin", doc! { "listCommands": 1 });
     let shown = listed.get_document("commands").unwrap().get_document("testVersion2").unwrap();
     assert_eq!(shown.get_array("apiVersions").unwrap(), &vec!["2".into()]);
@@ -23,7 +23,7 @@ fn no_command_for_tests_exists_on_a_server_that_is_not_for_tests() {
 /// A server that was started for tests.
 fn rig() -> Rig {
     let rig = Rig::new();
-    rig.server.parameters.set("enableTestCommands", true.into());
+    rig.server.parameters().set("enableTestCommands", true.into());
     rig
 }
 
@@ -53,7 +53,7 @@ fn a_sleep_ends_at_its_time_limit_and_lets_writes_go_on() {
     let rig = rig();
     let asleep = doc! { "sleep": 1, "secs": 60, "w": true, "maxTimeMS": 20 };
     assert_eq!(rig.refused("admin", asleep).0, 50);
-    assert_eq!(rig.server.group.sequencer.holds(), 0);
+    assert_eq!(rig.server.groups().replicated().sequencer.holds(), 0);
     rig.ok("db", doc! { "insert": "c", "documents": [{}] });
 }
 

@@ -88,7 +88,7 @@ fn delayed_members_and_the_log_go_by_the_time_that_was_set() {
     let rig = Rig::primary().for_tests();
     let then = DateTime::from_millis(951_782_400_000);
     rig.ok("admin", doc! { "quireClock": 1, "now": then, "stands": true });
-    let set = rig.server.replica_set.as_ref().unwrap();
+    let set = rig.server.replica_set().unwrap();
     assert_eq!(set.wall_seconds(), 951_782_400);
 }
 

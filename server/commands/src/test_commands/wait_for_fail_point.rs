@@ -1,11 +1,11 @@
 //! `waitForFailPoint`: waiting until a fault has struck so many times.
 
 use super::configure_fail_point::name;
+use quire_compat::persona::Behaviour;
+use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_service::command::{Authorization, Command, DataUse, Handler};
-use quire_service::persona::Behaviour;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::{Authorization, DataUse};
+use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "waitForFailPoint",
@@ -21,7 +21,7 @@ pub const COMMAND: Command = Command::new(
 /// `timesEntered` counts from the start of the node, as `configureFailPoint` answers it. `maxTimeMS`
 /// bounds the wait as that of any command.
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let point = context.server.failpoints.find(name(context)?)?;
+    let point = context.server.failpoints().find(name(context)?)?;
     let mut args = context.arguments()?;
     let times = match args.optional_count("timesEntered")? {
         Some(times) => times,

@@ -8,11 +8,11 @@ use crate::{
     replica_set, session_commands, test_commands,
 };
 use quire_bson::{Document, doc};
+use quire_context::Command;
 use quire_keys::IndexKind;
 use quire_query::{expression, filter, pipeline, update};
+use quire_request::command::{Audience, CommandProperties};
 use quire_rig::Rig;
-use quire_service::Command;
-use quire_service::command::{Audience, CommandProperties};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
@@ -32,6 +32,7 @@ const SECTIONS: &[(&str, &[&Command])] = &[
     ("Users and roles", access_control::COMMANDS),
     ("Replica sets", replica_set::COMMANDS),
     ("Running a server", administration::COMMANDS),
+    ("Running a server", &[&crate::apply_ops::COMMAND]),
     ("Seeing how a server is", diagnostics::COMMANDS),
     (FOR_TESTS, test_commands::COMMANDS),
     (OF_OLD_VERSIONS, legacy::COMMANDS),
@@ -86,7 +87,7 @@ fn commands(rig: &Rig) -> String {
     let all = FAMILIES.iter().map(|family| family.len());
     assert_eq!(sizes.sum::<usize>(), all.sum::<usize>(), "a family has no section");
     let mut text = String::from("## Commands\n");
-    for (title, _) in SECTIONS {
+    for (title, _) in SECTIONS.chunk_by(|a, b| a.0 == b.0).map(|same| &same[0]) {
         let mut listed: Vec<_> = SECTIONS
             .iter()
             .flat_map(|(own, family)| family.iter().map(move |one| (*own, &one.properties)))
@@ -105,7 +106,7 @@ fn commands(rig: &Rig) -> String {
 
 /// Where a command stands: under what its family is for, unless a server has to be started for it.
 fn section<'a>(rig: &Rig, of_family: &'a str, command: &CommandProperties) -> &'a str {
-    let is_offered = command.is_offered(rig.server.facts.persona, &rig.server.parameters);
+    let is_offered = command.is_offered(rig.server.facts().persona, rig.server.parameters());
     match command.audience {
         Audience::Tests => FOR_TESTS,
         Audience::Everybody if !is_offered => OF_OLD_VERSIONS,
@@ -202,7 +203,7 @@ fn indexes(rig: &Rig) -> String {
         let mut index = example.clone();
         index.insert("name", "example");
         rig.ok("db", doc! {"createIndexes": title, "indexes": [index]});
-        let catalog = rig.server.group.documents.catalog();
+        let catalog = rig.server.groups().replicated().documents.catalog();
         let made = &catalog.find_by_name("db", title).unwrap().indexes;
         let kind = &made.last().unwrap().spec.kind;
         text += &format!("| {title} | `{example}` | {} |\n", leads_to(kind));

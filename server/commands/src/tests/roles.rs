@@ -4,12 +4,11 @@
 //! in `db`. What more a request takes that is none, the tests of its command say.
 
 use crate::FAMILIES;
-use quire_access::{Demands, RoleName, resolve};
+use quire_access::{AccessRights, Demands, RoleName, resolve};
 use quire_bson::{Document, doc};
 use quire_query::Vocabulary;
+use quire_request::command::{AccessRequest, Audience, Authorization, CommandProperties};
 use quire_rig::request;
-use quire_service::access::AccessRights;
-use quire_service::command::{AccessRequest, Audience, Authorization, CommandProperties};
 
 const TABLE: &str = include_str!("roles.txt");
 

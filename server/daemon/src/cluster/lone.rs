@@ -5,12 +5,13 @@
 use crate::process::wall_clock::WallClock;
 use crate::process::{machine, random};
 use crate::storage::stores::Stores;
+use quire_compat::facts::Facts;
 use quire_config::LoneSetting;
+use quire_context::Server;
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
 use quire_replset::set::{Advertised, Founding, PeerIdentity, ReplicaSetHost};
 use quire_replset::{BoundConfig, HostPort, RaftId, ReplicaSet};
-use quire_service::{Facts, Server};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,7 +100,7 @@ fn tell(advertised: Advertised, address: &HostPort, name: &str) {
 
 /// Does what has to be done before clients come.
 pub(crate) async fn begin(server: &Server) {
-    let Some(set) = server.replica_set.as_ref().filter(|set| set.is_lone()) else { return };
+    let Some(set) = server.replica_set().filter(|set| set.is_lone()) else { return };
     let begun = tokio::time::timeout(PATIENCE, set.begin_time()).await;
     if !matches!(begun, Ok(Ok(()))) {
         tracing::warn!(

@@ -8,8 +8,7 @@ use quire_config::Storage;
 use quire_config::exit::UNCAUGHT;
 use quire_consensus::{Retention, Start};
 use quire_errors::{Code, CommandError};
-use quire_service::OwnGroup;
-use quire_service::own_group::LOCAL;
+use quire_groups::{LOCAL, OwnGroup};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 

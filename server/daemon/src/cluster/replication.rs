@@ -16,6 +16,7 @@ use quire_consensus::{
     ConsensusKind, Message, RecoveryError, Replica, ReplicaOptions, Retention, Role, Surroundings,
     Transport,
 };
+use quire_context::Server;
 use quire_documents::Documents;
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
@@ -23,7 +24,6 @@ use quire_failpoints::{Election, FailPoints};
 use quire_log::{LogStore, StateMachine};
 use quire_replset::set::{BEAT_EVERY, Founding, Listener, Notice, PeerIdentity, ReplicaSetHost};
 use quire_replset::{HostPort, ReplicaSet};
-use quire_service::Server;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -97,7 +97,8 @@ impl Replication {
     pub(crate) fn serve(&self, server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
         self.set.listen(Arc::new(Clients { server: Arc::downgrade(server) }));
         let (set, shutdown) = (self.set.clone(), shutdown.clone());
-        let (points, replica) = (self.points.clone(), server.group.replica().clone());
+        let (points, replica) =
+            (self.points.clone(), server.groups().replicated().replica().clone());
         tokio::spawn(async move {
             let beats = async {
                 loop {

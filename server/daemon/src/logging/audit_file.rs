@@ -8,7 +8,7 @@ use crate::process::exit::FatalError;
 use parking_lot::Mutex;
 use quire_config::exit::BAD_OPTIONS;
 use quire_config::{AuditDestination, LogDestination, LogRotation, Settings};
-use quire_service::{AuditFormat, AuditLog, AuditSink};
+use quire_security::audit::{AuditFormat, AuditLog, AuditSink};
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -88,7 +88,7 @@ impl AuditSink for AuditFile {
 mod tests {
     use super::{AuditFile, AuditOutput};
     use parking_lot::Mutex;
-    use quire_service::AuditSink;
+    use quire_security::audit::AuditSink;
     use std::io::{self, Write};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};

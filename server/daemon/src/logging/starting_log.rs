@@ -5,11 +5,11 @@
 use crate::logging::{Component, Destination, FileOptions, Logging, Rotation};
 use crate::process::exit::FatalError;
 use crate::process::machine;
+use quire_compat::persona::Persona;
 use quire_config::exit::BAD_OPTIONS;
 use quire_config::{
     AccessMode, LogDestination, LogRotation, Settings, StorageEngine, SystemLog, Warning,
 };
-use quire_service::Persona;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 

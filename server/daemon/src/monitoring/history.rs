@@ -4,7 +4,7 @@
 //! with an admin port takes any.
 
 use parking_lot::Mutex;
-use quire_service::Server;
+use quire_context::Server;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,15 +27,15 @@ pub(crate) struct ServerSample {
 
 impl ServerSample {
     pub(crate) fn of(server: &Server) -> ServerSample {
-        let figures = server.replica_set.as_ref().map(|set| set.figures());
+        let figures = server.replica_set().map(|set| set.figures());
         let lag = figures
             .as_ref()
             .and_then(|set| set.members.iter().filter_map(|member| set.lag_seconds(member)).max());
         ServerSample {
             at: Instant::now(),
-            operations: server.counters.operations(),
-            slow: server.counters.slow_operations(),
-            resident_bytes: server.host.memory().resident,
+            operations: server.counters().operations(),
+            slow: server.counters().slow_operations(),
+            resident_bytes: server.host().memory().resident,
             lag_seconds: lag,
         }
     }

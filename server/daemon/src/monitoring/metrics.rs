@@ -10,9 +10,10 @@ use crate::monitoring::history::{SampleHistory, ServerSample};
 use crate::monitoring::oplog_window::OplogWindow;
 use crate::monitoring::status_page::StatusPage;
 use crate::process::shutdown::Shutdown;
+use quire_context::Server;
 use quire_replset::MemberState;
-use quire_service::access::admit_reader;
-use quire_service::{Server, TlsStatus};
+use quire_request::encryption::TlsStatus;
+use quire_security::access::admit_reader;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,7 +33,7 @@ impl AdminSource for Metrics {
         if self.shutdown.has_begun() {
             return Err("shutting down".to_owned());
         }
-        let Some(set) = &self.server.replica_set else { return Ok(()) };
+        let Some(set) = self.server.replica_set() else { return Ok(()) };
         match set.local_status().state {
             MemberState::Primary | MemberState::Secondary => Ok(()),
             other => Err(format!("neither primary nor secondary, but {}", other.name())),
@@ -45,16 +46,16 @@ impl AdminSource for Metrics {
         remote: Option<SocketAddr>,
         authorization: Option<&str>,
     ) -> Result<(), Duration> {
-        admit_reader(&self.server, remote, authorization)
+        admit_reader(self.server.security(), remote, authorization)
     }
 
     fn page(&self) -> String {
-        let figures = self.server.replica_set.as_ref().map(|set| set.figures());
+        let figures = self.server.replica_set().map(|set| set.figures());
         let own = figures.iter().flat_map(|set| &set.members).find(|member| member.is_self);
-        let facts = &self.server.facts;
+        let facts = self.server.facts();
         let trouble = self.ready().err();
-        let data = self.server.group.documents.engine_stats().disk_bytes;
-        let log = self.server.group.replica().stats().log.disk_bytes;
+        let data = self.server.groups().replicated().documents.engine_stats().disk_bytes;
+        let log = self.server.groups().replicated().replica().stats().log.disk_bytes;
         let mut samples = self.history.samples();
         samples.push(ServerSample::of(&self.server));
         let page = StatusPage {
@@ -62,11 +63,11 @@ impl AdminSource for Metrics {
             address: &own.map_or_else(|| facts.address(), |own| own.host.to_string()),
             version: &format!("{} (Quire {})", facts.persona.version(), env!("CARGO_PKG_VERSION")),
             uptime: facts.started.elapsed(),
-            connections: self.server.host.connections().current,
-            operations: self.server.operations.count(),
+            connections: self.server.host().connections().current,
+            operations: self.server.operations().count(),
             trouble: trouble.as_deref(),
             data_bytes: data.saturating_add(log),
-            disk: self.server.host.disk(),
+            disk: self.server.host().disk(),
             samples: &samples,
             oplog: self.oplog_window(),
             set: figures.as_ref(),
@@ -81,7 +82,7 @@ impl AdminSource for Metrics {
         self.connections(&mut page);
         self.storage(&mut page);
         self.log(&mut page);
-        if let Some(set) = &self.server.replica_set {
+        if let Some(set) = self.server.replica_set() {
             replica_set::show(&mut page, &set.figures(), self.oplog_window());
         }
     }
@@ -107,13 +108,13 @@ fn read(counter: &AtomicU64) -> u64 {
 impl Metrics {
     /// `None` for a standalone, whose log is nobody's to catch up from.
     fn oplog_window(&self) -> Option<OplogWindow> {
-        self.server.replica_set.as_ref()?;
-        let replica = self.server.group.replica();
+        self.server.replica_set()?;
+        let replica = self.server.groups().replicated().replica();
         OplogWindow::of(replica.log().as_ref(), replica.applied().timestamp)
     }
 
     fn operations(&self, page: &mut Page<'_>) {
-        let counters = &self.server.counters;
+        let counters = self.server.counters();
         let name = "quire_operations_total";
         page.describe(name, "counter", "Operations by class.");
         for (class, counter) in [
@@ -144,18 +145,18 @@ impl Metrics {
         }
         let slow = counters.slow_operations();
         page.counter("quire_slow_operations_total", "Operations slower than `slowms`.", slow);
-        let cursors = self.server.cursors.counts();
+        let cursors = self.server.cursors().counts();
         page.gauge("quire_cursors_open", "Open cursors.", cursors.open);
         page.counter("quire_cursors_timed_out_total", "Forgotten cursors.", cursors.timed_out);
     }
 
     fn connections(&self, page: &mut Page<'_>) {
-        let counts = self.server.host.connections();
+        let counts = self.server.host().connections();
         page.gauge("quire_connections_current", "Open connections.", counts.current);
         page.gauge("quire_connections_active", "Connections at work.", counts.active);
         page.counter("quire_connections_created_total", "Accepted.", counts.total_created);
         page.counter("quire_connections_rejected_total", "Refused.", counts.rejected);
-        let ingress = &self.server.ingress;
+        let ingress = self.server.ingress();
         page.counter(
             "quire_connections_rate_refused_total",
             "Connections refused because too many came at once.",
@@ -165,7 +166,7 @@ impl Metrics {
         page.describe(name, "counter", "Requests refused before any work, by the limit.");
         page.labelled(name, "limit", "rate", ingress.requests_refused());
         page.labelled(name, "limit", "in_flight", ingress.requests_crowded_out());
-        let network = self.server.host.network();
+        let network = self.server.host().network();
         page.counter(
             "quire_network_received_bytes_total",
             "Bytes read.",
@@ -177,7 +178,7 @@ impl Metrics {
             network.physical_bytes_out,
         );
         page.counter("quire_network_requests_total", "Requests.", network.requests);
-        if let Some(tls) = self.server.host.tls() {
+        if let Some(tls) = self.server.host().tls() {
             encryption(page, &tls.status());
         }
         page.counter(
@@ -189,7 +190,7 @@ impl Metrics {
     }
 
     fn request_memory(&self, page: &mut Page<'_>) {
-        let budget = &self.server.workspace.memory;
+        let budget = &self.server.workspace().memory;
         let name = "quire_request_memory_max_bytes";
         page.gauge(name, "Memory that requests may take together.", budget.bytes_max());
         let name = "quire_request_memory_bytes";
@@ -205,7 +206,7 @@ impl Metrics {
     }
 
     fn storage(&self, page: &mut Page<'_>) {
-        let stats = self.server.group.documents.engine_stats();
+        let stats = self.server.groups().replicated().documents.engine_stats();
         page.gauge("quire_storage_disk_bytes", "Bytes of live files.", stats.disk_bytes);
         page.gauge("quire_storage_memtable_bytes", "Bytes not yet flushed.", stats.memtable_bytes);
         page.gauge(
@@ -223,21 +224,21 @@ impl Metrics {
             "1 while the store slows writes down.",
             u8::from(stats.write_stalled),
         );
-        if let Some(disk) = self.server.host.disk() {
+        if let Some(disk) = self.server.host().disk() {
             page.gauge("quire_disk_free_bytes", "Free bytes under the data.", disk.free);
             page.gauge("quire_disk_total_bytes", "The size of that disk.", disk.total);
         }
     }
 
     fn log(&self, page: &mut Page<'_>) {
-        let stats = self.server.group.replica().stats();
+        let stats = self.server.groups().replicated().replica().stats();
         page.gauge("quire_log_term", "The term.", stats.term);
         page.gauge("quire_log_first_index", "The oldest kept entry.", stats.log.first);
         page.gauge("quire_log_last_index", "The newest entry.", stats.log.last);
         page.gauge(
             "quire_log_applied_index",
             "The newest applied entry.",
-            self.server.group.replica().applied().index,
+            self.server.groups().replicated().replica().applied().index,
         );
         page.gauge("quire_log_queued", "Proposals that wait.", stats.queued);
         page.counter("quire_log_syncs_total", "Synced writes.", stats.log.syncs);

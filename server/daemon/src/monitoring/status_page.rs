@@ -9,7 +9,7 @@ use crate::logging::timestamp;
 use crate::monitoring::history::{self, ServerSample};
 use crate::monitoring::oplog_window::OplogWindow;
 use quire_replset::set::{MemberStats, ReplicaSetStats};
-use quire_service::DiskSpace;
+use quire_request::host::DiskSpace;
 use std::fmt::{self, Display};
 use std::time::{Duration, UNIX_EPOCH};
 use words::{Bytes, Escaped, Lasting};

@@ -18,6 +18,8 @@ use crate::transport::socket::Socket;
 use crate::transport::tls::{FirstBytes, TlsRefusal};
 use bytes::{Buf, BufMut};
 use quire_auth::Zeroize;
+use quire_compat::persona::Behaviour;
+use quire_context::Server;
 use quire_dispatch::Response;
 use quire_failpoints::{ClientMessage, TrafficDirection};
 use quire_memory::MemoryRefused;
@@ -25,8 +27,11 @@ use quire_protocol::{
     Compression, DecodeLimits, FrameBuffer, HTTP_ANSWER, MESSAGE_BYTES_MAX, MessageRefusal,
     OpenReply, Rejected, ReplyTo, ReplyTooLarge, Request, Violation, announced_bytes, decode,
 };
-use quire_service::redaction::has_secrets;
-use quire_service::{Answer, Behaviour, Client, QueueTurn, Server};
+use quire_request::client::Client;
+use quire_request::ingress::QueueTurn;
+use quire_request::redaction::has_secrets;
+use quire_request::reply::Answer;
+use quire_security::access::stranger_bounds;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -116,7 +121,7 @@ impl<S: Socket> ServedConnection<S> {
         recorder: Option<Arc<Recorder>>,
     ) -> ServedConnection<S> {
         let frames = FrameBuffer::new();
-        let intake = Intake::new(&server.workspace.memory);
+        let intake = Intake::new(&server.workspace().memory);
         ServedConnection {
             stream,
             server,
@@ -233,7 +238,8 @@ impl<S: Socket> ServedConnection<S> {
 
     async fn next_request(&mut self) -> Result<Result<Request, Rejected>, Ended> {
         let was_answered = self.next_response > 1;
-        let Some(bounds) = self.server.stranger_bounds(&self.client, was_answered) else {
+        let Some(bounds) = stranger_bounds(self.server.security(), &self.client, was_answered)
+        else {
             return self.request_within(self.limits()).await;
         };
         // Boxed: most connections are those of clients that are known, and would have room for it too.
@@ -262,7 +268,7 @@ impl<S: Socket> ServedConnection<S> {
 
     /// What the version that is shown lets in.
     fn limits(&self) -> DecodeLimits {
-        let persona = self.server.facts.persona;
+        let persona = self.server.facts().persona;
         DecodeLimits {
             checksums: persona.has(Behaviour::Checksums),
             old_op_codes: persona.has(Behaviour::OldOpCodes),
@@ -379,12 +385,12 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     async fn run_one(&mut self, mut request: Request) -> Result<Option<Box<Request>>, Ended> {
-        if self.server.parameters.test_commands_enabled() {
+        if self.server.parameters().test_commands_enabled() {
             let field = request.take_field(reply_pace::FIELD);
             let pace = field.map(|field| ReplyPace::read(field.as_raw()).ok_or(Ended::HungUp));
             self.pace = pace.transpose()?.map(Box::new);
         }
-        let looks_for_scripts = || quire_service::may_run_scripts(&self.server, &request);
+        let looks_for_scripts = || quire_dispatch::may_run_scripts(&self.server, &request);
         if work_on(request.message_bytes(), looks_for_scripts) {
             let request = Arc::new(request);
             return self.run(&request, Some(&request)).await;
@@ -457,9 +463,9 @@ impl<S: Socket> ServedConnection<S> {
         // Parsing, authorising and logging a large request take long even without a checkpoint.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
-        let watches = self.server.facts.persona.has(Behaviour::StopsForTheGone);
+        let watches = self.server.facts().persona.has(Behaviour::StopsForTheGone);
         // Of a stranger it is enough to know that he is still there.
-        let bounds = self.server.stranger_bounds(&self.client, true);
+        let bounds = stranger_bounds(self.server.security(), &self.client, true);
         let ahead_max = bounds.map_or(READ_AHEAD_MAX, |_| 1);
         loop {
             let watch = watches && self.frames.pending_bytes() < ahead_max;
@@ -477,7 +483,7 @@ impl<S: Socket> ServedConnection<S> {
 
     /// The largest buffer that is kept for the next request.
     fn buffer_bytes_kept(&self) -> usize {
-        if self.server.workspace.memory.is_tight() { SHORT_BYTES } else { REPLY_BYTES_KEPT }
+        if self.server.workspace().memory.is_tight() { SHORT_BYTES } else { REPLY_BYTES_KEPT }
     }
 
     /// Who speaks with whom.
@@ -498,7 +504,7 @@ impl<S: Socket> ServedConnection<S> {
         let body = answer.body.as_bytes();
         let follows = body.len() > BODY_BYTES_COPIED_MAX
             && open.leaves_body_alone()
-            && !self.server.failpoints.quire_client_bytes.is_on();
+            && !self.server.failpoints().quire_client_bytes.is_on();
         let finished = match follows {
             true => open.finish_before(&mut self.out, body.len(), MESSAGE_BYTES_MAX).map(|()| None),
             false => {
@@ -527,7 +533,7 @@ impl<S: Socket> ServedConnection<S> {
         let code = quire_errors::Code::BSONObjectTooLarge;
         let error = quire_errors::CommandError::new(code, too_large.to_string());
         let open = OpenReply::begin(&mut self.out, reply_to, id, false);
-        self.out.extend_from_slice(quire_service::error_reply(&error).as_bytes());
+        self.out.extend_from_slice(quire_request::reply::error_reply(&error).as_bytes());
         open.finish(&mut self.out, MESSAGE_BYTES_MAX)
     }
 
@@ -579,7 +585,7 @@ impl<S: AsyncWrite + Unpin> ServedConnection<S> {
                     Some(0) => return Err(Ended::PeerLeft),
                     Some(_) => {}
                 },
-                Err(_) if self.server.workspace.memory.is_short() => {
+                Err(_) if self.server.workspace().memory.is_short() => {
                     return Err(Ended::ReadsNothing);
                 }
                 Err(_) => {}
@@ -612,7 +618,7 @@ async fn meet(
     bytes: usize,
     request: &Request,
 ) -> Option<usize> {
-    let point = &server.failpoints.quire_client_bytes;
+    let point = &server.failpoints().quire_client_bytes;
     if !point.is_on() {
         return None;
     }

@@ -4,7 +4,7 @@
 //! task, as if its client had left; what it is doing then is dropped.
 
 use parking_lot::Mutex;
-use quire_service::Client;
+use quire_request::client::Client;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -71,7 +71,7 @@ impl Drop for Listed {
 #[cfg(test)]
 mod tests {
     use super::Connections;
-    use quire_service::Client;
+    use quire_request::client::Client;
     use std::sync::Arc;
     use tokio::time::{Duration, timeout};
 

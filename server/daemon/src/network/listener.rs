@@ -16,10 +16,14 @@ use crate::process::shutdown::Shutdown;
 use crate::runtime::script_threads::ScriptThreads;
 use crate::transport::socket::{SharedSocket, Socket, SocketHalf};
 use crate::transport::tls::{MaybeTlsStream, TlsContext, TlsRefusal};
+use quire_compat::persona::Behaviour;
 use quire_config::Net;
 use quire_config::exit::NET_ERROR;
+use quire_context::Server;
 use quire_errors::Code;
-use quire_service::{Behaviour, Client, ConnectionVerdict, QueueTurn, Server};
+use quire_request::client::Client;
+use quire_request::ingress::{ConnectionVerdict, QueueTurn};
+use quire_security::access::stranger_bounds;
 use std::fs::Permissions;
 use std::io;
 use std::net::SocketAddr;
@@ -232,7 +236,7 @@ async fn refused(error: &io::Error) {
 impl Accepting {
     /// True when connections stay out of the log; a parameter can say so at any time.
     fn is_quiet(&self) -> bool {
-        self.quiet || self.server.parameters.quiet()
+        self.quiet || self.server.parameters().quiet()
     }
 
     fn start<R, W>(&self, stream: SharedSocket<R, W>, ends: Option<TcpEnds>)
@@ -251,7 +255,7 @@ impl Accepting {
         let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
         let client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
         let client = Arc::new(client.reached_at(ends.and_then(|ends| ends.reached)));
-        if self.server.facts.persona.has(Behaviour::StopsForTheGone) {
+        if self.server.facts().persona.has(Behaviour::StopsForTheGone) {
             client.watch_remote_end(stream.remote_end());
         }
         if !self.is_quiet() {
@@ -277,7 +281,7 @@ impl Accepting {
     fn may_exceed(&self, current: u64, remote: Option<SocketAddr>) -> bool {
         match remote {
             None => current <= self.connections_max.saturating_add(RESERVED_FOR_OPERATORS),
-            Some(remote) => self.server.parameters.connections_override().contain(remote.ip()),
+            Some(remote) => self.server.parameters().connections_override().contain(remote.ip()),
         }
     }
 
@@ -342,7 +346,7 @@ impl Accepting {
         // Boxed, so that every connection's task need not have room for it.
         let caller = client.remote.map(|remote| remote.ip());
         let greeting = Box::pin(tls.greet(stream, caller));
-        let greeted = match self.server.stranger_bounds(client, false) {
+        let greeted = match stranger_bounds(self.server.security(), client, false) {
             None => greeting.await,
             Some(bounds) => match tokio::time::timeout(bounds.silence_max, greeting).await {
                 Ok(greeted) => greeted,

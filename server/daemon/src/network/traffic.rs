@@ -4,7 +4,7 @@
 //! have without compression.
 
 use quire_protocol::{Compression, Compressor, HEADER_BYTES};
-use quire_service::{CompressionCounts, NetworkCounts, Recoded};
+use quire_request::host::{CompressionCounts, NetworkCounts, Recoded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 

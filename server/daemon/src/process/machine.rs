@@ -4,7 +4,7 @@ mod host_info;
 
 pub(crate) use host_info::host_info;
 
-use quire_service::{DiskSpace, HostProcessUsage, MemoryUse};
+use quire_request::host::{DiskSpace, HostProcessUsage, MemoryUse};
 use std::path::Path;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns the one flag that says so, who set it, and the signals that set it.
 
 use parking_lot::Mutex;
-use quire_service::ShutdownRequest;
+use quire_request::host::ShutdownRequest;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};

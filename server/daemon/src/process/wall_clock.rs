@@ -3,7 +3,7 @@
 //! Owns the one dial that all parts of the process look at: what is served, the log's time, and the set's.
 
 use quire_execution::Clock;
-use quire_service::{ClockDial, ClockSetting};
+use quire_request::clock_dial::{ClockDial, ClockSetting};
 use std::time::{Duration, SystemTime};
 
 static DIAL: ClockDial = ClockDial::new();

@@ -8,9 +8,11 @@
 
 use crate::process::shutdown::Shutdown;
 use quire_bson::doc;
+use quire_compat::parameters::Parameters;
+use quire_context::Server;
 use quire_execution::DiskRoom;
-use quire_service::access::keep_provider_keys;
-use quire_service::{DiskSpace, Parameters, Server};
+use quire_request::host::DiskSpace;
+use quire_security::access::keep_provider_keys;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,7 +79,7 @@ pub(crate) fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
     spawn(shutdown, settle_arrivals(server.clone()));
     spawn(shutdown, write_noops(server.clone()));
     spawn(shutdown, follow_changes(server.clone()));
-    for keeping in keep_provider_keys(server) {
+    for keeping in keep_provider_keys(server.security()) {
         spawn(shutdown, keeping);
     }
 }
@@ -106,12 +108,12 @@ async fn sleep_for(parameters: &Parameters, interval: fn(&Parameters) -> Duratio
 }
 
 async fn follow_changes(server: Arc<Server>) {
-    server.changes.follow(&server.group, &*server.host).await;
+    server.changes().follow(server.groups().replicated(), server.host().as_ref()).await;
 }
 
 async fn watch_disk(server: Arc<Server>) {
     loop {
-        let pause = match server.host.disk() {
+        let pause = match server.host().disk() {
             Some(space) => {
                 let reserve = reserve(&server, space);
                 note_disk(&server, space, reserve);
@@ -126,7 +128,7 @@ async fn watch_disk(server: Arc<Server>) {
 
 /// Whatever is acknowledged and still in memory must find its place on the disk.
 fn reserve(server: &Server, space: DiskSpace) -> u64 {
-    let unflushed = server.group.documents.engine_stats().memtable_bytes;
+    let unflushed = server.groups().replicated().documents.engine_stats().memtable_bytes;
     RESERVE_BYTES
         .min(space.total / RESERVE_PARTS)
         .saturating_add(unflushed.saturating_mul(UNFLUSHED_COPIES))
@@ -141,7 +143,7 @@ fn note_disk(server: &Server, space: DiskSpace, reserve: u64) {
         DiskRoom::None
     };
     let full = room != DiskRoom::Plenty;
-    let was_full = server.groups().fold(false, |was_full, group| {
+    let was_full = server.groups().all().fold(false, |was_full, group| {
         was_full | (group.sequencer.set_disk_room(room) != DiskRoom::Plenty)
     });
     if full && !was_full {
@@ -164,15 +166,15 @@ fn note_disk(server: &Server, space: DiskSpace, reserve: u64) {
 
 async fn make_durable(server: Arc<Server>) {
     // By the position of the log among those that are open.
-    let mut durable = BTreeMap::from([(0, server.group.replica().applied().index)]);
+    let mut durable = BTreeMap::from([(0, server.groups().replicated().replica().applied().index)]);
     loop {
         let mut waited = Duration::ZERO;
         while waited < CHECKPOINT_EVERY {
             tokio::time::sleep(CHECKPOINT_WHEN_FULL).await;
-            let is_full = server.group.sequencer.disk_room() < DiskRoom::Plenty;
+            let is_full = server.groups().replicated().sequencer.disk_room() < DiskRoom::Plenty;
             waited = if is_full { CHECKPOINT_EVERY } else { waited + CHECKPOINT_WHEN_FULL };
         }
-        let replicas: Vec<_> = server.groups().map(|group| group.replica().clone()).collect();
+        let replicas: Vec<_> = server.groups().all().map(|group| group.replica().clone()).collect();
         for (place, replica) in replicas.into_iter().enumerate() {
             let applied = replica.applied().index;
             if durable.get(&place) == Some(&applied) {
@@ -196,7 +198,7 @@ async fn make_durable(server: Arc<Server>) {
 
 async fn expire(server: Arc<Server>) {
     loop {
-        sleep_for(&server.parameters, Parameters::cursor_monitor_interval).await;
+        sleep_for(server.parameters(), Parameters::cursor_monitor_interval).await;
         server.expire_idle();
     }
 }
@@ -204,23 +206,23 @@ async fn expire(server: Arc<Server>) {
 async fn expire_transactions(server: Arc<Server>) {
     loop {
         tokio::time::sleep(TRANSACTIONS_LOOK).await;
-        server.expire_transactions();
+        server.transactions().expire_transactions();
     }
 }
 
 /// Also at once when another member tells of its sessions.
 async fn refresh_sessions(server: Arc<Server>) {
-    let mut pause = server.parameters.session_refresh_interval();
-    let mut seen = server.told_of_sessions_seen();
+    let mut pause = server.parameters().session_refresh_interval();
+    let mut seen = server.sessions().told_of.generation();
     loop {
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
-            () = server.told_of_sessions(seen) => {}
+            () = server.sessions().told_of.changed_since(seen) => {}
         }
-        pause = server.parameters.session_refresh_interval();
+        pause = server.parameters().session_refresh_interval();
         // Read first: what is told while these are stored is stored next.
-        seen = server.told_of_sessions_seen();
-        if let Err(error) = server.refresh_sessions().await {
+        seen = server.sessions().told_of.generation();
+        if let Err(error) = server.session_upkeep().refresh_sessions().await {
             pause = pause.min(SESSIONS_AGAIN);
             tracing::debug!(
                 target: "CONTROL",
@@ -234,8 +236,8 @@ async fn refresh_sessions(server: Arc<Server>) {
 
 async fn delete_expired(server: Arc<Server>) {
     loop {
-        sleep_for(&server.parameters, Parameters::ttl_monitor_sleep).await;
-        if server.parameters.ttl_monitor_enabled() {
+        sleep_for(server.parameters(), Parameters::ttl_monitor_sleep).await;
+        if server.parameters().ttl_monitor_enabled() {
             server.ttl_pass().await;
         }
     }
@@ -244,9 +246,9 @@ async fn delete_expired(server: Arc<Server>) {
 /// Also goes on with what a primary before this one has left.
 async fn trim_capped(server: Arc<Server>) {
     loop {
-        let seen = server.surplus_seen();
+        let seen = server.groups().surplus_seen();
         if server.trim_capped().await {
-            server.surplus_left(seen).await;
+            server.groups().surplus_left(seen).await;
         } else {
             tokio::time::sleep(AGAIN_AFTER).await;
         }
@@ -255,7 +257,7 @@ async fn trim_capped(server: Arc<Server>) {
 
 async fn forget_sessions(server: Arc<Server>) {
     loop {
-        sleep_for(&server.parameters, Parameters::session_refresh_interval).await;
+        sleep_for(server.parameters(), Parameters::session_refresh_interval).await;
         server.forget_sessions().await;
     }
 }
@@ -295,13 +297,14 @@ async fn settle_arrivals(server: Arc<Server>) {
 /// of the last one for how far a member is behind.
 async fn write_noops(server: Arc<Server>) {
     // Nobody is behind a server of its own.
-    let Some(set) = server.replica_set.clone().filter(|set| !set.is_lone()) else { return };
+    let Some(set) = server.replica_set().cloned().filter(|set| !set.is_lone()) else { return };
     loop {
         let seen = set.operation_time();
-        let interval = server.parameters.noop_interval();
+        let interval = server.parameters().noop_interval();
         tokio::time::sleep(interval.unwrap_or(NOOPS_LOOK)).await;
-        let is_idle = set.operation_time() == seen && server.group.sequencer.holds() == 0;
-        if interval.is_some() && is_idle && server.takes_writes() {
+        let is_idle =
+            set.operation_time() == seen && server.groups().replicated().sequencer.holds() == 0;
+        if interval.is_some() && is_idle && server.groups().takes_writes() {
             let note = doc! { "msg": "periodic noop" };
             // A member that is primary no more has nothing to keep going.
             let _ = set.write_note(note).await;

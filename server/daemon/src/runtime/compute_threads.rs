@@ -11,7 +11,7 @@
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_query::interruption::time_passes;
-use quire_service::{ComputePool, ComputeTurn};
+use quire_request::computing::{ComputePool, ComputeTurn};
 use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
@@ -296,7 +296,7 @@ mod tests {
     use super::{ComputeThreads, HELD_MAX, TICKS_SERVING};
     use quire_errors::Result;
     use quire_query::interruption::{Supervisor, checkpoint, supervised};
-    use quire_service::ComputePool;
+    use quire_request::computing::ComputePool;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::time::{Duration, Instant};

@@ -7,10 +7,12 @@
 use crate::logging::in_context;
 use crate::runtime::compute_threads::STACK_BYTES;
 use quire_bson::as_exact_i64;
+use quire_context::Server;
 use quire_dispatch::Response;
 use quire_errors::{Code, CommandError};
 use quire_protocol::Request;
-use quire_service::{Answer, Client, Server, error_reply};
+use quire_request::client::Client;
+use quire_request::reply::{Answer, error_reply};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -48,7 +50,7 @@ impl ScriptThreads {
         request: &Arc<Request>,
     ) -> Result<Response, CommandError> {
         let permit = self.permits.clone().acquire_owned();
-        let queued = server.counters.queue();
+        let queued = server.counters().queue();
         let permit = match time_limit(request) {
             Some(limit) => tokio::time::timeout(limit, permit).await.map_err(|_| expired())?,
             None => permit.await,
@@ -85,7 +87,7 @@ struct Watch {
 impl Drop for Watch {
     fn drop(&mut self) {
         if !self.over {
-            self.server.operations.client_left(&self.client);
+            self.server.operations().client_left(&self.client);
         }
     }
 }

@@ -10,10 +10,11 @@ use crate::process::shutdown::Shutdown;
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_config::exit::FAILURE;
 use quire_config::{FirstStart, FirstUser};
+use quire_context::Server;
 use quire_dispatch::Response;
 use quire_protocol::Request;
-use quire_service::access::{expect_first_user, lacks_first_user};
-use quire_service::{Client, Server};
+use quire_request::client::Client;
+use quire_security::access::{expect_first_user, lacks_first_user};
 use scripts::InitScripts;
 use std::fs::File;
 use std::path::Path;
@@ -47,11 +48,11 @@ pub(crate) async fn provide(
     let scripts = Arc::new(InitScripts::read(first).map_err(failed)?);
     let (server, shutdown, user) = (server.clone(), shutdown.clone(), first.user.clone());
     let beginning = Beginning { server, shutdown, user, scripts };
-    if beginning.server.replica_set.as_ref().is_none_or(|set| set.is_lone()) {
+    if beginning.server.replica_set().is_none_or(|set| set.is_lone()) {
         return beginning.make_alone(data).await.map_err(failed);
     }
     if let Some(user) = beginning.user.as_ref().filter(|_| beginning.lacks_user()) {
-        expect_first_user(&beginning.server, &user.name, user.password.reveal())
+        expect_first_user(beginning.server.security(), &user.name, user.password.reveal())
             .map_err(|error| failed(format!("The first user cannot be created: {error}")))?;
     }
     tokio::spawn(async move {
@@ -86,7 +87,7 @@ impl Beginning {
 
     async fn make_in_set(&self) {
         while self.lacks_user() || self.lacks_data() {
-            if !self.server.takes_writes() {
+            if !self.server.groups().takes_writes() {
                 tokio::time::sleep(LOOK_EVERY).await;
             } else if let Err(why) = self.make().await {
                 tracing::error!(
@@ -103,12 +104,12 @@ impl Beginning {
     }
 
     fn lacks_user(&self) -> bool {
-        self.user.is_some() && lacks_first_user(&self.server).unwrap_or(true)
+        self.user.is_some() && lacks_first_user(self.server.security()).unwrap_or(true)
     }
 
     /// Whether there is nothing but what servers keep for themselves, and scripts to change that.
     fn lacks_data(&self) -> bool {
-        let catalog = self.server.group.documents.catalog();
+        let catalog = self.server.groups().metadata().documents.catalog();
         let is_own = |database: &str| ["admin", "config", "local"].contains(&database);
         !self.scripts.is_empty() && catalog.databases().all(is_own)
     }

@@ -3,24 +3,23 @@
 //! Implements [`Host`] over the runtime, the log, the counters and the operating system.
 
 use crate::cluster::asking::{self, MemberLogin};
-use crate::logging::starting_log;
-use crate::logging::{Component, Logging, RecentLog};
+use crate::logging::{Component, Logging, RecentLog, starting_log};
 use crate::network::connections::Connections;
 use crate::network::traffic::Traffic;
-use crate::process::machine;
-use crate::process::random;
 use crate::process::shutdown::Shutdown;
-use crate::process::system_metrics;
 use crate::process::wall_clock::WallClock;
+use crate::process::{machine, random, system_metrics};
 use crate::storage::oplog_size;
 use crate::transport::tls::TlsContext;
 use crate::transport::web;
 use quire_bson::{DocBuf, Document};
 use quire_consensus::Retention;
 use quire_execution::wait::BoxedFuture;
-use quire_service::{
-    ClockSetting, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
-    MemoryUse, NetworkCounts, ShutdownRequest, TlsHost,
+use quire_request::clock_dial::ClockSetting;
+use quire_request::encryption::TlsHost;
+use quire_request::host::{
+    CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
+    NetworkCounts, ShutdownRequest,
 };
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -121,7 +120,7 @@ impl Host for ProcessHost {
         }
     }
 
-    fn clients(&self) -> Vec<Arc<quire_service::Client>> {
+    fn clients(&self) -> Vec<Arc<quire_request::client::Client>> {
         self.connections.clients()
     }
 

@@ -8,8 +8,7 @@ use crate::cluster::key_file::KeyFile;
 use crate::cluster::peers::Keys;
 use crate::cluster::replication::Replication;
 use crate::cluster::{lone, own_group, standalone};
-use crate::logging::Logging;
-use crate::logging::{audit_file, starting_log};
+use crate::logging::{Logging, audit_file, starting_log};
 use crate::monitoring::admin::{AdminLimits, AdminServer};
 use crate::monitoring::history::{self, SampleHistory};
 use crate::monitoring::metrics::Metrics;
@@ -31,21 +30,25 @@ use crate::storage::spill_files::SpillDirectory;
 use crate::storage::stores::{self, Stores};
 use crate::storage::{corruption, oplog_size};
 use crate::transport::tls::{TlsContext, keep_stapled, watch_expiry};
+use quire_access::MemberKeys;
 use quire_bson::{Bson, Document, ObjectId};
+use quire_compat::facts::Facts;
+use quire_compat::parameters::Parameters;
+use quire_compat::persona::{Behaviour, Persona};
 use quire_config::exit::{ABRUPT, BAD_OPTIONS, NET_ERROR, UNCAUGHT};
 use quire_config::{AccessMode, ClusterAuth, Net, ProfileMode, Settings, Tree};
 use quire_consensus::{Retention, Start};
+use quire_context::{Server, ServerParts};
 use quire_execution::{Clock, Failing};
 use quire_javascript::JavaScript;
 use quire_memory::MemoryBudget;
 use quire_query::scripts::ScriptEngine;
 use quire_query::{DiskUse, Workspace};
 use quire_replset::{HostPort, ReplicaSet};
-use quire_service::audit::AuditEvent;
-use quire_service::{
-    AccessControl, AuditLog, Behaviour, Facts, MemberKeys, OwnGroup, Parameters, Persona,
-    ProfileLevel, Profiling, Server, Stop,
-};
+use quire_request::operations::Stop;
+use quire_security::access::AccessControl;
+use quire_security::audit::{AuditEvent, AuditLog};
+use quire_telemetry::profiling::{Profiling, ProfilingLevel};
 use std::fs::{File, Permissions};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -127,17 +130,17 @@ async fn run(
         None => lone::set(&settings.lone, &facts, &stores, listeners.loopback()),
     };
     let workspace = workspace(&settings, &stores)?;
-    let server = server(&settings, parameters, &stores, host, facts, set, workspace)?;
+    let parts = server_parts(&settings, parameters, &stores, host, facts, set, workspace)?;
     let access = access(&settings, keys.as_ref());
     let own_group = own_group::of_member(&settings.storage, replication.is_some())?;
-    let server = Arc::new(Server { access, audit_log, own_group, ..server });
+    let server = Arc::new(Server::new(ServerParts { access, audit_log, own_group, ..parts }));
     let _ = serving.set(server.clone());
     lone::begin(&server).await;
     background::start(&server, &shutdown);
     if let Some(tls) = &tls {
         background::spawn(&shutdown, watch_expiry(tls.clone()));
-        if server.parameters.staples() {
-            background::spawn(&shutdown, keep_stapled(tls.clone(), server.failpoints.clone()));
+        if server.parameters().staples() {
+            background::spawn(&shutdown, keep_stapled(tls.clone(), server.failpoints().clone()));
         }
     }
     if let Some(replication) = &replication {
@@ -323,23 +326,22 @@ async fn go_down(
         replication.set.leave(shutdown.patience().min(LEAVE_PATIENCE)).await;
     }
     let since = Instant::now();
-    server.topology.shut_down(shutdown.patience());
-    if !(replication.is_some() && server.facts.persona.has(Behaviour::Quiesce)) {
+    server.topology().shut_down(shutdown.patience());
+    if !(replication.is_some() && server.facts().persona.has(Behaviour::Quiesce)) {
         shutdown.close_doors();
     }
-    while server.operations.count_at_work() > 0 && since.elapsed() < shutdown.patience() {
+    while server.operations().count_at_work() > 0 && since.elapsed() < shutdown.patience() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     shutdown.close_doors();
     for acceptor in acceptors {
         let _ = acceptor.await;
     }
-    server.operations.stop_all(Stop::ShuttingDown);
+    server.operations().stop_all(Stop::ShuttingDown);
     let stopped = server.clone();
     let flush = move || {
         // One that is being begun is awaited, and none is begun any more.
-        let _ = stopped.own_group.as_ref().and_then(OwnGroup::settled);
-        stopped.groups().try_for_each(|group| group.replica().shut_down())
+        stopped.groups().all_settled().try_for_each(|group| group.replica().shut_down())
     };
     match tokio::task::spawn_blocking(flush).await {
         Ok(Ok(())) => {}
@@ -365,7 +367,7 @@ async fn go_down(
     Ok(())
 }
 
-fn server(
+fn server_parts(
     settings: &Settings,
     parameters: Parameters,
     stores: &Stores,
@@ -373,18 +375,18 @@ fn server(
     facts: Facts,
     replica_set: Option<Arc<ReplicaSet>>,
     workspace: Workspace,
-) -> Result<Server, FatalError> {
+) -> Result<ServerParts, FatalError> {
     let compute_threads = ComputeThreads::start()
         .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
     let script_engine = script_engine(settings, &workspace.memory);
     let commands = quire_dispatch::registry();
-    Ok(Server {
+    Ok(ServerParts {
         compute_pool: Arc::new(compute_threads),
         profiling: profiling(settings),
         workspace,
         script_engine,
         replica_set,
-        ..Server::new(commands, stores.group.clone(), Arc::new(host), facts, parameters)
+        ..ServerParts::new(commands, stores.group.clone(), Arc::new(host), facts, parameters)
     })
 }
 
@@ -440,9 +442,9 @@ fn key_file(settings: &Settings) -> Result<Option<KeyFile>, FatalError> {
 
 fn profiling(settings: &Settings) -> Profiling {
     let level = match settings.profiling.mode {
-        ProfileMode::Off => ProfileLevel::Off,
-        ProfileMode::SlowOperations => ProfileLevel::Slow,
-        ProfileMode::All => ProfileLevel::All,
+        ProfileMode::Off => ProfilingLevel::Off,
+        ProfileMode::SlowOperations => ProfilingLevel::Slow,
+        ProfileMode::All => ProfilingLevel::All,
     };
     let slow_millis = i64::from(settings.profiling.slow_operation_ms);
     Profiling::starting(slow_millis, level, settings.profiling.sample_rate)
@@ -523,8 +525,10 @@ fn serve_signals(
     // for.
     let patience = move || {
         let Some(server) = serving.get() else { return Duration::ZERO };
-        server.audit(None, AuditEvent { kind: "shutdown", param: Document::new(), result: 0 });
-        server.parameters.signal_shutdown_timeout()
+        server
+            .security()
+            .audit(None, AuditEvent { kind: "shutdown", param: Document::new(), result: 0 });
+        server.parameters().signal_shutdown_timeout()
     };
     tokio::spawn(async move { watched.watch(ends, patience).await });
     let mut rotations = signal(SignalKind::user_defined1()).map_err(failed)?;
@@ -534,7 +538,7 @@ fn serve_signals(
             let (logging, audited) = (logging.clone(), audited.clone());
             let rotate = move || {
                 logging.rotate(LOG_PATIENCE).map_err(|error| error.to_string())?;
-                let audit_log = audited.get().and_then(|server| server.audit_log.as_ref());
+                let audit_log = audited.get().and_then(|server| server.security().audit_log());
                 audit_log.map_or(Ok(()), AuditLog::rotate)
             };
             let rotated = tokio::task::spawn_blocking(rotate).await;

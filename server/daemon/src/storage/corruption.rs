@@ -2,7 +2,7 @@
 
 use crate::process::exit::FatalError;
 use quire_config::exit::ABRUPT;
-use quire_service::Server;
+use quire_context::Server;
 use std::time::Duration;
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -15,7 +15,7 @@ pub(crate) const ADVICE: &str = "The entry was not skipped. Restore a backup, or
 pub(crate) async fn unrecoverable(server: &Server, has_peer_links: bool) -> FatalError {
     loop {
         tokio::time::sleep(CHECK_EVERY).await;
-        let replicas = server.groups().map(|group| group.replica());
+        let replicas = server.groups().all().map(|group| group.replica());
         let mut isolated = replicas.filter(|replica| !has_peer_links || replica.is_alone());
         if let Some(reason) = isolated.find_map(|replica| replica.view().corruption) {
             return FatalError::new(ABRUPT, format!("cannot apply the log: {reason}. {ADVICE}"));

@@ -15,11 +15,11 @@ use quire_documents::{Documents, OpenError};
 use quire_execution::wait::Signal;
 use quire_execution::{Announcing, Clock, Sequencer};
 use quire_failpoints::FailPoints;
+use quire_groups::RaftGroup;
 use quire_log::{
     DiskFiles, FatalKind, LogError, LogStore, SEGMENT_BYTES, SegmentFiles, SegmentLog,
     StateMachine, VOLATILE_SEGMENT_BYTES, VolatileFiles,
 };
-use quire_service::RaftGroup;
 use std::path::Path;
 use std::sync::Arc;
 

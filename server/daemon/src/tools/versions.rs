@@ -1,8 +1,8 @@
 //! Versions as people name them to a tool.
 
 use crate::process::exit::FatalError;
+use quire_compat::persona::Persona;
 use quire_config::exit::BAD_OPTIONS;
-use quire_service::Persona;
 
 /// The versions that were named, each once; all there are if none was.
 pub(super) fn known(given: &[String]) -> Result<Vec<String>, FatalError> {

@@ -5,7 +5,7 @@
 //! reading and writing cost what they did. And that another runtime can go on with it.
 
 use parking_lot::Mutex;
-use quire_service::RemoteEnd;
+use quire_request::client::RemoteEnd;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fmt;
 use std::io::{self, IoSlice};

@@ -4,12 +4,12 @@
 //! Owns which commands may have one. Nobody has begun or ended anything yet when a command is refused here.
 
 use quire_bson::RawDoc;
+use quire_context::Server;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{CommandProperties, DataUse, DatabaseScope};
-use quire_service::generic::GenericArguments;
-use quire_service::labels::TransactionRole;
-use quire_service::server::Server;
-use quire_service::transactions;
+use quire_request::command::{CommandProperties, DataUse, DatabaseScope};
+use quire_request::generic::GenericArguments;
+use quire_transactions::labels::TransactionRole;
+use quire_transactions::transactions;
 
 /// Refuses a number where there are none, and commands that cannot have one.
 pub(super) fn check(
@@ -53,7 +53,7 @@ pub(super) fn check(
 
 /// Whether clients may number their commands here. Drivers that know the server for a standalone do not try.
 fn takes_numbers(server: &Server) -> bool {
-    server.replica_set.is_some()
+    server.replica_set().is_some()
 }
 
 /// Refuses what cannot be a statement of a transaction.

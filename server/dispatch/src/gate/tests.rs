@@ -1,6 +1,6 @@
 use quire_bson::{Document, doc};
+use quire_groups::OwnGroup;
 use quire_rig::{Rig, first_batch};
-use quire_service::OwnGroup;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -110,7 +110,10 @@ fn a_member_writes_to_its_own_database_whatever_its_state() {
     let listed = first_batch(&rig.ok("local", doc! {"listCollections": 1, "nameOnly": true}));
     let names: Vec<_> = listed.iter().map(|listed| listed.get_str("name").unwrap()).collect();
     assert!(names.contains(&"marks") && names.contains(&"oplog.rs"), "{names:?}");
-    assert!(!rig.server.group.documents.catalog().has_database("local"), "nobody else hears of it");
+    assert!(
+        !rig.server.groups().replicated().documents.catalog().has_database("local"),
+        "nobody else hears of it"
+    );
     rig.ok("local", doc! {"drop": "marks"});
     assert!(marks(&rig).is_empty());
 }
@@ -157,7 +160,8 @@ fn no_primary_reads_its_own_database_in_the_place_of_another_members() {
 fn writes_to_a_members_own_database_are_held_for_a_backup_too() {
     let rig = Rig::with_own_group();
     let insert = || doc! {"insert": "marks", "documents": [{}]};
-    let holds = || rig.server.groups().map(|group| group.sequencer.holds()).collect::<Vec<_>>();
+    let holds =
+        || rig.server.groups().all().map(|group| group.sequencer.holds()).collect::<Vec<_>>();
     rig.ok("admin", doc! {"fsync": 1, "lock": true});
     assert_eq!(rig.refused("local", insert()).0, 24);
     rig.ok("admin", doc! {"fsyncUnlock": 1});
@@ -183,7 +187,7 @@ fn what_all_members_have_stays_theirs() {
 fn first_writes_at_once_begin_one_store_and_hold_no_thread_that_serves() {
     static ASIDE: AtomicUsize = AtomicUsize::new(0);
     let begun = Arc::new(AtomicUsize::new(0));
-    let (group, counted) = (Rig::new().server.group.clone(), begun.clone());
+    let (group, counted) = (Rig::new().server.groups().replicated().clone(), begun.clone());
     let open = move || {
         counted.fetch_add(1, Ordering::SeqCst);
         // The other one comes meanwhile, and waits where it keeps nobody.
@@ -208,21 +212,22 @@ fn first_writes_at_once_begin_one_store_and_hold_no_thread_that_serves() {
 #[test]
 fn no_store_is_begun_when_the_server_goes_down() {
     let rig = Rig::with_own_group();
-    rig.server.topology.shut_down(Duration::from_secs(1));
+    rig.server.topology().shut_down(Duration::from_secs(1));
     let id = quire_bson::Binary { subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![7; 16] };
     let insert = doc! {
         "insert": "marks", "documents": [{}], "lsid": {"id": id}, "txnNumber": 1_i64,
     };
     let reply = rig.run("local", insert);
     assert_eq!(reply.get_i32("code").unwrap(), 11600, "{reply}");
-    assert_eq!(rig.server.groups().count(), 1);
+    assert_eq!(rig.server.groups().all().count(), 1);
     // Nothing is recorded there by which a retry would be known.
     assert!(!reply.contains_key("errorLabels"), "{reply}");
 }
 
 #[test]
 fn who_holds_writes_awaits_a_store_that_is_being_begun() {
-    let (group, (begins, begun)) = (Rig::new().server.group.clone(), std::sync::mpsc::channel());
+    let (group, (begins, begun)) =
+        (Rig::new().server.groups().replicated().clone(), std::sync::mpsc::channel());
     let open = move || {
         begins.send(()).unwrap();
         std::thread::sleep(Duration::from_millis(50));

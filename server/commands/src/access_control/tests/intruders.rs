@@ -5,11 +5,11 @@ use crate::FAMILIES;
 use quire_auth::ScramAsking;
 use quire_bson::{DocBuf, DocBuilder, Document, RawValue, Timestamp, doc};
 use quire_protocol::Request;
+use quire_request::command::Authorization;
+use quire_request::generic::GenericArguments;
 use quire_rig::login::binary;
 use quire_rig::{Rig, first_batch};
-use quire_service::access::adopt_session;
-use quire_service::command::Authorization;
-use quire_service::generic::GenericArguments;
+use quire_security::access::adopt_session;
 
 const UNAUTHORIZED: i32 = 13;
 const AUTHENTICATION_FAILED: i32 = 18;
@@ -21,7 +21,7 @@ fn no_command_runs_for_a_stranger_but_those_by_which_he_becomes_known() {
     for command in FAMILIES.iter().flat_map(|family| family.iter()).map(|one| &one.properties) {
         let is_open = matches!(command.authorization, Authorization::Anyone);
         if is_open
-            || !command.is_offered(stranger.server.facts.persona, &stranger.server.parameters)
+            || !command.is_offered(stranger.server.facts().persona, stranger.server.parameters())
         {
             continue;
         }
@@ -294,7 +294,7 @@ fn a_stranger_does_not_set_the_time_of_a_set() {
     let ping = DocBuf::from(&doc! { "ping": 1, "$clusterTime": time });
     let heard = |client: &Rig| {
         let mut generic = GenericArguments::read(ping.as_raw()).unwrap();
-        adopt_session(&client.server, &client.client, &mut generic).unwrap();
+        adopt_session(client.server.security(), &client.client, &mut generic).unwrap();
         generic.cluster_time.is_some()
     };
     assert!(heard(&root));

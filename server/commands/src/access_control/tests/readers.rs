@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::doc;
 use quire_rig::Rig;
-use quire_service::access::admit_reader;
+use quire_security::access::admit_reader;
 
 #[test]
 fn figures_are_for_those_who_may_run_server_status() {
@@ -13,7 +13,8 @@ fn figures_are_for_those_who_may_run_server_status() {
     for (user, roles) in [("collector", vec!["clusterMonitor"]), ("reader", vec![])] {
         root.ok("admin", doc! {"createUser": user, "pwd": "p:q", "roles": roles});
     }
-    let admits = |rig: &Rig, said: Option<&str>| admit_reader(&rig.server, None, said).is_ok();
+    let admits =
+        |rig: &Rig, said: Option<&str>| admit_reader(rig.server.security(), None, said).is_ok();
     for (shown, expected) in [
         ("collector:p:q", true),
         ("collector:p", false),

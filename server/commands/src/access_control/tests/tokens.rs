@@ -4,7 +4,7 @@ use super::code;
 use quire_bson::{DocBuf, Document, RawDoc, doc};
 use quire_rig::login::{TestProvider, binary};
 use quire_rig::{Rig, block_on};
-use quire_service::access::keep_provider_keys;
+use quire_security::access::keep_provider_keys;
 use std::time::Duration;
 
 const ISSUER: &str = "https://id.example";
@@ -34,7 +34,7 @@ fn believing_as(described: &str, provider: &TestProvider) -> Rig {
     let about = format!(r#"{{"issuer": "{ISSUER}", "jwks_uri": "{ISSUER}/keys"}}"#);
     let pages = [("/.well-known/openid-configuration", about), ("/keys", provider.keys())];
     rig.host.web.lock().extend(pages.map(|(path, text)| (format!("{ISSUER}{path}"), text)));
-    block_on(rig.server.access.provider_keys(&rig.server.parameters).ask_all(&*rig.host));
+    block_on(rig.server.security().provider_keys().ask_all(&*rig.host));
     rig
 }
 
@@ -149,7 +149,7 @@ fn shown_keys(root: &Rig) -> Vec<String> {
 fn operators_see_the_keys_of_a_provider_and_have_it_asked_again() {
     let root = believing(&TestProvider::new("k")).connect_as("root", "secret");
     assert_eq!(shown_keys(&root), ["k"]);
-    for kept in keep_provider_keys(&root.server) {
+    for kept in keep_provider_keys(root.server.security()) {
         std::thread::spawn(move || block_on(kept));
     }
     let next = TestProvider::new("next").keys();

@@ -4,7 +4,7 @@
 use super::options::{AskedCap, invalid};
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::number;
+use quire_request::arguments::number;
 
 /// Reads the option as it is shown again, and refuses what does not go with it.
 pub(super) fn read(

@@ -6,7 +6,7 @@ use super::options::invalid;
 use quire_bson::{FieldReader, RawDoc, RawValue, as_exact_i64, shell_text};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::{Constants, ValueOrder};
-use quire_service::arguments::number;
+use quire_request::arguments::number;
 use std::sync::Arc;
 
 /// What such an index may say.

@@ -4,7 +4,7 @@ use super::cannot_create;
 use quire_bson::{RawDoc, RawElement, RawValue, shell_text};
 use quire_documents::FIELDS_MAX;
 use quire_errors::{CommandError, Result};
-use quire_service::arguments::number;
+use quire_request::arguments::number;
 
 /// The longest key pattern, in bytes.
 const BYTES_MAX: usize = 2048;

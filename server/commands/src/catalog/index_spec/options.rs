@@ -5,7 +5,7 @@ use super::{cannot_create, partial, text, wildcard, wrong_type};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, as_exact_i64, shell_text};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::{Constants, ValueOrder};
-use quire_service::arguments::{integer, number};
+use quire_request::arguments::{integer, number};
 use std::sync::Arc;
 
 /// What an option's value has to be.

@@ -4,7 +4,7 @@ use super::cannot_create;
 use quire_bson::{DocBuilder, RawDoc};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::PlaneGrid;
-use quire_service::arguments::{integer, number};
+use quire_request::arguments::{integer, number};
 
 const SPHERE: &str = "2dsphere";
 const PLANE: &str = "2d";

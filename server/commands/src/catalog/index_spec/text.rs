@@ -12,7 +12,7 @@ use super::cannot_create;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_query::TextLanguage;
-use quire_service::arguments::{integer, number};
+use quire_request::arguments::{integer, number};
 use std::collections::BTreeMap;
 
 /// The field of the words in the key pattern, and that of what they count.

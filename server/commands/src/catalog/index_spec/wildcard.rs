@@ -7,7 +7,7 @@ use quire_errors::{CommandError, Result};
 use quire_query::Constants;
 use quire_query::interruption::checkpoint;
 use quire_query::projection::{Projection, ProjectionMode};
-use quire_service::arguments::{integer, number};
+use quire_request::arguments::{integer, number};
 use std::sync::Arc;
 
 const EVERYTHING: &str = "$**";

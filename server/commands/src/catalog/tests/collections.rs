@@ -170,7 +170,7 @@ fn a_long_list_comes_in_batches() {
     let reply = rig.ok("db", doc! {"listCollections": 1, "cursor": {"batchSize": 2}});
     assert_eq!(first_batch(&reply).len(), 2);
     assert_ne!(reply.get_document("cursor").unwrap().get_i64("id").unwrap(), 0);
-    assert_eq!(rig.server.cursors.counts().open, 1);
+    assert_eq!(rig.server.cursors().counts().open, 1);
 }
 
 #[test]

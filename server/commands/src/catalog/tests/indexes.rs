@@ -37,7 +37,7 @@ fn an_index_on_a_missing_collection_creates_it() {
 #[test]
 fn where_no_document_is_indexes_take_one_entry_of_the_log() {
     let rig = Rig::new();
-    let entries = || rig.server.group.documents.live().applied().unwrap().index.0;
+    let entries = || rig.server.groups().replicated().documents.live().applied().unwrap().index.0;
     let both = |first: &str, second: &str| {
         doc! {"createIndexes": "c", "indexes": [
             {"key": {first: 1}, "name": first, "unique": true}, {"key": {second: 1}, "name": second},
@@ -66,7 +66,7 @@ fn a_collection_does_not_come_without_the_indexes_that_were_asked_for_with_it() 
     let specs: Vec<Document> =
         (0..64).map(|n| doc! {"key": {format!("f{n}"): 1}, "name": format!("f{n}")}).collect();
     assert_eq!(rig.refused("db", doc! {"createIndexes": "c", "indexes": specs}).0, 67);
-    assert!(rig.server.group.documents.catalog().find_by_name("db", "c").is_none());
+    assert!(rig.server.groups().replicated().documents.catalog().find_by_name("db", "c").is_none());
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn rows_that_are_there_are_indexed() {
             {"key": {"a": 1}, "name": "p", "partialFilterExpression": {"_id": {"$lt": 10}}},
         ]},
     );
-    let view = rig.server.group.documents.view();
+    let view = rig.server.groups().replicated().documents.view();
     let collection = view.catalog().find_by_name("db", "c").unwrap();
     let report = view.validate(collection, None).unwrap();
     assert!(report.is_valid(), "{:?}", report.findings);

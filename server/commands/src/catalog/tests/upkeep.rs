@@ -45,8 +45,8 @@ fn documents_go_when_their_time_is_up_and_not_before() {
         rig.host.advance(Duration::from_secs(6));
         block_on(rig.server.ttl_pass());
         assert_eq!(ids(&rig), [4, 5, 6]);
-        assert_eq!(rig.server.counters.ttl_passes.load(Ordering::Relaxed), 2);
-        assert_eq!(rig.server.counters.ttl_deleted.load(Ordering::Relaxed), 3);
+        assert_eq!(rig.server.counters().ttl_passes.load(Ordering::Relaxed), 2);
+        assert_eq!(rig.server.counters().ttl_deleted.load(Ordering::Relaxed), 3);
     }
 }
 
@@ -69,7 +69,7 @@ fn only_members_of_a_partial_index_expire_by_it() {
 /// Puts an index into the catalogue that nobody builds, as a restart leaves one behind.
 fn begin_build(rig: &Rig, spec: Document) {
     let spec = quire_bson::DocBuf::from(&spec);
-    block_on(rig.server.group.sequencer.change_catalog(|catalog| {
+    block_on(rig.server.groups().replicated().sequencer.change_catalog(|catalog| {
         let collection = catalog.find_by_name("db", "c").unwrap().id;
         let id = catalog.next_ids().index;
         Ok((vec![Effect::CreateIndex { collection, id, spec: spec.clone() }], ()))
@@ -78,7 +78,7 @@ fn begin_build(rig: &Rig, spec: Document) {
 }
 
 fn states(rig: &Rig) -> Vec<(String, IndexState)> {
-    let catalog = rig.server.group.documents.catalog();
+    let catalog = rig.server.groups().replicated().documents.catalog();
     let collection = catalog.find_by_name("db", "c").unwrap();
     let indexes = collection.indexes.iter().skip(1);
     indexes.map(|index| (index.spec.name.clone(), index.state)).collect()
@@ -118,7 +118,7 @@ fn a_secondary_leaves_upkeep_to_the_primary() {
     block_on(rig.server.ttl_pass());
     block_on(rig.server.tend_index_builds());
     assert_eq!(rig.stored("db", "c").len(), 1);
-    assert_eq!(rig.server.counters.ttl_passes.load(Ordering::Relaxed), 0);
+    assert_eq!(rig.server.counters().ttl_passes.load(Ordering::Relaxed), 0);
 }
 
 #[test]

@@ -4,9 +4,9 @@
 //! are held against each other all the same: who combines them wrongly means something else.
 
 use quire_bson::{FieldReader, RawValue};
+use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::arguments::is_true;
-use quire_service::server::Context;
+use quire_request::arguments::is_true;
 
 /// Whether there is a set, which decides what may be asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub(super) enum SetMembership {
 
 impl SetMembership {
     pub(super) fn of(context: &Context<'_>) -> SetMembership {
-        match &context.server.replica_set {
+        match context.server.replica_set() {
             Some(set) if !set.is_lone() => SetMembership::Member,
             Some(set) if set.is_shown_at(context.client.reached) => SetMembership::Shown,
             _ => SetMembership::Standalone,
@@ -98,7 +98,7 @@ fn not_supported(code: Code, what: &str) -> CommandError {
 mod tests {
     use super::{Repair, SetMembership};
     use quire_bson::{DocBuf, Document, doc};
-    use quire_service::arguments::read_arguments;
+    use quire_request::arguments::read_arguments;
 
     #[test]
     fn options_that_exclude_each_other_are_refused_together() {

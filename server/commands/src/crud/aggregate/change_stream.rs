@@ -10,15 +10,16 @@ use super::{AggregateRequest, DATABASE_TARGET, Planned, check_database_target, s
 use crate::administration::image_lifetime;
 use crate::crud::reading::PreparedQuery;
 use quire_bson::RawValue;
+use quire_context::Context;
+use quire_context::namespaces::target_of;
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
-use quire_query::pipeline::Pipeline;
-use quire_service::access::target_of;
-use quire_service::change_streams::{
+use quire_oplog::change_streams::{
     ChangeStream, LargeEvents, PreImage, STAGE, StreamOptions, StreamScope,
 };
-use quire_service::command::{AccessTarget, PrivilegeAction};
-use quire_service::server::{Context, namespace};
+use quire_query::pipeline::Pipeline;
+use quire_request::command::{AccessTarget, PrivilegeAction};
+use quire_request::namespaces::namespace;
 
 /// Opens a stream over what the command names.
 pub fn prepare(
@@ -32,7 +33,7 @@ pub fn prepare(
             format!("Stage not supported inside of a multi-document transaction: {STAGE}"),
         ));
     }
-    if context.server.replica_set.is_none() {
+    if context.server.replica_set().is_none() {
         return Err(sources::refuse_changes());
     }
     let order = request.collation.clone().unwrap_or_default();
@@ -51,9 +52,9 @@ pub fn prepare(
     pipeline.check_for_changes()?;
     check_catch_up(&scope, &options, &pipeline)?;
     let applied = context.group().replica().applied();
-    let memory = &context.server.workspace.memory;
+    let memory = &context.server.workspace().memory;
     let large = LargeEvents::new(pipeline.splits_events(), &options.start, memory);
-    let changes = ChangeStream::open(context.server.changes.clone(), scope, options, applied);
+    let changes = ChangeStream::open(context.server.changes().clone(), scope, options, applied);
     let prepared = PreparedQuery::of_changes(changes, large, pipeline);
     Ok(Planned { namespace: shown, prepared, sink: None, constants })
 }

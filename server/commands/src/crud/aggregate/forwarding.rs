@@ -6,13 +6,13 @@
 //! client's user.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
+use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_replset::ReplicaSet;
-use quire_service::access::{IMPERSONATION_ARGUMENT, append_impersonation};
-use quire_service::arguments::integer;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::arguments::integer;
+use quire_request::reply::Reply;
+use quire_security::access::{IMPERSONATION_ARGUMENT, append_impersonation};
 use std::time::Duration;
 
 /// How long the client waits, once the work is done, for this member to see it.
@@ -25,7 +25,7 @@ const OF_THE_REPLY: &[&str] =
 /// Lets the primary run the command.
 pub(super) async fn ask_primary(context: &Context<'_>) -> Result<Reply> {
     let not_primary = || CommandError::new(Code::NotWritablePrimary, "not primary");
-    let set = context.server.replica_set.as_ref().ok_or_else(not_primary)?;
+    let set = context.server.replica_set().ok_or_else(not_primary)?;
     let local_status = set.local_status();
     if local_status.primary == local_status.own {
         // It is this member, and it hands over just now.
@@ -33,7 +33,7 @@ pub(super) async fn ask_primary(context: &Context<'_>) -> Result<Reply> {
     }
     let host = local_status.primary_host().ok_or_else(not_primary)?.to_string();
     context.operation.outlast_step_down();
-    let answered = context.server.host.ask(host.clone(), command(context));
+    let answered = context.server.host().ask(host.clone(), command(context));
     // A host that is paused, or gone without a word, answers nothing and closes nothing.
     let answer = match race(answered, set.await_deposition(&local_status)).await {
         Either::First(answer) => answer.map_err(|why| {
@@ -97,7 +97,7 @@ async fn catch_up(context: &Context<'_>, set: &ReplicaSet, answer: RawDoc<'_>) {
     let written = Timestamp { time, increment };
     if set.advance_cluster_time(written).is_ok() {
         let waited = set.await_time("operationTime", written);
-        race(waited, context.server.host.sleep(PATIENCE)).await;
+        race(waited, context.server.host().sleep(PATIENCE)).await;
     }
 }
 

@@ -3,12 +3,12 @@
 //! Owns turning the stage into the filter that it stands for.
 
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
+use quire_context::Context;
+use quire_context::views::{self, Resolved};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::access::own_digest;
-use quire_service::server::Context;
-use quire_service::sessions::{Listing, collection_namespace};
-use quire_service::views::{self, Resolved};
+use quire_security::access::own_digest;
+use quire_transactions::sessions::{Listing, collection_namespace};
 
 const STAGE: &str = "$listSessions";
 
@@ -22,7 +22,11 @@ pub fn open(
     let first = stages.nth(0).and_then(|first| first.value().as_document());
     let only = first.filter(|first| first.iter().count() == 1).and_then(|first| first.nth(0));
     let Some(stage) = only.filter(|stage| stage.key() == STAGE) else { return Ok(None) };
-    let listing = Listing::parse(STAGE, stage.value(), own_digest(context.server, context.client))?;
+    let listing = Listing::parse(
+        STAGE,
+        stage.value(),
+        own_digest(context.server.security(), context.client),
+    )?;
     if *namespace != collection_namespace()? {
         return Err(CommandError::new(
             Code::InvalidNamespace,

@@ -1,10 +1,10 @@
 //! `$queryStats`: what queries have taken on this member, by their shape.
 
 use quire_bson::{DocBuf, FieldReader, RawValue};
+use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::command::{AccessTarget, PrivilegeAction};
-use quire_service::query_stats::Disguise;
-use quire_service::server::Context;
+use quire_request::command::{AccessTarget, PrivilegeAction};
+use quire_telemetry::query_stats::Disguise;
 
 pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>> {
     let RawValue::Document(options) = options else {
@@ -31,7 +31,7 @@ pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<Doc
         None => PrivilegeAction::QueryStatsRead,
     };
     context.require(AccessTarget::Cluster, &[action])?;
-    Ok(context.server.query_stats.documents(context.server.now_millis(), disguise.as_ref()))
+    Ok(context.server.query_stats().documents(context.server.now_millis(), disguise.as_ref()))
 }
 
 #[cfg(test)]

@@ -13,15 +13,15 @@ mod tests;
 use crate::crud::foreign::Foreign;
 use crate::crud::reading::{PreparedQuery, prepare_pipeline};
 use quire_bson::{DocBuf, RawDoc, RawValue};
+use quire_compat::persona::Behaviour;
+use quire_context::Context;
+use quire_context::views::Resolved;
 use quire_documents::{Collection, Namespace, NamespaceError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{BoxedFuture, yield_now};
 use quire_execution::{Hint, Query, QueryTurn, TimeSlice, Watch};
 use quire_query::pipeline::{Endpoint, Flow, Stopped};
 use quire_query::{Constants, PipelineRow};
-use quire_service::persona::Behaviour;
-use quire_service::server::Context;
-use quire_service::views::Resolved;
 use std::sync::Arc;
 
 /// Documents and bytes that are read before they are written.
@@ -53,7 +53,7 @@ const SINKS: &[(&str, Parse)] = &[("$merge", merge::parse), ("$out", out::parse)
 /// Reads a pipeline's last stage.
 pub(super) fn parse(asked: &SinkContext<'_>, endpoint: &Endpoint) -> Result<Box<dyn Sink>> {
     let name = endpoint.name();
-    let persona = asked.context.server.facts.persona;
+    let persona = asked.context.server.facts().persona;
     if name == spec::STAGE && !persona.has(Behaviour::MergeStage) {
         let message = format!("Unrecognized pipeline stage name: '{name}'");
         return Err(CommandError::location(40324, message));

@@ -3,22 +3,21 @@
 //! Owns the table of sources: where each may be read, and where its documents come from.
 
 use super::query_stats;
+use crate::crud::query_settings::kept;
 use crate::crud::reading::PreparedQuery;
+use crate::current_op;
 use quire_bson::{DateTime, DocBuf, DocBuilder, FieldReader, RawDoc, RawElement, RawValue, doc};
+use quire_context::views::{self, DescribedNamespace};
+use quire_context::{Context, Server};
 use quire_documents::{Catalog, Collection, IndexUses, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{PlanCacheEntry, plans_of};
+use quire_oplog::change_streams::{STAGE, are_watched};
 use quire_query::Constants;
 use quire_query::pipeline::{self, Endpoint, Pipeline, fills_sink};
-use quire_service::access::own_digest;
-use quire_service::change_streams::{STAGE, are_watched};
-use quire_service::command::{AccessTarget, PrivilegeAction};
-use quire_service::concerns::ReadConcernLevel;
-use quire_service::current_op;
-use quire_service::query_settings::kept;
-use quire_service::server::{Context, Server};
-use quire_service::sessions::{Listing, SessionEntry};
-use quire_service::views::{self, DescribedNamespace};
+use quire_request::command::{AccessTarget, PrivilegeAction, ReadConcernLevel};
+use quire_security::access::own_digest;
+use quire_transactions::sessions::{Listing, SessionEntry};
 use std::sync::Arc;
 
 /// What a source is read with.
@@ -224,7 +223,7 @@ fn check_level_of_changes(level: ReadConcernLevel) -> Result<()> {
 
 /// The refusal of a view that would stand on changes. MongoDB's standalones know none.
 fn refuse_changes_in_view(server: &Server) -> CommandError {
-    match server.replica_set {
+    match server.replica_set() {
         Some(_) => CommandError::new(
             Code::OptionNotSupportedOnView,
             format!("{STAGE} cannot be used in a view definition"),
@@ -259,10 +258,10 @@ fn cluster_catalog(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
 }
 
 fn sessions(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    let own = own_digest(reading.context.server, reading.context.client);
+    let own = own_digest(reading.context.server.security(), reading.context.client);
     let listing = Listing::parse(reading.source.name(), reading.source.options(), own)?;
     views::authorize_listing(reading.context, &listing)?;
-    let all = reading.context.server.sessions.list();
+    let all = reading.context.server.sessions().list();
     let shown = all.iter().filter(|session| listing.shows(&session.key));
     Ok(shown.map(SessionEntry::document).collect())
 }
@@ -324,7 +323,7 @@ fn plan_cache_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
         let why = "$planCacheStats was sent to a collection that does not exist";
         return Err(CommandError::location(50933, why));
     };
-    let host = reading.context.server.facts.address();
+    let host = reading.context.server.facts().address();
     let shown = |entry: &Arc<PlanCacheEntry>| {
         let mut shown = DocBuilder::new();
         entry.show(&mut shown, collection.version);
@@ -342,7 +341,7 @@ fn index_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
             "The $indexStats stage specification must be an empty object",
         ));
     }
-    let facts = &reading.context.server.facts;
+    let facts = reading.context.server.facts();
     let start = DateTime::from_system_time(facts.started_at);
     let since = |uses: &IndexUses| {
         let made = uses.since_seconds();

@@ -9,8 +9,8 @@
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_query::pipeline::check_stage_names;
-use quire_service::arguments::is_true;
-use quire_service::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
+use quire_request::arguments::is_true;
+use quire_request::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
 use std::collections::HashSet;
 
 /// Stages that know nothing but the documents that come to them.

@@ -7,12 +7,12 @@ use super::results::ResultDetail;
 use crate::crud::write_batch::is_ordered;
 use crate::crud::write_reply::is_unacknowledged;
 use crate::crud::{collation, delete, statements, update};
+use crate::first_batch;
 use quire_bson::{FieldReader, RawDoc, fields, shell_text};
+use quire_context::Context;
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
-use quire_service::first_batch;
-use quire_service::server::Context;
-use quire_service::transactions;
+use quire_transactions::transactions;
 
 /// The whole command.
 pub struct BulkWriteRequest<'a> {
@@ -62,7 +62,7 @@ impl<'a> BulkWriteRequest<'a> {
         let targets = names.into_iter().map(namespace).collect::<Result<Vec<_>>>()?;
         for (operation, source) in operations.iter().zip(&sources) {
             let target = targets.get(operation.target).ok_or_else(|| no_namespace(*source))?;
-            if context.server.keeps_for_itself(target.database()) {
+            if context.server.groups().keeps_for_itself(target.database()) {
                 let message = "bulkWrite does not reach 'local', which each member has for itself: use insert, update \
                                and delete";
                 return Err(CommandError::new(Code::IllegalOperation, message));

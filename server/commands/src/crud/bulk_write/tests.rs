@@ -416,7 +416,7 @@ fn the_cursor_can_be_killed() {
 #[test]
 fn each_operation_counts_as_its_own_kind() {
     let rig = Rig::new();
-    let counters = &rig.server.counters;
+    let counters = rig.server.counters();
     let all = || {
         [&counters.insert, &counters.update, &counters.delete, &counters.command]
             .map(|counter| counter.load(Ordering::Relaxed))
@@ -434,9 +434,9 @@ fn inserts_that_follow_each_other_share_an_entry_of_the_log() {
     let rig = Rig::new();
     rig.ok("admin", bulk(vec![insert(0, -1), insert(1, -1)]));
     let entries = |operations: Vec<Document>| {
-        let before = rig.server.group.replica().stats().committed_entries;
+        let before = rig.server.groups().replicated().replica().stats().committed_entries;
         rig.ok("admin", bulk(operations));
-        rig.server.group.replica().stats().committed_entries - before
+        rig.server.groups().replicated().replica().stats().committed_entries - before
     };
     assert_eq!(entries((0..50).map(|n| insert(0, n)).collect()), 1);
     assert_eq!(entries((50..60).map(|n| insert(n % 2, n)).collect()), 10);

@@ -62,7 +62,7 @@ fn statements_are_counted_together_and_may_come_in_a_sequence() {
     let statements = [doc! {"q": {"_id": 0}, "limit": 1}, doc! {"q": {"a": 1}, "limit": 0}];
     let reply = rig.run_with("db", doc! {"delete": "c"}, &[("deletes", &statements)]);
     assert_eq!(reply, doc! {"n": 3, "ok": 1.0});
-    assert_eq!(rig.server.counters.delete.load(std::sync::atomic::Ordering::Relaxed), 2);
+    assert_eq!(rig.server.counters().delete.load(std::sync::atomic::Ordering::Relaxed), 2);
 }
 
 #[test]

@@ -4,9 +4,9 @@ use super::trials::TriedPlan;
 use super::window::MEMORY_LIMIT;
 use super::{Given, Question};
 use quire_bson::{DocBuf, DocBuilder};
+use quire_context::Context;
 use quire_execution::{BY_ID, PlanNode, StageRole};
 use quire_query::QueryShape;
-use quire_service::server::Context;
 use std::time::Duration;
 
 /// What MongoDB calls the limits that hold here too.
@@ -77,7 +77,7 @@ pub fn append(
             shown.append_str("$db", context.database());
         }
     });
-    let facts = &context.server.facts;
+    let facts = context.server.facts();
     reply.append_with("serverInfo", |info| {
         info.append_str("host", &facts.host).append_i32("port", i32::from(facts.port));
         info.append_str("version", &facts.persona.version())
@@ -89,7 +89,7 @@ pub fn append(
         }
         shown.append_str("internalQueryFrameworkControl", "forceClassicEngine");
         let about_queries = |name: &str| name.starts_with("internalQuery");
-        let parameters = context.server.parameters.show_all();
+        let parameters = context.server.parameters().show_all();
         for parameter in parameters.iter().filter(|parameter| about_queries(&parameter.name)) {
             shown.append_bson(&parameter.name, &parameter.value);
         }

@@ -2,15 +2,15 @@
 
 use super::shape::Ran;
 use super::{Question, target};
+use quire_context::Context;
 use quire_documents::Collection;
 use quire_errors::Result;
 use quire_execution::wait::yield_now;
 use quire_execution::{Hit, PlanNode, RejectedPlan, Scan, TimeSlice, Watch};
 use quire_query::filter::Filter;
 use quire_query::pipeline::{Flow, Stopped};
-use quire_service::command::PrivilegeAction;
-use quire_service::operations::Operation;
-use quire_service::server::Context;
+use quire_request::command::PrivilegeAction;
+use quire_request::operations::Operation;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -66,7 +66,7 @@ async fn try_one(
 ) -> Result<TriedPlan> {
     let began = Instant::now();
     let watch = TrialWatch::new(context.operation);
-    let memory = &context.server.workspace.memory;
+    let memory = &context.server.workspace().memory;
     let mut scan = Scan::new(collection, access, filter.clone(), memory);
     let mut found = 0_u64;
     loop {

@@ -6,7 +6,7 @@ use crate::crud::reading::Explained;
 use quire_bson::{RawDoc, RawValue};
 use quire_execution::{BY_ID, PlanNode};
 use quire_query::pipeline::StageSpec;
-use quire_service::arguments::is_true;
+use quire_request::arguments::is_true;
 
 /// What a sort or a group may take of memory before it goes to a file, and what others may take at all.
 pub(super) const MEMORY_LIMIT: i32 = 104_857_600;

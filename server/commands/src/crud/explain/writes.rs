@@ -5,15 +5,15 @@ use super::{Given, Question, target};
 use crate::crud::find::{self, FindRequest};
 use crate::crud::update::UpdateArguments;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::PlanNode;
 use quire_execution::writes::UpdateStatement;
 use quire_query::Constants;
 use quire_query::filter::Filter;
 use quire_query::update::{Update, UpdateOptions, UpdateOutcome};
-use quire_service::arguments::integer;
-use quire_service::command::PrivilegeAction;
-use quire_service::server::Context;
+use quire_request::arguments::integer;
+use quire_request::command::PrivilegeAction;
 use std::sync::Arc;
 
 /// An update that is tried on each document that it finds.

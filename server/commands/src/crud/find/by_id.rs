@@ -4,14 +4,14 @@
 //! cursor: one look at the body, one lookup, and the row's bytes go into the reply.
 
 use quire_bson::{RawDoc, RawValue};
+use quire_context::Context;
 use quire_documents::{Layout, id_row_key};
 use quire_errors::Result;
 use quire_execution::{EXPRESS, Watch, local_failure};
 use quire_query::filter::is_operator_document;
-use quire_service::command::PrivilegeAction;
-use quire_service::generic::is_generic;
-use quire_service::reply::Reply;
-use quire_service::server::Context;
+use quire_request::command::PrivilegeAction;
+use quire_request::generic::is_generic;
+use quire_request::reply::Reply;
 use std::sync::atomic::Ordering;
 
 /// What stands behind the document in a reply, about.
@@ -57,7 +57,7 @@ fn note(context: &Context<'_>, found: bool) {
     let (figures, returned) = (&context.operation.figures, u64::from(found));
     context.operation.examined(returned, returned);
     figures.returned.fetch_add(returned, Ordering::Relaxed);
-    context.server.counters.docs_returned.fetch_add(returned, Ordering::Relaxed);
+    context.server.counters().docs_returned.fetch_add(returned, Ordering::Relaxed);
     figures.note_plan(EXPRESS);
 }
 

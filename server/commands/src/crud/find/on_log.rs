@@ -3,13 +3,13 @@
 use super::super::reading::{PreparedQuery, hint};
 use super::{FindRequest, append_window, check_natural, projection};
 use quire_bson::{ArrayBuilder, RawDoc, RawValue};
+use quire_context::computed::{Computed, ComputedWalk};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{FindOutput, Hint};
 use quire_query::Constants;
 use quire_query::filter::Filter;
 use quire_query::pipeline::Pipeline;
 use quire_query::sort::SortPattern;
-use quire_service::computed::{Computed, ComputedWalk};
 use std::sync::Arc;
 
 /// By which the documents are in order.

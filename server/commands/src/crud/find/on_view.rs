@@ -3,10 +3,10 @@
 use super::super::reading::{PreparedQuery, hint, prepare_pipeline};
 use super::{FindRequest, append_window};
 use quire_bson::ArrayBuilder;
+use quire_context::Context;
+use quire_context::views::Resolved;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::Constants;
-use quire_service::server::Context;
-use quire_service::views::Resolved;
 use std::sync::Arc;
 
 pub fn prepare(

@@ -4,7 +4,7 @@ use super::super::collation;
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_query::ValueOrder;
-use quire_service::arguments::{number, read_arguments};
+use quire_request::arguments::{number, read_arguments};
 
 /// The options of `find`.
 #[derive(Clone, Debug)]

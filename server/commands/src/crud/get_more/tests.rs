@@ -159,7 +159,7 @@ fn an_awaiting_cursor_is_woken_by_an_insert() {
     let reply = std::thread::scope(|scope| {
         scope.spawn(|| {
             // The other connection inserts once this one waits, or right before: both must do.
-            while other.server.operations.count() == 0 {
+            while other.server.operations().count() == 0 {
                 std::thread::yield_now();
             }
             other.ok("db", doc! {"insert": "c", "documents": [{"_id": 9}]});
@@ -242,7 +242,7 @@ fn a_waiting_cursor_that_is_killed_stops_waiting() {
     let other = rig.connect();
     let refused = std::thread::scope(|scope| {
         scope.spawn(|| {
-            while other.server.cursors.counts().pinned == 0 {
+            while other.server.cursors().counts().pinned == 0 {
                 std::thread::yield_now();
             }
             other.ok("db", doc! {"killCursors": "c", "cursors": [id]});
@@ -250,5 +250,5 @@ fn a_waiting_cursor_that_is_killed_stops_waiting() {
         rig.refused("db", doc! {"getMore": id, "collection": "c", "maxTimeMS": 60_000})
     });
     assert_eq!(refused, (237, "cursor killed".to_owned()));
-    assert_eq!(rig.server.cursors.counts().open, 0);
+    assert_eq!(rig.server.cursors().counts().open, 0);
 }

@@ -187,5 +187,5 @@ fn a_database_may_not_differ_from_another_in_case_only() {
 fn inserts_are_counted_by_the_document() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"a": 1}, {"a": 2}]});
-    assert_eq!(rig.server.counters.insert.load(std::sync::atomic::Ordering::Relaxed), 2);
+    assert_eq!(rig.server.counters().insert.load(std::sync::atomic::Ordering::Relaxed), 2);
 }

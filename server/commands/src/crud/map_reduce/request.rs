@@ -4,7 +4,7 @@ use crate::crud::collation;
 use quire_bson::{FieldReader, Number, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::ValueOrder;
-use quire_service::arguments::read_arguments;
+use quire_request::arguments::read_arguments;
 
 /// What becomes of a result whose key is there already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

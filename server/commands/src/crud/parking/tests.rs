@@ -78,7 +78,7 @@ fn many_cursors_rest_behind_sorts_and_groups_and_give_all_they_have() {
     for first in &groups {
         assert_eq!(rest(&rig, first, "m"), (by_id.clone(), 0));
     }
-    assert_eq!(rig.server.workspace.memory.used(), 0);
+    assert_eq!(rig.server.workspace().memory.used(), 0);
 }
 
 #[test]

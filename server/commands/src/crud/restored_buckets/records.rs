@@ -5,6 +5,7 @@
 use super::VERBATIM;
 use quire_bson::validate::{DEPTH_MAX, USER_BYTES_MAX, validate};
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, compare, doc};
+use quire_context::Context;
 use quire_documents::{Collection, Direction, Effect, Namespace, Range, id_row_key};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
@@ -12,7 +13,7 @@ use quire_execution::writes::{
     self, DeleteStatement, InsertOptions, Selection, UpdateStatement, WriteContext,
 };
 use quire_query::update::Update;
-use quire_service::server::{Context, namespace};
+use quire_request::namespaces::namespace;
 use std::ops::{Bound, ControlFlow};
 
 /// How long after its last write a record expires. An oplog must be replayed within this time after the restore.
@@ -45,7 +46,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         series: &Collection,
     ) -> Result<BucketRecords<'a, 'c>> {
         let namespace = namespace("config", "system.restoredBuckets")?;
-        let group = &context.server.group;
+        let group = context.server.groups().replicated();
         if group.documents.catalog().find(&namespace).is_none() {
             group.sequencer.change_catalog(|catalog| {
                 if catalog.find(&namespace).is_some() {
@@ -64,7 +65,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
     }
 
     fn writer(&self) -> WriteContext<'_> {
-        let sequencer = &self.context.server.group.sequencer;
+        let sequencer = &self.context.server.groups().replicated().sequencer;
         WriteContext {
             sequencer,
             namespace: &self.namespace,
@@ -113,7 +114,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
     }
 
     pub(super) fn find(&self, bucket_id: RawValue<'_>) -> Result<Option<BucketRecord>> {
-        let group = &self.context.server.group;
+        let group = self.context.server.groups().replicated();
         let catalog = group.documents.catalog();
         let key = self.key(bucket_id).finish();
         let (Some(collection), Some(id)) = (catalog.find(&self.namespace), key.as_raw().get("_id"))
@@ -142,7 +143,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
 
     /// Fails if the time series has measurements but no records. An unknown bucket may then be one of its own.
     pub(super) fn check_tracked(&self, series: &Collection) -> Result<()> {
-        let view = self.context.server.group.documents.view();
+        let view = self.context.server.groups().replicated().documents.view();
         let first_row =
             |collection: &Collection, lower: Bound<Vec<u8>>| -> Result<Option<DocBuf>> {
                 let mut first = None;

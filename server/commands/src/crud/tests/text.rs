@@ -209,7 +209,7 @@ proptest! {
         if !documents.is_empty() {
             rig.ok("db", doc! {"insert": "c", "documents": documents.clone()});
         }
-        let view = rig.server.group.documents.view();
+        let view = rig.server.groups().replicated().documents.view();
         let collection = view.catalog().find_by_name("db", "c").unwrap();
         let rules = collection.indexes.iter().find_map(|index| index.spec.text_rules()).unwrap();
         for (mut filter, a) in questions {

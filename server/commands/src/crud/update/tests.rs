@@ -131,7 +131,7 @@ fn an_update_without_upsert_makes_no_collection() {
     let rig = Rig::new();
     let reply = update(&rig, doc! {"q": {}, "u": {"$set": {"a": 1}}});
     assert_eq!(reply, doc! {"n": 0, "nModified": 0, "ok": 1.0});
-    assert!(!rig.server.group.documents.catalog().has_database("db"));
+    assert!(!rig.server.groups().replicated().documents.catalog().has_database("db"));
 }
 
 #[test]

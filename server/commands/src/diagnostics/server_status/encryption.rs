@@ -2,14 +2,14 @@
 
 use super::shown;
 use quire_bson::{DocBuilder, RawValue};
-use quire_service::server::Context;
+use quire_context::Context;
 
 pub(super) const SECURITY: &str = "security";
 pub(super) const VERSIONS: &str = "transportSecurity";
 
 /// The certificate that the server shows.
 pub(super) fn security(b: &mut DocBuilder, context: &Context<'_>) {
-    let Some(tls) = context.server.host.tls() else { return };
+    let Some(tls) = context.server.host().tls() else { return };
     let status = tls.status();
     b.append_str("SSLServerSubjectName", &status.subject);
     b.append_bool("SSLServerHasCertificateAuthority", status.has_authorities);
@@ -18,7 +18,7 @@ pub(super) fn security(b: &mut DocBuilder, context: &Context<'_>) {
 
 /// Connections since the start by their version of TLS; the oldest ones are never taken.
 pub(super) fn versions(b: &mut DocBuilder, context: &Context<'_>) {
-    let Some(tls) = context.server.host.tls() else { return };
+    let Some(tls) = context.server.host().tls() else { return };
     let [with_1_2, with_1_3] = tls.status().connections;
     for (version, count) in [("1.0", 0), ("1.1", 0), ("1.2", with_1_2), ("1.3", with_1_3)] {
         b.append_i64(version, shown(count));

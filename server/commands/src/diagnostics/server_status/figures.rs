@@ -2,16 +2,16 @@
 
 use super::shown;
 use quire_bson::{DocBuilder, RawValue};
+use quire_context::Context;
 use quire_documents::{Collection, Layout};
-use quire_service::command::LatencyClass;
-use quire_service::server::Context;
-use quire_service::sessions::Job;
+use quire_request::command::LatencyClass;
+use quire_transactions::sessions::Job;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub(super) fn asserts(b: &mut DocBuilder, context: &Context<'_>) {
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     let count = |counter: &AtomicU64| shown(counter.load(Ordering::Relaxed));
-    b.append_i64("regular", shown(context.server.host.defects()));
+    b.append_i64("regular", shown(context.server.host().defects()));
     // Always nothing in MongoDB, too: warnings are lines of the log.
     b.append_i32("warning", 0);
     b.append_i64("msg", count(&counters.asserts_internal));
@@ -22,7 +22,7 @@ pub(super) fn asserts(b: &mut DocBuilder, context: &Context<'_>) {
 }
 
 pub(super) fn catalog(b: &mut DocBuilder, context: &Context<'_>) {
-    let catalog = context.server.group.documents.catalog();
+    let catalog = context.server.groups().replicated().documents.catalog();
     let count = |matches: fn(&Collection) -> bool| {
         let all = catalog.collections().filter(|collection| matches(collection)).count();
         i32::try_from(all).unwrap_or(i32::MAX)
@@ -43,7 +43,7 @@ fn is_internal(collection: &Collection) -> bool {
 }
 
 pub(super) fn connections(b: &mut DocBuilder, context: &Context<'_>) {
-    let counts = context.server.host.connections();
+    let counts = context.server.host().connections();
     for (name, count) in [
         ("current", counts.current),
         ("available", counts.available),
@@ -53,16 +53,16 @@ pub(super) fn connections(b: &mut DocBuilder, context: &Context<'_>) {
     ] {
         b.append_i32(name, i32::try_from(count).unwrap_or(i32::MAX));
     }
-    context.server.ingress.append_to_connections(b);
+    context.server.ingress().append_to_connections(b);
 }
 
 /// What waits to be let in.
 pub(super) fn queues(b: &mut DocBuilder, context: &Context<'_>) {
-    context.server.ingress.append_queues(b, &context.server.parameters);
+    context.server.ingress().append_queues(b, context.server.parameters());
 }
 
 pub(super) fn extra_info(b: &mut DocBuilder, context: &Context<'_>) {
-    let used = context.server.host.process_use();
+    let used = context.server.host().process_use();
     b.append_str("note", "fields vary by platform");
     for (name, count) in [
         ("user_time_us", used.user_micros),
@@ -81,7 +81,7 @@ pub(super) fn extra_info(b: &mut DocBuilder, context: &Context<'_>) {
 }
 
 pub(super) fn feature_version(b: &mut DocBuilder, context: &Context<'_>) {
-    let [major, minor, ..] = context.server.facts.persona.version_array();
+    let [major, minor, ..] = context.server.facts().persona.version_array();
     b.append_i32("major", major);
     b.append_i32("minor", minor);
     b.append_bool("transitioning", false);
@@ -89,9 +89,9 @@ pub(super) fn feature_version(b: &mut DocBuilder, context: &Context<'_>) {
 
 /// There is no such lock; the fields tell what runs.
 pub(super) fn global_lock(b: &mut DocBuilder, context: &Context<'_>) {
-    let uptime = context.server.facts.started.elapsed().as_micros();
+    let uptime = context.server.facts().started.elapsed().as_micros();
     let (mut readers, mut writers) = (0, 0);
-    for operation in context.server.operations.list() {
+    for operation in context.server.operations().list() {
         match operation.command.data_use.latency() {
             LatencyClass::Reads => readers += 1,
             LatencyClass::Writes => writers += 1,
@@ -100,8 +100,8 @@ pub(super) fn global_lock(b: &mut DocBuilder, context: &Context<'_>) {
     }
     let count = |n: u64| i32::try_from(n).unwrap_or(i32::MAX);
     // Writes wait for their turn at the log, requests that may take long for a thread.
-    let queued_writes = count(context.server.group.replica().stats().queued);
-    let queued_reads = count(context.server.counters.queued.load(Ordering::Relaxed));
+    let queued_writes = count(context.server.groups().replicated().replica().stats().queued);
+    let queued_reads = count(context.server.counters().queued.load(Ordering::Relaxed));
     b.append_i64("totalTime", i64::try_from(uptime).unwrap_or(i64::MAX));
     for (name, readers, writers) in
         [("currentQueue", queued_reads, queued_writes), ("activeClients", readers, writers)]
@@ -115,28 +115,28 @@ pub(super) fn global_lock(b: &mut DocBuilder, context: &Context<'_>) {
 }
 
 pub(super) fn sessions(b: &mut DocBuilder, context: &Context<'_>) {
-    let active = context.server.sessions.count();
+    let active = context.server.sessions().count();
     let count = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     let millis = |job: &Job| i32::try_from(job.took.as_millis()).unwrap_or(i32::MAX);
     b.append_i32("activeSessionsCount", count(active));
-    let refresh = context.server.sessions.figures.refreshes();
+    let refresh = context.server.sessions().figures.refreshes();
     b.append_i32("sessionsCollectionJobCount", count(refresh.count));
     b.append_i32("lastSessionsCollectionJobDurationMillis", millis(&refresh));
     b.append("lastSessionsCollectionJobTimestamp", RawValue::DateTime(refresh.at_millis));
     b.append_i32("lastSessionsCollectionJobEntriesRefreshed", count(refresh.used));
     b.append_i32("lastSessionsCollectionJobEntriesEnded", count(refresh.ended));
     b.append_i32("lastSessionsCollectionJobCursorsClosed", count(refresh.cursors_closed));
-    let reap = context.server.sessions.figures.reaps();
+    let reap = context.server.sessions().figures.reaps();
     b.append_i32("transactionReaperJobCount", count(reap.count));
     b.append_i32("lastTransactionReaperJobDurationMillis", millis(&reap));
     b.append("lastTransactionReaperJobTimestamp", RawValue::DateTime(reap.at_millis));
     b.append_i32("lastTransactionReaperJobEntriesCleanedUp", count(reap.ended));
-    b.append_i32("sessionCatalogSize", count(context.server.checkouts.count()));
+    b.append_i32("sessionCatalogSize", count(context.server.transactions().checkouts().count()));
 }
 
 /// What requests take together, and of whom more was refused.
 pub(super) fn request_memory(b: &mut DocBuilder, context: &Context<'_>) {
-    let budget = &context.server.workspace.memory;
+    let budget = &context.server.workspace().memory;
     b.append_i64("bytesMax", shown(budget.bytes_max() as u64));
     b.append_i64("bytes", shown(budget.used() as u64));
     for share in budget.shares() {
@@ -148,13 +148,13 @@ pub(super) fn request_memory(b: &mut DocBuilder, context: &Context<'_>) {
 }
 
 pub(super) fn network(b: &mut DocBuilder, context: &Context<'_>) {
-    let counts = context.server.host.network();
+    let counts = context.server.host().network();
     b.append_i64("bytesIn", shown(counts.bytes_in));
     b.append_i64("bytesOut", shown(counts.bytes_out));
     b.append_i64("physicalBytesIn", shown(counts.physical_bytes_in));
     b.append_i64("physicalBytesOut", shown(counts.physical_bytes_out));
     b.append_i64("numRequests", shown(counts.requests));
-    let compressors = &context.server.facts.compressors;
+    let compressors = &context.server.facts().compressors;
     if !compressors.is_empty() {
         b.append_with("compression", |b| {
             for name in compressors {
@@ -162,11 +162,11 @@ pub(super) fn network(b: &mut DocBuilder, context: &Context<'_>) {
             }
         });
     }
-    context.server.ingress.append_to_network(b, &context.server.parameters);
+    context.server.ingress().append_to_network(b, context.server.parameters());
 }
 
 fn compression(b: &mut DocBuilder, context: &Context<'_>, name: &str) {
-    let counts = context.server.host.compression(name);
+    let counts = context.server.host().compression(name);
     for (side, recoded) in
         [("compressor", counts.compressed), ("decompressor", counts.decompressed)]
     {
@@ -178,19 +178,19 @@ fn compression(b: &mut DocBuilder, context: &Context<'_>, name: &str) {
 }
 
 pub(super) fn storage_engine(b: &mut DocBuilder, context: &Context<'_>) {
-    let name = context.server.facts.storage_engine;
+    let name = context.server.facts().storage_engine;
     b.append_str("name", name);
     b.append_bool("supportsCommittedReads", true);
     b.append_bool("supportsPendingDrops", false);
     // A standalone has no time by which a moment could be named.
-    b.append_bool("supportsSnapshotReadConcern", context.server.replica_set.is_some());
-    b.append_bool("readOnly", context.server.facts.read_only);
+    b.append_bool("supportsSnapshotReadConcern", context.server.replica_set().is_some());
+    b.append_bool("readOnly", context.server.facts().read_only);
     b.append_bool("persistent", !matches!(name, "inMemory" | "ephemeralForTest"));
     b.append_bool("backupCursorOpen", false);
 }
 
 pub(super) fn memory(b: &mut DocBuilder, context: &Context<'_>) {
-    let memory = context.server.host.memory();
+    let memory = context.server.host().memory();
     let mebibytes = |bytes: u64| i32::try_from(bytes >> 20).unwrap_or(i32::MAX);
     b.append_i32("bits", 64);
     b.append_i32("resident", mebibytes(memory.resident));

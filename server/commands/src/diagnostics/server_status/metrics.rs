@@ -2,10 +2,10 @@
 
 use super::shown;
 use quire_bson::DocBuilder;
+use quire_context::Context;
 use quire_memory::{SpillCounts, SpillingStage};
-use quire_service::command::CommandProperties;
-use quire_service::counters::Latency;
-use quire_service::server::Context;
+use quire_request::command::CommandProperties;
+use quire_telemetry::counters::Latency;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub(super) fn append_counter(b: &mut DocBuilder, name: &str, counter: &AtomicU64) {
@@ -13,7 +13,7 @@ pub(super) fn append_counter(b: &mut DocBuilder, name: &str, counter: &AtomicU64
 }
 
 pub(super) fn operations(b: &mut DocBuilder, context: &Context<'_>) {
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     for (name, counter) in [
         ("insert", &counters.insert),
         ("query", &counters.query),
@@ -37,7 +37,7 @@ pub(super) fn replicated_operations(b: &mut DocBuilder, _: &Context<'_>) {
 }
 
 pub(super) fn latencies(b: &mut DocBuilder, context: &Context<'_>) {
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     let append = |b: &mut DocBuilder, name: &str, latency: &Latency| {
         b.append_with(name, |b| {
             append_counter(b, "latency", &latency.micros);
@@ -47,11 +47,11 @@ pub(super) fn latencies(b: &mut DocBuilder, context: &Context<'_>) {
     append(b, "reads", &counters.reads);
     append(b, "writes", &counters.writes);
     append(b, "commands", &counters.commands);
-    append(b, "transactions", &context.server.checkouts.transactions.latency);
+    append(b, "transactions", &context.server.transactions().checkouts().transactions.latency);
 }
 
 pub(super) fn metrics(b: &mut DocBuilder, context: &Context<'_>) {
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     let now = context.server.now_millis();
     b.append_with("apiVersions", |b| counters.api_usage.append(b, now));
     b.append_with("commands", |b| commands(b, context));
@@ -80,7 +80,7 @@ pub(super) fn metrics(b: &mut DocBuilder, context: &Context<'_>) {
 
 /// What stages have put into files for want of memory.
 fn spills(b: &mut DocBuilder, context: &Context<'_>) {
-    let spilled = |stage| context.server.workspace.memory.spilled.of(stage);
+    let spilled = |stage| context.server.workspace().memory.spilled.of(stage);
     b.append_with("group", |b| {
         let SpillCounts { spills, records, bytes } = spilled(SpillingStage::Group);
         b.append_i64("spilledDataStorageSize", shown(bytes));
@@ -98,10 +98,11 @@ fn spills(b: &mut DocBuilder, context: &Context<'_>) {
 /// Every command there is: who watches a figure grow needs it before the first call.
 fn commands(b: &mut DocBuilder, context: &Context<'_>) {
     let server = context.server;
-    let counted = server.counters.by_command.lock().clone();
-    let offered =
-        |command: &CommandProperties| command.is_offered(server.facts.persona, &server.parameters);
-    for command in server.commands.all().into_iter().filter(|command| offered(command)) {
+    let counted = server.counters().by_command.lock().clone();
+    let offered = |command: &CommandProperties| {
+        command.is_offered(server.facts().persona, server.parameters())
+    };
+    for command in server.commands().all().into_iter().filter(|command| offered(command)) {
         let (total, failed) = counted.get(command.name).copied().unwrap_or_default();
         b.append_with(command.name, |b| {
             b.append_i64("failed", shown(failed));
@@ -111,7 +112,7 @@ fn commands(b: &mut DocBuilder, context: &Context<'_>) {
 }
 
 fn cursors(b: &mut DocBuilder, context: &Context<'_>) {
-    let counts = context.server.cursors.counts();
+    let counts = context.server.cursors().counts();
     b.append_i64("timedOut", shown(counts.timed_out));
     b.append_i64("totalOpened", shown(counts.total_opened));
     b.append_with("open", |b| {

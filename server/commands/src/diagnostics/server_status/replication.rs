@@ -4,8 +4,8 @@ use crate::handshake;
 use crate::replica_set::ROLLBACK_ID;
 use quire_bson::{DocBuilder, RawValue};
 use quire_consensus::Retention;
+use quire_context::Context;
 use quire_replset::hello::HelloSpelling;
-use quire_service::server::Context;
 
 pub(super) const NAME: &str = "repl";
 pub(super) const OPLOG: &str = "oplogTruncation";
@@ -14,8 +14,8 @@ const SECONDS_PER_HOUR: f64 = 3600.0;
 
 pub(super) fn member(b: &mut DocBuilder, context: &Context<'_>) {
     let server = context.server;
-    let Some(set) = &server.replica_set else { return };
-    let topology = &server.topology;
+    let Some(set) = server.replica_set() else { return };
+    let topology = server.topology();
     b.append_bson("topologyVersion", &topology.version(topology.counter()));
     let spelling = HelloSpelling::Hello;
     handshake::append_set(b, set, &set.local_status(), context.client, spelling);
@@ -24,7 +24,7 @@ pub(super) fn member(b: &mut DocBuilder, context: &Context<'_>) {
 
 /// What the log forgets.
 pub(super) fn truncation(b: &mut DocBuilder, context: &Context<'_>) {
-    let replica = context.server.group.replica();
+    let replica = context.server.groups().replicated().replica();
     if let Retention::Size { seconds: seconds @ 1.., .. } = replica.retention() {
         b.append("oplogMinRetentionHours", RawValue::Double(seconds as f64 / SECONDS_PER_HOUR));
     }

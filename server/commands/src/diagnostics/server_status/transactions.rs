@@ -3,17 +3,17 @@
 use super::metrics::append_counter;
 use super::shown;
 use quire_bson::DocBuilder;
-use quire_service::server::Context;
+use quire_context::Context;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub(super) const NAME: &str = "transactions";
 
 pub(super) fn transactions(b: &mut DocBuilder, context: &Context<'_>) {
-    let counters = &context.server.counters;
+    let counters = context.server.counters();
     append_counter(b, "retriedCommandsCount", &counters.retried_commands);
     append_counter(b, "retriedStatementsCount", &counters.retried_statements);
     append_counter(b, "transactionsCollectionWriteCount", &counters.session_records);
-    let stats = &context.server.checkouts.transactions;
+    let stats = &context.server.transactions().checkouts().transactions;
     let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     // Read in this order, none is open or committed that was not started.
     let (active, open) = (count(&stats.active), count(&stats.open));

@@ -96,7 +96,7 @@ fn everything_that_needs_a_set_is_there_from_the_first_request_on() {
 fn its_writes_wait_for_nobody_once_they_are_committed() {
     let waits_for_others = |rig: &Rig, w: W| {
         let concern = WriteConcern { w: Some(w), ..WriteConcern::default() };
-        !rig.server.replica_set.as_ref().unwrap().gives_by_commit(&concern)
+        !rig.server.replica_set().unwrap().gives_by_commit(&concern)
     };
     let (lone, member) = (Rig::lone(Advertised::Nowhere), Rig::primary());
     for (w, of_lone, of_member) in

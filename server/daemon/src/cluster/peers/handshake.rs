@@ -202,7 +202,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Answering<'_, S> {
         reason: &'static str,
         error: CommandError,
     ) -> Unwelcome {
-        let body = quire_service::error_reply(&error);
+        let body = quire_request::reply::error_reply(&error);
         let copy = |doc: &mut DocBuilder| {
             for element in body.as_raw() {
                 doc.append_element(element);

@@ -2,11 +2,11 @@
 
 use super::text::Page;
 use crate::process::machine;
-use quire_service::Server;
+use quire_context::Server;
 use std::time::UNIX_EPOCH;
 
 pub(super) fn show(page: &mut Page<'_>, server: &Server) {
-    let facts = &server.facts;
+    let facts = server.facts();
     page.info(
         "quire_build_info",
         "What runs here, and which MongoDB clients take it for.",
@@ -19,11 +19,11 @@ pub(super) fn show(page: &mut Page<'_>, server: &Server) {
     let since = facts.started_at.duration_since(UNIX_EPOCH).unwrap_or_default();
     let help = "When the process started, in seconds since 1970.";
     page.gauge("process_start_time_seconds", help, since.as_secs_f64());
-    let used = server.host.process_use();
+    let used = server.host().process_use();
     let seconds = used.user_micros.saturating_add(used.system_micros) as f64 / 1e6;
     page.counter("process_cpu_seconds_total", "Time of processors it used.", seconds);
     page.gauge("process_threads", "Threads.", used.threads);
-    let memory = server.host.memory();
+    let memory = server.host().memory();
     page.gauge("process_resident_memory_bytes", "Resident memory.", memory.resident);
     page.gauge("process_virtual_memory_bytes", "Virtual memory.", memory.virtual_size);
     let (open, most) = machine::descriptors();

@@ -1,6 +1,6 @@
 //! Prometheus's text format.
 
-use quire_service::{LATENCY_BOUNDS_MICROS, Latency};
+use quire_telemetry::counters::{LATENCY_BOUNDS_MICROS, Latency};
 use std::fmt::{self, Display, Write};
 use std::sync::atomic::Ordering;
 

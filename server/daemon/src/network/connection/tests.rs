@@ -104,7 +104,7 @@ async fn a_login_may_be_longer_than_all_else_that_a_stranger_says() {
 #[tokio::test]
 async fn a_stranger_that_says_nothing_is_let_go() {
     let rig = Rig::guarded(&[]);
-    rig.server.parameters.set("quirePreAuthSilenceSecs", 1.into());
+    rig.server.parameters().set("quirePreAuthSilenceSecs", 1.into());
     let (mut client, served) = connected(&rig);
     // Half a message is none.
     client.write_all(&long_hello(100)[..50]).await.expect("written");

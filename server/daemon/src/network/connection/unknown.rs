@@ -6,8 +6,7 @@
 use super::{Ended, ServedConnection};
 use crate::transport::socket::Socket;
 use quire_protocol::{Compressors, DecodeLimits, Rejected, Request, Violation};
-use quire_service::StrangerBounds;
-use quire_service::strangers::is_login;
+use quire_security::access::{StrangerBounds, is_login};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 

@@ -7,12 +7,13 @@ use super::own_client;
 use crate::process::shutdown::Shutdown;
 use quire_bson::{DocBuf, Document};
 use quire_config::FirstStart;
+use quire_context::Server;
 use quire_dispatch::Response;
 use quire_errors::{Code, CommandError};
 use quire_javascript::{RunCommand, ShellScript};
 use quire_protocol::Request;
 use quire_query::scripts::Check;
-use quire_service::{Server, error_reply};
+use quire_request::reply::error_reply;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -104,7 +105,7 @@ fn run_all(
         tracing::info!(target: "CONTROL", id = 7_100_106, script = name, "Running a script");
         let database = &scripts.database;
         let script = ShellScript { name, source, database, environment: &environment };
-        let ran = script.run(&server.workspace.memory, check.clone(), &run);
+        let ran = script.run(&server.workspace().memory, check.clone(), &run);
         ran.map_err(|error| format!("{name}: {}", error.message()))?;
     }
     Ok(())

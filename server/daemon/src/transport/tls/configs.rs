@@ -9,7 +9,7 @@ use super::presented::OwnCertificate;
 use super::verifying::{Authorities, ClientVerifier, MemberVerifier};
 use super::{certificate_times, holds_at};
 use quire_config::{ClusterAuth, TlsProtocol, TlsSettings};
-use quire_service::ClientCertificate;
+use quire_request::encryption::ClientCertificate;
 use quire_x509::X509Certificate;
 use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::CryptoProvider;

@@ -3,7 +3,7 @@
 //! Owns telling operators in time that this server's does: from that moment on nobody gets in.
 
 use super::TlsContext;
-use quire_service::TlsHost;
+use quire_request::encryption::TlsHost;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 

@@ -1,6 +1,7 @@
 use super::{FirstBytes, Greeted, MaybeTlsStream, TlsContext, TlsRefusal};
+use quire_compat::parameters::Parameters;
 use quire_config::{ClusterAuth, PemFile, TlsMode, TlsProtocol, TlsSettings};
-use quire_service::{Parameters, TlsHost};
+use quire_request::encryption::TlsHost;
 use quire_x509::authority::{TestAuthority, TestOwner};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};

@@ -407,7 +407,7 @@ fn a_waiting_stream_hears_of_a_change_at_once() {
     let rig = Rig::primary();
     assert_eq!(heard_at_once(&rig), 1);
     // From now on somebody looks whom a change concerns.
-    let follow = || rig.server.changes.follow(&rig.server.group, &*rig.host);
+    let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
     block_on(race(follow(), std::future::ready(())));
     let stop = Signal::default();
     let heard = std::thread::scope(|scope| {
@@ -425,7 +425,7 @@ fn each_of_many_streams_hears_of_each_change() {
     const CHANGES: i32 = 3;
     let rig = Rig::primary();
     let clients: Vec<Rig> = (0..STREAMS).map(|_| rig.connect()).collect();
-    let follow = || rig.server.changes.follow(&rig.server.group, &*rig.host);
+    let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
     let stop = Signal::default();
     let told: Vec<_> = std::thread::scope(|scope| {
         scope.spawn(|| block_on(race(follow(), stop.changed_since(0))));
@@ -466,7 +466,7 @@ fn heard_at_once(rig: &Rig) -> usize {
     let other = rig.connect();
     let reply = std::thread::scope(|scope| {
         scope.spawn(|| {
-            while other.server.cursors.counts().pinned == 0 {
+            while other.server.cursors().counts().pinned == 0 {
                 std::thread::yield_now();
             }
             other.ok("db", doc! {"insert": "elsewhere", "documents": [{}]});

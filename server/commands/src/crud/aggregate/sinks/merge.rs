@@ -17,10 +17,9 @@ use quire_execution::writes::{
     ends_command,
 };
 use quire_query::Constants;
-use quire_query::expression::collect_values;
-use quire_query::expression::{Env, Variables};
+use quire_query::expression::{Env, Variables, collect_values};
 use quire_query::update::{Update, UpdateOptions};
-use quire_service::command::PrivilegeAction;
+use quire_request::command::PrivilegeAction;
 use std::sync::Arc;
 
 /// How often a document is tried again whose counterpart came or went meanwhile.

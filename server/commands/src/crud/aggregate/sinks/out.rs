@@ -7,7 +7,7 @@ use quire_documents::{Collection, Layout, Namespace, TimeSeries};
 use quire_errors::{CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{CollectionShape, Replacement, Watch};
-use quire_service::command::PrivilegeAction;
+use quire_request::command::PrivilegeAction;
 
 const STAGE: &str = "$out";
 
@@ -69,7 +69,7 @@ impl Out {
         let (constants, bypass) = (asked.constants, asked.bypass_validation);
         let writer = asked.context.writer(&self.target, &actions, constants, bypass)?;
         let sequencer = writer.sequencer;
-        let temporaries = &server.temporaries;
+        let temporaries = server.temporaries();
         let replacement =
             Replacement::begin(sequencer, server, temporaries, &self.target, |there| {
                 self.shape(there)

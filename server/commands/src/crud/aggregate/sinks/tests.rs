@@ -464,8 +464,13 @@ fn begin<'a>(rig: &'a Rig, target: &str) -> Replacement<'a> {
     let server = rig.server.as_ref();
     let target = Namespace::new("db", target).unwrap();
     let like = |there: Option<&Collection>| Ok(CollectionShape::like(there));
-    let begun =
-        Replacement::begin(&server.group.sequencer, server, &server.temporaries, &target, like);
+    let begun = Replacement::begin(
+        &server.groups().replicated().sequencer,
+        server,
+        server.temporaries(),
+        &target,
+        like,
+    );
     block_on(begun).unwrap()
 }
 
@@ -476,7 +481,7 @@ fn writer(rig: &Rig) -> WriteContext<'_> {
     static CONSTANTS: LazyLock<Arc<Constants>> = LazyLock::new(Arc::default);
     static ENDLESS: CommitDeadline = CommitDeadline::endless();
     WriteContext {
-        sequencer: &rig.server.group.sequencer,
+        sequencer: &rig.server.groups().replicated().sequencer,
         transaction: None,
         watch: &Unwatched,
         identities: rig.server.as_ref(),
@@ -529,9 +534,9 @@ fn a_member_clears_up_what_it_has_for_itself_in_every_state() {
     assert_eq!(first_batch(&rig.ok("local", doc! {"find": "k"})).len(), 3);
 
     let (server, target) = (rig.server.as_ref(), Namespace::new("local", "o").unwrap());
-    let sequencer = &server.group_of("local").sequencer;
+    let sequencer = &server.groups().of("local").sequencer;
     let like = |there: Option<&Collection>| Ok(CollectionShape::like(there));
-    let begun = Replacement::begin(sequencer, server, &server.temporaries, &target, like);
+    let begun = Replacement::begin(sequencer, server, server.temporaries(), &target, like);
     drop(block_on(begun).unwrap());
     let left = || sequencer.documents().catalog().collections().count();
     assert_eq!(left(), 2);
@@ -554,9 +559,10 @@ fn what_an_out_fills_stays_dropped_when_somebody_drops_it() {
         fill().unwrap();
         dropping(&rig, replacement.namespace().collection());
         assert_eq!(fill().unwrap_err().code().number(), 26);
-        let refused = block_on(replacement.complete(&rig.server.group.sequencer)).unwrap_err();
+        let refused = block_on(replacement.complete(&rig.server.groups().replicated().sequencer))
+            .unwrap_err();
         assert_eq!(refused.code().number(), 26, "{refused}");
-        block_on(replacement.abandon(&rig.server.group.sequencer)).unwrap();
+        block_on(replacement.abandon(&rig.server.groups().replicated().sequencer)).unwrap();
         assert!(names(&rig).iter().all(|name| name == "c"), "{:?}", names(&rig));
     }
 }
@@ -574,9 +580,10 @@ fn a_target_that_was_changed_meanwhile_is_not_replaced() {
         let rig = rig();
         let replacement = begin(&rig, target);
         change(&rig);
-        let refused = block_on(replacement.complete(&rig.server.group.sequencer)).unwrap_err();
+        let refused = block_on(replacement.complete(&rig.server.groups().replicated().sequencer))
+            .unwrap_err();
         assert_eq!(refused.code().number(), 125, "{refused}");
-        block_on(replacement.abandon(&rig.server.group.sequencer)).unwrap();
+        block_on(replacement.abandon(&rig.server.groups().replicated().sequencer)).unwrap();
         assert!(!names(&rig).iter().any(|name| name.starts_with("tmp")));
     }
 }

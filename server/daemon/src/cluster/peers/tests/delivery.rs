@@ -6,7 +6,7 @@ use crate::cluster::peers::{ConfigurationAge, PeerStatus};
 use crate::transport::tls::tests::certified_by;
 use quire_consensus::{Message, Transport};
 use quire_log::LogIndex;
-use quire_service::TlsHost;
+use quire_request::encryption::TlsHost;
 use quire_x509::authority::TestAuthority;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

@@ -4,8 +4,8 @@ use super::{Watcher, delete, insert, name, update};
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
 use quire_documents::Namespace;
 use quire_execution::DocumentMaker;
+use quire_oplog::change_streams::{ChangeStream, StreamOptions, StreamScope};
 use quire_rig::Rig;
-use quire_service::change_streams::{ChangeStream, StreamOptions, StreamScope};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ fn forget(rig: &Rig) {
     for _ in 0..2 {
         rig.ok("db", doc! {"insert": "elsewhere", "documents": [{}]});
     }
-    let replica = rig.server.group.replica();
+    let replica = rig.server.groups().replicated().replica();
     replica.log().compact(replica.applied().index).unwrap();
     rig.ok("db", doc! {"insert": "elsewhere", "documents": [{}]});
 }
@@ -259,7 +259,7 @@ fn long_ids_do_not_fill_the_memory() {
     forget(&rig);
     let stage = doc! {"$changeStream": {"resumeAfter": idle, CATCH_UP: true}};
     rig.ok("db", doc! {"aggregate": "c", "pipeline": [stage], "cursor": {"batchSize": 1}});
-    let used = rig.server.workspace.memory.used();
+    let used = rig.server.workspace().memory.used();
     assert!(used < 8 << 20, "{used} bytes wait for the client");
 }
 
@@ -276,7 +276,7 @@ fn a_stream_knows_its_collection_also_when_it_is_far_behind() {
     let options = DocBuf::from(&doc! {"resumeAfter": idle, CATCH_UP: true});
     let options = StreamOptions::parse(RawValue::Document(options.as_raw())).unwrap();
     let scope = StreamScope::Collection(Namespace::new("db", "c").unwrap());
-    let (group, feed) = (&rig.server.group, rig.server.changes.clone());
+    let (group, feed) = (rig.server.groups().replicated(), rig.server.changes().clone());
     let mut stream = ChangeStream::open(feed, scope, options, group.replica().applied());
     assert!(stream.more(&group.documents.view()).unwrap().is_empty() && stream.is_behind());
     let behind = stream.resume_token().unwrap().as_raw().to_document();

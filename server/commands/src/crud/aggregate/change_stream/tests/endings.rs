@@ -103,7 +103,7 @@ fn a_place_that_the_log_has_forgotten_is_lost_for_good() {
     for id in 0..20 {
         insert(&rig, "c", [id]);
     }
-    let replica = rig.server.group.replica();
+    let replica = rig.server.groups().replicated().replica();
     replica.log().compact(replica.applied().index).unwrap();
     let long_ago = Timestamp { time: 1, increment: 1 };
     for start in [

@@ -1,0 +1,83 @@
+//! Changes of the catalogue in an oplog, carried out by the commands of the same names.
+
+use super::operation::CatalogOperation;
+use super::unsupported;
+use quire_bson::{DocBuf, DocBuilder};
+use quire_context::{Context, Handler};
+use quire_errors::{Code, Result};
+use quire_execution::BUCKETS;
+use quire_protocol::Request;
+use quire_request::command::DatabaseScope;
+
+/// The commands that an oplog has, and by which failures they tell that nothing is left to do.
+const COMMANDS: &[(&str, &[Code])] = &[
+    ("collMod", &[Code::NamespaceNotFound, Code::IndexNotFound]),
+    ("convertToCapped", &[Code::NamespaceNotFound]),
+    ("create", &[Code::NamespaceExists]),
+    ("deleteIndexes", &[Code::NamespaceNotFound, Code::IndexNotFound]),
+    ("drop", &[Code::NamespaceNotFound]),
+    ("dropDatabase", &[Code::NamespaceNotFound]),
+    ("dropIndexes", &[Code::NamespaceNotFound, Code::IndexNotFound]),
+    ("renameCollection", &[Code::NamespaceNotFound, Code::NamespaceExists]),
+];
+
+pub(super) async fn carry_out(context: &Context<'_>, change: &CatalogOperation<'_>) -> Result<()> {
+    let name = change.o.nth(0).map_or("", |first| first.key());
+    let Some((name, done)) = COMMANDS.iter().find(|(known, _)| *known == name) else {
+        return Err(unsupported(format!(
+            "The operation '{name}' is not supported in applyOps; indexes are made by createIndexes"
+        )));
+    };
+    let command = context.server.commands().find(name).ok_or_else(|| unsupported(*name))?;
+    let on_series = for_time_series(context, change, name);
+    let on_series = on_series.as_ref().map(|o| CatalogOperation {
+        database: change.database,
+        uuid: None,
+        o: o.as_raw(),
+    });
+    let change = on_series.as_ref().unwrap_or(change);
+    if is_of_another(context, change, name) {
+        return Ok(());
+    }
+    let database =
+        if command.properties.scope == DatabaseScope::Admin { "admin" } else { change.database };
+    let request = Request::part(database, change.o);
+    let context = context.at_part(&request);
+    let outcome = match (*name, change.uuid) {
+        ("create", Some(uuid)) => return crate::catalog::create_as(&context, uuid).await,
+        _ => match command.run {
+            Handler::Now(run) => run(&context),
+            Handler::Later(run) => run(&context).await,
+        },
+    };
+    match outcome {
+        Err(error) if !done.contains(&error.code()) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Rewrites a command on the buckets of a time series to name the time series, whose UUID a dump does not preserve.
+fn for_time_series(
+    context: &Context<'_>,
+    change: &CatalogOperation<'_>,
+    name: &str,
+) -> Option<DocBuf> {
+    let series = change.o.nth(0)?.value().as_str()?.strip_prefix(BUCKETS)?;
+    if name == "create" {
+        return Some(change.o.into());
+    }
+    context.group().documents.catalog().find_by_name(change.database, series)?.time_series()?;
+    let mut command = DocBuilder::new();
+    command.append_str(name, series);
+    change.o.iter().skip(1).for_each(|option| _ = command.append_element(option));
+    Some(command.finish())
+}
+
+/// True when the collection that an operation means is gone, and another one has its name.
+fn is_of_another(context: &Context<'_>, change: &CatalogOperation<'_>, name: &str) -> bool {
+    let Some(uuid) = change.uuid.filter(|_| !matches!(name, "create" | "dropDatabase")) else {
+        return false;
+    };
+    let catalog = context.group().documents.catalog();
+    !catalog.collections_of(change.database).any(|collection| collection.uuid == uuid)
+}

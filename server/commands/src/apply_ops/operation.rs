@@ -1,0 +1,155 @@
+//! The operations as an oplog has them.
+//!
+//! Owns which there are and what has to be told of each. When an operation was written, in which term
+//! and by whose session is left aside: here it is another write.
+
+use super::views::ViewOperation;
+use quire_bson::{RawDoc, RawValue, fields};
+use quire_context::computed::views;
+use quire_documents::Namespace;
+use quire_errors::{Code, CommandError, Result};
+use quire_request::arguments::is_true;
+
+/// How deep an `applyOps` may stand in another.
+const DEPTH_MAX: usize = 10;
+
+/// What becomes of a document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RowOperationKind {
+    Insert,
+    Update,
+    Delete,
+}
+
+/// An operation on one document.
+pub(super) struct RowOperation<'a> {
+    pub(super) kind: RowOperationKind,
+    pub(super) namespace: Namespace,
+    pub(super) uuid: Option<[u8; 16]>,
+    pub(super) id: RawValue<'a>,
+    /// The document, or what changes of it.
+    pub(super) o: RawDoc<'a>,
+    pub(super) upserts: bool,
+}
+
+/// An operation on a collection or a database.
+pub(super) struct CatalogOperation<'a> {
+    pub(super) database: &'a str,
+    pub(super) uuid: Option<[u8; 16]>,
+    pub(super) o: RawDoc<'a>,
+}
+
+pub(super) enum AppliedOperation<'a> {
+    Row(RowOperation<'a>),
+    Command(CatalogOperation<'a>),
+    View(ViewOperation),
+}
+
+impl<'a> AppliedOperation<'a> {
+    /// Reads the operations, those inside of others too. Notes are left out.
+    pub(super) fn read_all(operations: RawDoc<'a>) -> Result<Vec<AppliedOperation<'a>>> {
+        let mut all = Vec::new();
+        collect(operations, 0, &mut all)?;
+        Ok(all)
+    }
+}
+
+fn collect<'a>(
+    operations: RawDoc<'a>,
+    depth: usize,
+    all: &mut Vec<AppliedOperation<'a>>,
+) -> Result<()> {
+    if depth > DEPTH_MAX {
+        return Err(CommandError::failed_to_parse("Too many nested applyOps"));
+    }
+    for (n, element) in operations.iter().enumerate() {
+        let entry = element.value().as_document().ok_or_else(|| {
+            fields::wrong_type(&format!("applyOps.applyOps.{n}"), element.value(), "object")
+        })?;
+        let kind = match text(entry, "op")? {
+            "n" => continue,
+            "i" => RowOperationKind::Insert,
+            "u" => RowOperationKind::Update,
+            "d" => RowOperationKind::Delete,
+            "c" => {
+                match document(entry, "o")?.get("applyOps") {
+                    Some(RawValue::Array(inner)) => collect(inner, depth + 1, all)?,
+                    _ if is_on_internal_collection(document(entry, "o")?) => {}
+                    _ => all.push(AppliedOperation::Command(change(entry)?)),
+                }
+                continue;
+            }
+            other => {
+                return Err(CommandError::bad_value(format!(
+                    "Enumeration value '{other}' for field 'OplogEntry.op' is not a valid value."
+                )));
+            }
+        };
+        let row = row(entry, kind)?;
+        match (row.namespace.database(), row.namespace.collection()) {
+            // mongod's keys for signing cluster times. Quire does not sign them.
+            ("admin", "system.keys") => {}
+            (_, views::NAME) => all.extend(ViewOperation::of(&row)?.map(AppliedOperation::View)),
+            _ => all.push(AppliedOperation::Row(row)),
+        }
+    }
+    Ok(())
+}
+
+/// Whether a command creates or drops a collection that only mongod stores. Views are dropped one by one before.
+fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
+    command.nth(0).is_some_and(|first| {
+        matches!(first.key(), "create" | "drop")
+            && matches!(first.value().as_str(), Some(views::NAME | "system.keys"))
+    })
+}
+
+fn row(entry: RawDoc<'_>, kind: RowOperationKind) -> Result<RowOperation<'_>> {
+    let name = text(entry, "ns")?;
+    let namespace = Namespace::parse(name)
+        .map_err(|_| CommandError::new(Code::InvalidNamespace, format!("invalid ns: {name}")))?;
+    let o = document(entry, "o")?;
+    let names_id = if kind == RowOperationKind::Update { document(entry, "o2")? } else { o };
+    let id = names_id.get("_id").ok_or_else(|| {
+        CommandError::new(
+            Code::NoSuchKey,
+            format!("Failed to apply an operation on {namespace} due to missing _id"),
+        )
+    })?;
+    let upserts = entry.get("b").is_some_and(is_true);
+    Ok(RowOperation { kind, namespace, uuid: uuid(entry)?, id, o, upserts })
+}
+
+fn change(entry: RawDoc<'_>) -> Result<CatalogOperation<'_>> {
+    let name = text(entry, "ns")?;
+    let database = name.split_once('.').map_or(name, |(database, _)| database);
+    Ok(CatalogOperation { database, uuid: uuid(entry)?, o: document(entry, "o")? })
+}
+
+fn uuid(entry: RawDoc<'_>) -> Result<Option<[u8; 16]>> {
+    match entry.get("ui") {
+        None | Some(RawValue::Null) => Ok(None),
+        Some(RawValue::Binary { subtype: 4, bytes }) if bytes.len() == 16 => {
+            Ok(bytes.try_into().ok())
+        }
+        Some(other) => Err(wrong_type("ui", other, "binData")),
+    }
+}
+
+fn text<'a>(entry: RawDoc<'a>, name: &str) -> Result<&'a str> {
+    let value = entry.get(name).ok_or_else(|| missing(name))?;
+    value.as_str().ok_or_else(|| wrong_type(name, value, "string"))
+}
+
+fn document<'a>(entry: RawDoc<'a>, name: &str) -> Result<RawDoc<'a>> {
+    let value = entry.get(name).ok_or_else(|| missing(name))?;
+    value.as_document().ok_or_else(|| wrong_type(name, value, "object"))
+}
+
+fn missing(name: &str) -> CommandError {
+    fields::missing(&format!("OplogEntry.{name}"))
+}
+
+fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
+    fields::wrong_type(&format!("OplogEntry.{name}"), value, expected)
+}

@@ -1,0 +1,85 @@
+//! Inserts, updates and deletions of an oplog.
+//!
+//! A dump may have been written while the operations were that are carried out over it: what they say
+//! holds already, or not any more. So an insert replaces, and who is gone need not be deleted.
+
+use super::Manner;
+use super::operation::{RowOperation, RowOperationKind};
+use crate::crud::{order_of_collection, restored_buckets};
+use quire_bson::{DocBuf, DocBuilder, RawValue};
+use quire_context::Context;
+use quire_context::computed::buckets;
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::check_writable;
+use quire_execution::writes::{self, DeleteStatement, Selection, UpdateStatement, WriteContext};
+use quire_query::update::Update;
+use quire_request::command::PrivilegeAction;
+
+pub(super) async fn carry_out(
+    context: &Context<'_>,
+    row: &RowOperation<'_>,
+    manner: Manner,
+) -> Result<()> {
+    let namespace = &row.namespace;
+    let actions: &[_] = match row.kind {
+        RowOperationKind::Delete => &[PrivilegeAction::Remove],
+        _ => &[PrivilegeAction::Insert, PrivilegeAction::Update],
+    };
+    if let Some(series) = buckets::series_of(context, namespace)? {
+        // The UUID is not checked: a dump has none for a time series.
+        let change = Some(row.o).filter(|_| row.kind != RowOperationKind::Delete);
+        let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
+        let writer = context.writer(namespace, actions, &constants, false)?;
+        return Box::pin(restored_buckets::replay(context, writer, &series, row.id, change)).await;
+    }
+    if !namespace.collection().starts_with(quire_execution::BUCKETS) {
+        check_writable(namespace)?;
+    }
+    let catalog = context.group().documents.catalog();
+    let Some(collection) = catalog.find(namespace) else {
+        return match row.kind {
+            RowOperationKind::Delete => Ok(()),
+            RowOperationKind::Insert | RowOperationKind::Update => Err(CommandError::new(
+                Code::NamespaceNotFound,
+                format!(
+                    "cannot apply insert or update operation on a non-existent namespace {namespace}"
+                ),
+            )),
+        };
+    };
+    if row.uuid.is_some_and(|uuid| uuid != collection.uuid) {
+        return Err(CommandError::location(
+            3_318_200,
+            format!("Namespace '{namespace}' and its UUID point to different collections"),
+        ));
+    }
+    let constants = context.constants(None, order_of_collection(context, namespace))?;
+    let writer = context.writer(namespace, actions, &constants, manner.bypass_validation)?;
+    let writer = WriteContext { only: Some(collection.uuid), ..writer };
+    let selection = Selection::parse(of_id(row.id).as_raw(), None, None, &constants)?;
+    if row.kind == RowOperationKind::Delete {
+        writes::delete(&writer, &DeleteStatement { selection, multi: false }).await?;
+        return Ok(());
+    }
+    let upsert = row.kind == RowOperationKind::Insert || row.upserts || manner.upserts;
+    let update = Update::from_oplog(row.o, &constants)?;
+    let statement = UpdateStatement { selection, update, multi: false, upsert };
+    let updated = writes::update(&writer, &statement).await;
+    let updated = updated.map_err(|error| context.redact_error(namespace, error))?;
+    if updated.matched == 0 && updated.upserted.is_none() {
+        return Err(CommandError::new(
+            Code::UpdateOperationFailed,
+            format!("Failed to apply update: there is no such document in {namespace}"),
+        ));
+    }
+    Ok(())
+}
+
+/// The filter that finds the document, whatever its `_id` looks like.
+fn of_id(id: RawValue<'_>) -> DocBuf {
+    let mut filter = DocBuilder::new();
+    filter.append_with("_id", |equal| {
+        equal.append("$eq", id);
+    });
+    filter.finish()
+}

@@ -1,0 +1,205 @@
+use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
+use quire_rig::{Rig, first_batch};
+
+fn uuid(byte: u8) -> Bson {
+    Bson::Binary(Binary { subtype: BinarySubtype::Uuid, bytes: vec![byte; 16] })
+}
+
+fn apply(operations: &[Document]) -> Document {
+    doc! {"applyOps": operations.to_vec()}
+}
+
+/// What `listCollections` and `listIndexes` tell, and all documents.
+fn contents(rig: &Rig) -> Vec<(Document, Vec<Document>, Vec<Document>)> {
+    let collections = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
+    let with_documents = |collection: Document| {
+        let name = collection.get_str("name").unwrap();
+        let indexes = match collection.get_str("type").unwrap() {
+            "view" => Vec::new(),
+            _ => first_batch(&rig.ok("db", doc! {"listIndexes": name})),
+        };
+        let documents = rig.stored("db", name);
+        (collection, indexes, documents)
+    };
+    collections.into_iter().map(with_documents).collect()
+}
+
+/// Everything that an oplog can hold but indexes, which a restore makes by itself.
+fn work(rig: &Rig) {
+    let documents: Vec<Document> = (0..20).map(|n| doc! {"_id": n, "a": {"b": [n]}}).collect();
+    rig.ok("db", doc! {"insert": "c", "documents": documents});
+    rig.ok("db", doc! {"create": "capped", "capped": true, "size": 4096, "max": 3});
+    for n in 0..5 {
+        rig.ok("db", doc! {"insert": "capped", "documents": [{"_id": n}]});
+    }
+    let updates = [
+        doc! {"q": {"_id": {"$lt": 5}}, "u": {"$push": {"a.b": 1}}, "multi": true},
+        doc! {"q": {"_id": "new"}, "u": {"$set": {"x": 1}}, "upsert": true},
+        doc! {"q": {"_id": 7}, "u": {"replaced": true}},
+    ];
+    rig.ok("db", doc! {"update": "c", "updates": updates.to_vec()});
+    rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {"_id": {"$gte": 10}}, "limit": 0}]});
+    rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": [{"$match": {"x": 1}}]});
+    rig.ok("db", doc! {"collMod": "c", "validator": {"a": {"$type": "object"}}});
+    rig.ok("db", doc! {"collMod": "c", "validator": {}, "validationLevel": "moderate"});
+    rig.ok("db", doc! {"collMod": "capped", "cappedMax": 4});
+    rig.ok("db", doc! {"create": "gone"});
+    rig.ok("db", doc! {"drop": "gone"});
+    rig.ok("db", doc! {"create": "named"});
+    rig.ok("admin", doc! {"renameCollection": "db.named", "to": "db.renamed"});
+}
+
+#[test]
+fn an_oplog_that_is_carried_out_elsewhere_gives_the_same() {
+    let source = Rig::primary();
+    work(&source);
+    let filter = doc! {"ns": {"$regex": "^db\\."}, "op": {"$ne": "n"}};
+    let operations = first_batch(
+        &source.ok("local", doc! {"find": "oplog.rs", "filter": filter, "batchSize": 1000}),
+    );
+    assert!(operations.len() > 50, "{}", operations.len());
+    for copy in [Rig::new(), Rig::primary()] {
+        // Twice, as a dump already has what was written while it was made.
+        for _ in 0..2 {
+            for operation in &operations {
+                copy.ok("admin", apply(std::slice::from_ref(operation)));
+            }
+        }
+        assert_eq!(contents(&copy), contents(&source));
+    }
+}
+
+#[test]
+fn a_collection_gets_the_uuid_that_it_had() {
+    let rig = Rig::new();
+    let create = |name: &str, id: u8| {
+        doc! {
+            "op": "c", "ns": "db.$cmd", "ui": uuid(id),
+            "o": {"create": name, "idIndex": {"v": 2, "key": {"_id": 1}, "name": "_id_"}},
+        }
+    };
+    let reply = rig.ok("admin", apply(&[create("c", 7)]));
+    assert_eq!(reply, doc! {"applied": 1, "results": [true], "ok": 1.0});
+    rig.ok("admin", apply(&[create("c", 7)]));
+    let listed = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
+    assert_eq!(listed[0].get_document("info").unwrap().get("uuid"), Some(&uuid(7)));
+    assert_eq!(rig.refused("admin", apply(&[create("c", 8)])).0, 48);
+    // It is the same one by any name.
+    rig.ok("admin", apply(&[create("d", 7)]));
+    rig.ok("admin", apply(&[create("c", 7)]));
+    let insert = |id: u8| doc! {"op": "i", "ns": "db.c", "ui": uuid(id), "o": {"_id": 1}};
+    assert_eq!(rig.refused("admin", apply(&[insert(9)])).0, 3_318_200);
+    rig.ok("admin", apply(&[insert(7)]));
+    // That of another collection which had the name goes with its own.
+    let drop = |id: u8| doc! {"op": "c", "ns": "db.$cmd", "ui": uuid(id), "o": {"drop": "c"}};
+    rig.ok("admin", apply(&[drop(9)]));
+    assert_eq!(rig.stored("db", "c").len(), 1);
+    rig.ok("admin", apply(&[drop(7)]));
+    assert!(first_batch(&rig.ok("db", doc! {"listCollections": 1})).is_empty());
+}
+
+#[test]
+fn updates_of_mongodb_are_understood() {
+    let rig = Rig::new();
+    rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1, "b": {"c": [1, 2]}}]});
+    let update = |o: Document| doc! {"op": "u", "ns": "db.c", "o": o, "o2": {"_id": 1}};
+    let difference = doc! {"$v": 2, "diff": {"u": {"a": 2}, "sb": {"sc": {"a": true, "u0": 9}}}};
+    rig.ok("admin", apply(&[update(difference), update(doc! {"$v": 1, "$set": {"d": 3}})]));
+    let expected = doc! {"_id": 1, "a": 2, "b": {"c": [9, 2]}, "d": 3};
+    assert_eq!(rig.stored("db", "c"), [expected]);
+    let empty = quire_bson::Timestamp { time: 0, increment: 0 };
+    rig.ok("admin", apply(&[update(doc! {"_id": 1, "t": empty})]));
+    assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "t": empty}], "nothing is filled in");
+}
+
+#[test]
+fn a_document_keeps_its_id_whatever_an_operation_says() {
+    let rig = Rig::new();
+    rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1}]});
+    let update = |id: i32, o: Document| doc! {"op": "u", "ns": "db.c", "o": o, "o2": {"_id": id}};
+    let difference = |sections: Document| doc! {"$v": 2, "diff": sections};
+    for (id, o) in [
+        (1, doc! {"_id": 2}),
+        (1, difference(doc! {"u": {"_id": 2}})),
+        (5, doc! {"_id": 6}),
+        (5, difference(doc! {"i": {"_id": 6}})),
+    ] {
+        assert_eq!(rig.refused("admin", apply(&[update(id, o.clone())])).0, 66, "{o}");
+    }
+    rig.ok("admin", apply(&[update(1, difference(doc! {"d": {"_id": false}, "u": {"a": 2}}))]));
+    rig.ok("admin", apply(&[update(5, doc! {"a": 5})]));
+    assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "a": 2}, doc! {"_id": 5, "a": 5}]);
+}
+
+#[test]
+fn a_document_may_look_like_a_difference() {
+    let rig = Rig::new();
+    rig.ok("db", doc! {"create": "c"});
+    let document = doc! {"_id": 1, "$v": 2, "diff": {"u": {"a": 1}}};
+    for _ in 0..2 {
+        let insert = doc! {"op": "i", "ns": "db.c", "o": &document};
+        rig.ok("admin", apply(&[insert]));
+        assert_eq!(rig.stored("db", "c"), std::slice::from_ref(&document));
+    }
+}
+
+#[test]
+fn an_update_of_what_is_gone_makes_it_unless_that_is_not_wanted() {
+    let rig = Rig::new();
+    rig.ok("db", doc! {"create": "c"});
+    let update = doc! {"op": "u", "ns": "db.c", "o": {"_id": 1, "a": 1}, "o2": {"_id": 1}};
+    let mut strict = apply(std::slice::from_ref(&update));
+    strict.insert("alwaysUpsert", false);
+    let reply = rig.run("admin", strict);
+    assert_eq!(reply.get_i32("code").unwrap(), 218);
+    assert_eq!(reply.get_array("results").unwrap(), &[Bson::Boolean(false)]);
+    rig.ok("admin", apply(&[update]));
+    assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "a": 1}]);
+}
+
+#[test]
+fn what_cannot_be_carried_out_says_so_and_what_came_before_stays() {
+    let rig = Rig::new();
+    rig.ok("db", doc! {"create": "c"});
+    let insert = |name: &str| doc! {"op": "i", "ns": name, "o": {"_id": 1}};
+    let reply = rig.run("admin", apply(&[insert("db.c"), insert("db.d"), insert("db.c")]));
+    assert_eq!(reply.get_i32("code").unwrap(), 26);
+    assert_eq!(reply.get_i32("applied").unwrap(), 2);
+    assert_eq!(rig.stored("db", "c").len(), 1);
+    let gone = doc! {"op": "d", "ns": "db.d", "o": {"_id": 1}};
+    rig.ok("admin", apply(&[gone, doc! {"op": "n", "ns": "", "o": {"msg": "x"}}]));
+    let index = doc! {"createIndexes": "c", "v": 2, "key": {"a": 1}, "name": "a_1"};
+    let mut nested = doc! {"op": "c", "ns": "admin.$cmd", "o": {"applyOps": []}};
+    for _ in 0..12 {
+        nested = doc! {"op": "c", "ns": "admin.$cmd", "o": {"applyOps": [nested]}};
+    }
+    for (operation, code) in [
+        (doc! {"op": "c", "ns": "db.$cmd", "o": index}, 115),
+        (doc! {"op": "x", "ns": "db.c", "o": {}}, 2),
+        (doc! {"op": "i", "ns": "db.c", "o": {}}, 4),
+        (doc! {"op": "i", "o": {"_id": 1}}, 40414),
+        (doc! {"op": "i", "ns": 1, "o": {"_id": 1}}, 14),
+        (doc! {"op": "i", "ns": "nowhere", "o": {"_id": 1}}, 73),
+        (nested, 9),
+    ] {
+        assert_eq!(
+            rig.refused("admin", apply(std::slice::from_ref(&operation))).0,
+            code,
+            "{operation}"
+        );
+    }
+    assert_eq!(rig.refused("admin", doc! {"applyOps": 1}).0, 14);
+}
+
+#[test]
+fn what_a_member_has_for_itself_is_in_no_oplog() {
+    let rig = Rig::with_own_group();
+    rig.ok("admin", doc! {"replSetInitiate": {}});
+    for operation in [
+        doc! {"op": "c", "ns": "local.$cmd", "o": {"create": "marks"}},
+        doc! {"op": "d", "ns": "local.marks", "o": {"_id": 1}},
+    ] {
+        assert_eq!(rig.refused("admin", apply(&[operation])).0, 115);
+    }
+    assert!(!rig.server.groups().replicated().documents.catalog().has_database("local"));
+}

@@ -1,0 +1,306 @@
+//! What runs right now, as documents.
+//!
+//! Owns the form in which operations and idle cursors are shown by the `currentOp` command and the
+//! `$currentOp` stage, and the stage's options.
+
+use quire_access::{AccessTarget, PrivilegeAction};
+use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
+use quire_context::Context;
+use quire_cursors::{Cursor, CursorUse};
+use quire_documents::SessionKey;
+use quire_errors::{CommandError, Result};
+use quire_request::arguments::integer;
+use quire_request::client::Client;
+use quire_request::lsid::lsid_of;
+use quire_request::operations::{BODY_BYTES_KEPT, Operation};
+use quire_request::redaction;
+use quire_request::transaction_facts::TransactionFacts;
+use quire_security::access::is_own;
+use quire_telemetry::reported::operation_kind;
+use quire_transactions::checkouts::SessionTransaction;
+use std::collections::HashSet;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The bytes of a command that is shown in short.
+const SHORT_BYTES_MAX: usize = 1_000;
+
+/// What is to be shown. Options about shards are accepted and have no effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CurrentOpFilter {
+    pub idle_connections: bool,
+    pub idle_cursors: bool,
+    pub truncate: bool,
+    /// Those of all users, and not only of who asks.
+    pub all_users: bool,
+    /// Sessions with an open transaction are left out while no command of theirs runs.
+    pub without_idle_sessions: bool,
+}
+
+impl CurrentOpFilter {
+    /// Reads the options of `$currentOp`.
+    pub fn parse(spec: RawValue<'_>) -> Result<CurrentOpFilter> {
+        let RawValue::Document(spec) = spec else {
+            return Err(CommandError::failed_to_parse(format!(
+                "$currentOp options must be specified in an object, but found: {}",
+                spec.type_name()
+            )));
+        };
+        let mut shown = CurrentOpFilter::default();
+        for element in spec {
+            let name = element.key();
+            let known = ["localOps", "backtrace", "targetAllNodes"];
+            let flag = match (name, element.value()) {
+                ("targetAllNodes", RawValue::Boolean(true)) => {
+                    let message =
+                        "$currentOp supports targetAllNodes parameter only for sharded clusters";
+                    return Err(CommandError::failed_to_parse(message));
+                }
+                (name, RawValue::Boolean(flag)) if HEEDED.contains(&name) => flag,
+                (name, RawValue::Boolean(flag)) if known.contains(&name) => flag,
+                (name, wrong) if known.contains(&name) || HEEDED.contains(&name) => {
+                    return Err(CommandError::failed_to_parse(format!(
+                        "The '{name}' parameter of the $currentOp stage must be a boolean value, \
+                         but found: {}",
+                        wrong.type_name()
+                    )));
+                }
+                (unknown, _) => {
+                    return Err(CommandError::failed_to_parse(format!(
+                        "Unrecognized option '{unknown}' in $currentOp stage."
+                    )));
+                }
+            };
+            match name {
+                "idleConnections" => shown.idle_connections = flag,
+                "idleCursors" => shown.idle_cursors = flag,
+                "truncateOps" => shown.truncate = flag,
+                "allUsers" => shown.all_users = flag,
+                "idleSessions" => shown.without_idle_sessions = !flag,
+                _ => {}
+            }
+        }
+        Ok(shown)
+    }
+}
+
+/// The options that make a difference.
+const HEEDED: [&str; 5] =
+    ["allUsers", "idleConnections", "idleCursors", "idleSessions", "truncateOps"];
+
+/// Running operations, sessions that keep a transaction open, and idle cursors when they are asked for.
+pub fn documents(context: &Context<'_>, shown: CurrentOpFilter) -> Result<Vec<DocBuf>> {
+    if shown.all_users {
+        context.require(AccessTarget::Cluster, &[PrivilegeAction::Inprog])?;
+    }
+    let bytes_max = if shown.truncate { SHORT_BYTES_MAX } else { BODY_BYTES_KEPT };
+    let is_shown = |owner: Option<[u8; 32]>| {
+        shown.all_users || is_own(context.server.security(), context.client, owner)
+    };
+    let mut operations = context.server.operations().list();
+    operations.retain(|operation| is_shown(operation.client.login.digest()));
+    let mut documents: Vec<DocBuf> =
+        operations.iter().map(|operation| describe(context, operation, bytes_max)).collect();
+    if shown.idle_connections {
+        let active: HashSet<i64> = operations.iter().map(|operation| operation.client.id).collect();
+        let clients = context.server.host().clients().into_iter();
+        let idle = clients
+            .filter(|client| !active.contains(&client.id) && is_shown(client.login.digest()));
+        documents.extend(idle.map(|client| describe_idle_connection(context, &client)));
+    }
+    if shown.idle_cursors {
+        context.server.cursors().for_each_idle(|cursor| {
+            if is_shown(cursor.owner) {
+                documents.push(describe_idle(context, cursor, bytes_max));
+            }
+        });
+    }
+    if !shown.without_idle_sessions {
+        context.server.transactions().checkouts().for_each_transaction(|session, transaction| {
+            if is_shown(Some(session.user)) {
+                documents.push(describe_transaction(context, session, transaction));
+            }
+        });
+    }
+    Ok(documents)
+}
+
+fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> DocBuf {
+    let running = operation.started.elapsed();
+    let micros = micros(running);
+    let mut b = DocBuilder::new();
+    b.append_str("type", "op");
+    b.append_str("host", &context.server.facts().address());
+    b.append_str("desc", &operation.client.name());
+    append_client(&mut b, &operation.client);
+    b.append_bool("active", true);
+    b.append_str("currentOpTime", &time_text(context.server.now_millis()));
+    if let Some(user) = operation.client.login.current() {
+        b.append_array("effectiveUsers", |list| {
+            list.push_with(|b| user.name.append(b));
+        });
+    }
+    b.append_bool("threaded", true);
+    b.append_i32("opid", operation.id);
+    if let Some(lsid) = &operation.lsid {
+        b.append_doc("lsid", lsid.as_raw());
+    }
+    if let Some(number) = operation.body.as_raw().get("txnNumber").and_then(integer) {
+        let is_retryable = operation.body.as_raw().get("autocommit").is_none();
+        b.append_with("transaction", |b| match operation.figures.transaction.get() {
+            Some(facts) => append_transaction(b, number, facts, running),
+            // Of one that it still waits for, or of a write that may be sent again, no more is known.
+            None => append_parameters(b, number, is_retryable, None),
+        });
+    }
+    b.append_i64("secs_running", micros / 1_000_000);
+    b.append_i64("microsecs_running", micros);
+    b.append_str("op", operation_kind(operation));
+    b.append_str("ns", &operation.namespace);
+    b.append_bool("redacted", false);
+    append_command(&mut b, "command", operation.body.as_raw(), bytes_max);
+    if let Some(plan) = operation.figures.plan.lock().as_deref() {
+        b.append_str("planSummary", plan);
+    }
+    b.append_i32("numYields", 0);
+    if operation.is_stopped() {
+        b.append_bool("killPending", true);
+    }
+    let cursor = operation.figures.cursor.load(Ordering::Relaxed);
+    if cursor != 0 {
+        b.append_with("cursor", |b| {
+            b.append_i64("cursorId", cursor);
+            if let Some(command) = operation.figures.originating.get() {
+                append_command(b, "originatingCommand", command.as_raw(), bytes_max);
+            }
+        });
+    }
+    append_no_locks(&mut b);
+    b.finish()
+}
+
+fn describe_idle_connection(context: &Context<'_>, client: &Client) -> DocBuf {
+    let mut b = DocBuilder::new();
+    b.append_str("type", "op");
+    b.append_str("host", &context.server.facts().address());
+    b.append_str("desc", &client.name());
+    append_client(&mut b, client);
+    b.append_bool("active", false);
+    b.append_str("currentOpTime", &time_text(context.server.now_millis()));
+    b.finish()
+}
+
+fn describe_idle(context: &Context<'_>, cursor: &Cursor, bytes_max: usize) -> DocBuf {
+    let mut b = DocBuilder::new();
+    b.append_str("type", "idleCursor");
+    b.append_str("host", &context.server.facts().address());
+    b.append_str("ns", &cursor.namespace);
+    if let Some(lsid) = &cursor.lsid {
+        b.append_doc("lsid", lsid.as_raw());
+    }
+    if !cursor.plan_summary.is_empty() {
+        b.append_str("planSummary", &cursor.plan_summary);
+    }
+    b.append_with("cursor", |b| {
+        let CursorUse { opened_millis, last_millis, batches, documents } = cursor.usage;
+        b.append_i64("cursorId", cursor.id);
+        b.append("createdDate", RawValue::DateTime(opened_millis));
+        b.append("lastAccessDate", RawValue::DateTime(last_millis));
+        b.append_i64("nDocsReturned", i64::try_from(documents).unwrap_or(i64::MAX));
+        b.append_i64("nBatchesReturned", batches);
+        b.append_bool("noCursorTimeout", cursor.no_timeout);
+        b.append_bool("tailable", cursor.tailable);
+        b.append_bool("awaitData", cursor.await_data);
+        append_command(b, "originatingCommand", cursor.originating.as_raw(), bytes_max);
+    });
+    b.finish()
+}
+
+fn describe_transaction(
+    context: &Context<'_>,
+    session: &SessionKey,
+    transaction: &SessionTransaction,
+) -> DocBuf {
+    let mut b = DocBuilder::new();
+    b.append_str("type", "idleSession");
+    b.append_str("host", &context.server.facts().address());
+    b.append_str("desc", "inactive transaction");
+    append_client(&mut b, &transaction.client);
+    b.append_bool("active", false);
+    b.append_bson("lsid", &lsid_of(session));
+    b.append_with("transaction", |b| {
+        append_transaction(b, transaction.number, &transaction.facts, Duration::ZERO);
+    });
+    append_no_locks(&mut b);
+    b.finish()
+}
+
+fn append_client(b: &mut DocBuilder, client: &Client) {
+    b.append_i64("connectionId", client.id);
+    b.append_str("client", &client.remote_text());
+    if let Some(name) = client.app_name() {
+        b.append_str("appName", name);
+    }
+    if let Some(metadata) = client.metadata() {
+        b.append_doc("clientMetadata", metadata);
+    }
+}
+
+/// What is known of a transaction, a command of which has been running for so long.
+fn append_transaction(
+    b: &mut DocBuilder,
+    number: i64,
+    facts: &TransactionFacts,
+    running: Duration,
+) {
+    let read_concern = facts.read_concern.as_ref().map(DocBuf::as_raw);
+    append_parameters(b, number, false, read_concern);
+    let Timestamp { time, increment } = facts.read_at;
+    let open = micros(facts.open());
+    // The command may have waited before it began the transaction.
+    let active = micros(facts.active().saturating_add(running)).min(open);
+    b.append("readTimestamp", RawValue::Timestamp { time, increment });
+    b.append_str("startWallClockTime", &time_text(facts.began_millis));
+    b.append_i64("timeOpenMicros", open);
+    b.append_i64("timeActiveMicros", active);
+    b.append_i64("timeInactiveMicros", open.saturating_sub(active));
+    b.append_str("expiryTime", &time_text(facts.ends_millis));
+}
+
+fn append_parameters(
+    b: &mut DocBuilder,
+    number: i64,
+    is_retryable: bool,
+    read_concern: Option<RawDoc<'_>>,
+) {
+    b.append_with("parameters", |b| {
+        b.append_i64("txnNumber", number);
+        if !is_retryable {
+            b.append_bool("autocommit", false);
+        }
+        if let Some(read_concern) = read_concern {
+            b.append_doc("readConcern", read_concern);
+        }
+    });
+}
+
+/// Nobody takes locks that one could wait for.
+fn append_no_locks(b: &mut DocBuilder) {
+    for name in ["locks", "lockStats"] {
+        b.append_with(name, |_| ());
+    }
+    b.append_bool("waitingForLock", false);
+    b.append_bool("waitingForFlowControl", false);
+}
+
+fn append_command(b: &mut DocBuilder, name: &str, body: RawDoc<'_>, bytes_max: usize) {
+    b.append_bson(name, &redaction::command(body, bytes_max).into());
+}
+
+fn micros(duration: Duration) -> i64 {
+    i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)
+}
+
+fn time_text(millis: i64) -> String {
+    DateTime::from_millis(millis).try_to_rfc3339_string().unwrap_or_default()
+}

@@ -1,0 +1,92 @@
+//! Answering with a cursor over documents that are all there already.
+
+use quire_access::Demands;
+use quire_bson::{DocBuf, FieldReader};
+use quire_context::Context;
+use quire_cursors::{Cursor, CursorUse};
+use quire_errors::Result;
+use quire_execution::Query;
+use quire_memory::{MemoryCharge, MemoryUser};
+use quire_request::reply::Reply;
+use quire_request::reply_memory::ReplyMemory;
+use quire_security::access::owner;
+use quire_transactions::checkouts::TransactionStatement;
+use std::sync::Arc;
+
+/// The most bytes of documents in one reply.
+const BATCH_BYTES_MAX: usize = 16 << 20;
+
+/// Reads `cursor: {batchSize}`; without it everything that fits goes into the first batch.
+pub fn batch_size(arguments: &mut FieldReader<'_>, path: &'static str) -> Result<Option<u64>> {
+    let Some(cursor) = arguments.optional_doc("cursor")? else { return Ok(None) };
+    let mut cursor = FieldReader::arguments(path, cursor)?;
+    let size = cursor.optional_count("batchSize")?;
+    cursor.finish()?;
+    Ok(size)
+}
+
+/// The first batch, and a cursor for what is left.
+pub fn answer(
+    context: &Context<'_>,
+    namespace: String,
+    mut documents: Vec<DocBuf>,
+    batch_size: Option<u64>,
+) -> Result<Reply> {
+    let most = batch_size.and_then(|size| usize::try_from(size).ok()).unwrap_or(usize::MAX);
+    let mut bytes = 0usize;
+    let fits = |document: &&DocBuf| {
+        bytes = bytes.saturating_add(document.as_bytes().len());
+        bytes <= BATCH_BYTES_MAX
+    };
+    let first = documents.iter().take(most).take_while(fits).count();
+    let rest = documents.split_off(first);
+    let mut memory = ReplyMemory::default();
+    let budget = &context.server.workspace().memory;
+    if !memory.allows(bytes.min(BATCH_BYTES_MAX), budget) {
+        return Err(ReplyMemory::refusal(budget).into());
+    }
+    let id = match rest.is_empty() {
+        true => 0,
+        false => context.server.cursors().open(
+            Cursor {
+                id: 0,
+                namespace: namespace.clone(),
+                query: Query::of(rest),
+                lsid: context.generic.lsid.clone(),
+                owner: owner(context.server.security(), context.client),
+                // All that it tells was made while he was allowed to hear it.
+                demands: Demands::default(),
+                transaction: context.transaction.map(TransactionStatement::cursor_owner),
+                snapshot: None,
+                api: context.generic.api,
+                no_timeout: false,
+                tailable: false,
+                await_data: false,
+                originating: Arc::new(context.operation.body.clone()),
+                query_record: None,
+                comment: context.generic.comment.clone(),
+                plan_summary: String::new(),
+                usage: CursorUse::opened(context.server.now_millis(), documents.len() as u64),
+                time_left: None,
+                held_back: None,
+                left: None,
+                scripts: None,
+                memory: MemoryCharge::new(budget, MemoryUser::Cursors),
+            },
+            context.server.host().random(),
+        )?,
+    };
+    let mut reply = Reply::with(|reply| {
+        reply.append_with("cursor", |cursor| {
+            cursor.append_i64("id", id);
+            cursor.append_str("ns", &namespace);
+            cursor.append_array("firstBatch", |batch| {
+                for document in &documents {
+                    batch.push_doc(document.as_raw());
+                }
+            });
+        });
+    });
+    reply.memory = memory;
+    Ok(reply)
+}

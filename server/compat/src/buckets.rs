@@ -1,0 +1,15 @@
+//! The buckets of a time series, as MongoDB keeps them and its tools copy them.
+//!
+//! Quire stores each measurement as a row. Reading `system.buckets.…` returns one uncompressed bucket per measurement,
+//! and the oplog shows the same buckets. Their `_id` depends only on the row, so replaying an oplog over a dump that
+//! overlaps it is idempotent. Larger buckets would not have that property: a log entry does not know a row's neighbours.
+
+mod column;
+mod numbers;
+mod objects;
+mod presentation;
+mod track;
+mod unpacking;
+
+pub use presentation::{SingleBucket, view_definition};
+pub use unpacking::unpacked;

@@ -1,0 +1,107 @@
+//! How a time series and its measurements look in MongoDB's terms: a view, and one bucket per measurement.
+
+use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawElement, RawValue, doc};
+use quire_documents::{Namespace, TimeSeries};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::BUCKETS;
+use std::collections::HashSet;
+
+/// A bucket holds each value three times. For a larger measurement that would exceed the size limit of documents.
+const EXACT_BOUNDS_BYTES_MAX: usize = 4 << 20;
+
+/// The definition of the view by which MongoDB presents a time series with these options.
+pub fn view_definition(namespace: &Namespace, options: RawDoc<'_>) -> Option<DocBuf> {
+    let series = options.get("timeseries")?.as_document()?;
+    let mut unpack = doc! {};
+    for name in ["timeField", "metaField", "bucketMaxSpanSeconds"] {
+        if let Some(value) = series.get(name) {
+            unpack.insert(name, value.to_bson());
+        }
+    }
+    let mut definition = doc! {
+        "viewOn": format!("{BUCKETS}{}", namespace.collection()),
+        "pipeline": [{ "$_internalUnpackBucket": unpack }],
+    };
+    if let Some(collation) = options.get("collation") {
+        definition.insert("collation", collation.to_bson());
+    }
+    Some(DocBuf::from(&definition))
+}
+
+/// A stored measurement, presented as a bucket.
+pub struct SingleBucket<'a> {
+    series: TimeSeries<'a>,
+    measurement: RawDoc<'a>,
+    /// The time of the measurement, rounded down to a second: that suits every granularity, which `collMod` can change.
+    start_seconds: i64,
+    row_key: [u8; 8],
+}
+
+impl<'a> SingleBucket<'a> {
+    pub fn new(
+        series: TimeSeries<'a>,
+        row_key: &[u8],
+        measurement: RawDoc<'a>,
+    ) -> Result<SingleBucket<'a>> {
+        match (measurement.get(series.time_field), <[u8; 8]>::try_from(row_key)) {
+            (Some(RawValue::DateTime(millis)), Ok(row_key)) => Ok(SingleBucket {
+                series,
+                measurement,
+                start_seconds: millis.div_euclid(1000),
+                row_key,
+            }),
+            _ => Err(CommandError::new(
+                Code::DataCorruptionDetected,
+                format!("the measurement with key {row_key:02x?} has no time or an invalid key"),
+            )),
+        }
+    }
+
+    /// Starts with the low 32 bits of the start time, by which MongoDB finds and expires buckets.
+    pub fn id(&self) -> ObjectId {
+        let [.., a, b, c, d] = self.start_seconds.to_be_bytes();
+        let mut bytes = [0; 12];
+        let (time, number) = bytes.split_at_mut(4);
+        time.copy_from_slice(&[a, b, c, d]);
+        number.copy_from_slice(&self.row_key);
+        ObjectId::from_bytes(bytes)
+    }
+
+    pub fn document(&self) -> DocBuf {
+        let TimeSeries { time_field, meta_field } = self.series;
+        // Of duplicate fields the first counts.
+        let mut seen = HashSet::new();
+        let is_column =
+            |field: &RawElement<'a>| Some(field.key()) != meta_field && seen.insert(field.key());
+        let columns: Vec<RawElement<'a>> = self.measurement.iter().filter(is_column).collect();
+        let is_exact = self.measurement.as_bytes().len() <= EXACT_BOUNDS_BYTES_MAX;
+        let append_bound =
+            |bound: &mut DocBuilder, time: Option<RawValue<'a>>, extreme: RawValue<'a>| {
+                for column in &columns {
+                    let value = match column.key() == time_field {
+                        true => time.unwrap_or_else(|| column.value()),
+                        false if is_exact => column.value(),
+                        false => extreme,
+                    };
+                    bound.append(column.key(), value);
+                }
+            };
+        let start = RawValue::DateTime(self.start_seconds.saturating_mul(1000));
+        let mut b = DocBuilder::new();
+        b.append("_id", RawValue::ObjectId(self.id()));
+        b.append_with("control", |control| {
+            control.append_i32("version", 1);
+            control.append_with("min", |min| append_bound(min, Some(start), RawValue::MinKey));
+            control.append_with("max", |max| append_bound(max, None, RawValue::MaxKey));
+        });
+        if let Some(meta) = meta_field.and_then(|meta| self.measurement.get(meta)) {
+            b.append("meta", meta);
+        }
+        b.append_with("data", |data| {
+            for column in &columns {
+                data.append_with(column.key(), |values| _ = values.append("0", column.value()));
+            }
+        });
+        b.finish()
+    }
+}

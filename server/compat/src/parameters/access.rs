@@ -1,0 +1,154 @@
+//! The parameters about who gets in.
+//!
+//! Owns their rows and what they mean to `quire-security`.
+
+use super::Parameters;
+use super::table::{Accepted, Parameter, ParameterKind, Settable, SettingRefused};
+use quire_access::IdentityProviders;
+use quire_auth::{OIDC, ScramMechanism, X509};
+use quire_bson::{Bson, DocBuf, RawValue, doc};
+use quire_errors::{CommandError, Result};
+use std::time::Duration;
+
+/// Iterations with which new passwords are kept. Fewer are refused, as by MongoDB; more than that take so long
+/// that nobody would get in.
+const ITERATIONS_MIN: i32 = 5_000;
+const ITERATIONS_MAX: i32 = 10_000_000;
+
+/// The form in which users are kept, by the number that `mongorestore` compares.
+const SCHEMA: i32 = 5;
+
+pub(super) static SCHEMA_VERSION: Parameter = Parameter::new(
+    "authSchemaVersion",
+    Settable::Never,
+    ParameterKind::Int { default: SCHEMA, min: SCHEMA, max: SCHEMA },
+);
+
+/// By what clients may prove who they are.
+pub(super) static MECHANISMS: Parameter = Parameter::new(
+    "authenticationMechanisms",
+    Settable::AtStart,
+    ParameterKind::Other { default: all_mechanisms, accept: accept_mechanisms },
+);
+
+/// Who vouches for users by tokens.
+pub(super) static IDENTITY_PROVIDERS: Parameter = Parameter::new(
+    "oidcIdentityProviders",
+    Settable::AtStart,
+    ParameterKind::Other { default: || Bson::Array(Vec::new()), accept: accept_providers },
+);
+
+/// How many seconds such a one has between two questions that strangers can cause.
+pub(super) static PROVIDER_REST: Parameter = Parameter::new(
+    "JWKSMinimumQuiescePeriodSecs",
+    Settable::Anytime,
+    ParameterKind::Int { default: 60, min: 0, max: i32::MAX },
+);
+
+/// Whether the first user can be made from the machine itself.
+pub(super) static LOCALHOST: Parameter =
+    Parameter::new("enableLocalhostAuthBypass", Settable::AtStart, ParameterKind::Bool(true));
+
+pub(super) static ITERATIONS_SHA1: Parameter = Parameter::new(
+    "scramIterationCount",
+    Settable::Anytime,
+    ParameterKind::Int { default: 10_000, min: ITERATIONS_MIN, max: ITERATIONS_MAX },
+);
+
+pub(super) static ITERATIONS_SHA256: Parameter = Parameter::new(
+    "scramSHA256IterationCount",
+    Settable::Anytime,
+    ParameterKind::Int { default: 15_000, min: ITERATIONS_MIN, max: ITERATIONS_MAX },
+);
+
+/// Those that need nothing more, in the order in which MongoDB shows them.
+fn usual_mechanisms() -> impl Iterator<Item = &'static str> {
+    [X509].into_iter().chain(ScramMechanism::ALL.map(ScramMechanism::name))
+}
+
+fn all_mechanisms() -> Bson {
+    Bson::Array(usual_mechanisms().map(Bson::from).collect())
+}
+
+fn read_providers(value: &Bson) -> Result<IdentityProviders> {
+    let holder = DocBuf::from(&doc! { "providers": value.clone() });
+    match holder.as_raw().get("providers") {
+        Some(RawValue::Array(list)) => IdentityProviders::read(list),
+        _ => Err(CommandError::type_mismatch("oidcIdentityProviders is a list of documents")),
+    }
+}
+
+fn accept_providers(value: &Bson) -> Accepted {
+    let read = read_providers(value);
+    read.map(|_| value.clone()).map_err(|error| SettingRefused::new(error.message()))
+}
+
+fn accept_mechanisms(value: &Bson) -> Accepted {
+    let names: Option<Vec<&str>> = match value {
+        Bson::String(list) => Some(list.split(',').map(str::trim).collect()),
+        Bson::Array(list) => list.iter().map(Bson::as_str).collect(),
+        _ => None,
+    };
+    let names = names.filter(|names| !names.is_empty());
+    let names = names.ok_or_else(|| SettingRefused::new(format!("{value} names no mechanism")))?;
+    let known: Vec<&str> = usual_mechanisms().chain([OIDC]).collect();
+    if let Some(unknown) = names.iter().find(|name| !known.contains(name)) {
+        let known = known.join(", ");
+        return Err(SettingRefused::new(format!(
+            "Unknown authentication mechanism: {unknown}; this version knows {known}"
+        )));
+    }
+    Ok(Bson::Array(names.into_iter().map(Bson::from).collect()))
+}
+
+impl Parameters {
+    /// Whether clients may prove who they are by this mechanism.
+    pub fn offers_mechanism(&self, name: &str) -> bool {
+        let offered = self.get(MECHANISMS.name);
+        let offered = offered.as_ref().and_then(Bson::as_array);
+        offered.is_some_and(|offered| offered.iter().any(|one| one.as_str() == Some(name)))
+    }
+
+    /// Who vouches for users by tokens.
+    pub fn identity_providers(&self) -> IdentityProviders {
+        let value = self.get(IDENTITY_PROVIDERS.name).unwrap_or(Bson::Array(Vec::new()));
+        // What cannot be read was not accepted.
+        read_providers(&value).unwrap_or_default()
+    }
+
+    pub fn provider_rest(&self) -> Duration {
+        Duration::from_secs(self.count(&PROVIDER_REST))
+    }
+
+    /// Refuses tokens for which nobody could vouch, and providers for whom anybody on the way could speak.
+    pub(super) fn check_identity_providers(&self) -> Result<()> {
+        let known = self.identity_providers();
+        if self.offers_mechanism(OIDC) == known.providers.is_empty() {
+            return Err(CommandError::bad_value(
+                "MONGODB-OIDC among authenticationMechanisms needs oidcIdentityProviders, and the other \
+                 way round",
+            ));
+        }
+        let open = known.providers.iter().find(|provider| !provider.is_encrypted());
+        match open.filter(|_| !self.test_commands_enabled()) {
+            None => Ok(()),
+            Some(open) => Err(CommandError::bad_value(format!(
+                "the issuer '{}' is no https:// URL, which only tests may do without",
+                open.issuer
+            ))),
+        }
+    }
+
+    pub fn lets_localhost_in(&self) -> bool {
+        self.flag(&LOCALHOST)
+    }
+
+    /// With how many iterations a new password is kept.
+    pub fn scram_iterations(&self, mechanism: ScramMechanism) -> u32 {
+        let parameter = match mechanism {
+            ScramMechanism::Sha1 => &ITERATIONS_SHA1,
+            ScramMechanism::Sha256 => &ITERATIONS_SHA256,
+        };
+        u32::try_from(self.count(parameter)).unwrap_or(u32::MAX)
+    }
+}

@@ -1,0 +1,184 @@
+//! The parameters that limit what comes in.
+//!
+//! Owns their rows and what they mean to the ingress limits and to the daemon's listener.
+
+use super::Parameters;
+use super::table::{Accepted, Parameter, ParameterKind, Settable, SettingRefused};
+use crate::persona::Behaviour;
+use quire_access::Ranges;
+use quire_bson::{Bson, Document};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const INT_MAX: i32 = i32::MAX;
+
+/// A parameter of the limiters.
+const fn limit(name: &'static str, kind: ParameterKind) -> Parameter {
+    Parameter::new(name, Settable::Anytime, kind).with(Behaviour::IngressLimits)
+}
+
+const fn flag(name: &'static str) -> Parameter {
+    limit(name, ParameterKind::Bool(false))
+}
+
+const fn rate(name: &'static str) -> Parameter {
+    limit(name, ParameterKind::Int { default: INT_MAX, min: 1, max: INT_MAX })
+}
+
+const fn burst(name: &'static str) -> Parameter {
+    let kind = ParameterKind::Double { default: f64::MAX, min: f64::MIN_POSITIVE, max: f64::MAX };
+    limit(name, kind)
+}
+
+const fn ranges(name: &'static str) -> Parameter {
+    let kind =
+        ParameterKind::Other { default: || Bson::Document(Document::new()), accept: accept_ranges };
+    limit(name, kind)
+}
+
+fn accept_ranges(value: &Bson) -> Accepted {
+    Ranges::parse(value).map(|_| value.clone()).map_err(SettingRefused::new)
+}
+
+pub(super) static CONNECTION_BURST: Parameter =
+    burst("ingressConnectionEstablishmentBurstCapacitySecs");
+
+/// How long clients are told to wait first when they are refused for overload; 0 tells nothing.
+pub(super) static CLIENT_BACKOFF: Parameter = Parameter::new(
+    "externalClientBaseBackoffMS",
+    Settable::Anytime,
+    ParameterKind::Int { default: 0, min: 0, max: INT_MAX },
+)
+.with(Behaviour::ClientBackoff);
+
+pub(super) static CONNECTION_QUEUE: Parameter = limit(
+    "ingressConnectionEstablishmentMaxQueueDepth",
+    ParameterKind::Int { default: 0, min: 0, max: INT_MAX },
+);
+
+pub(super) static CONNECTION_EXEMPTIONS: Parameter =
+    ranges("ingressConnectionEstablishmentRateLimiterBypass");
+
+pub(super) static CONNECTIONS_LIMITED: Parameter =
+    flag("ingressConnectionEstablishmentRateLimiterEnabled");
+
+pub(super) static CONNECTION_RATE: Parameter = rate("ingressConnectionEstablishmentRatePerSec");
+
+pub(super) static REQUEST_BURST: Parameter = burst("ingressRequestAdmissionBurstCapacitySecs");
+
+pub(super) static REQUEST_RATE: Parameter = rate("ingressRequestAdmissionRatePerSec");
+
+pub(super) static REQUESTS_LIMITED: Parameter = flag("ingressRequestRateLimiterEnabled");
+
+pub(super) static REQUEST_EXEMPTIONS: Parameter = ranges("ingressRequestRateLimiterExemptions");
+
+/// Who may connect beyond `net.maxIncomingConnections`.
+pub(super) static CONNECTIONS_OVERRIDE: Parameter = Parameter::new(
+    "maxIncomingConnectionsOverride",
+    Settable::Anytime,
+    ParameterKind::Other { default: || Bson::Document(Document::new()), accept: accept_ranges },
+);
+
+/// Requests that may run at one time; 0 is no limit.
+pub(super) static IN_FLIGHT_MAX: Parameter = Parameter::new(
+    "quireRequestsInFlightMax",
+    Settable::Anytime,
+    ParameterKind::Int { default: 0, min: 0, max: INT_MAX },
+);
+
+/// The longest message of a client that has not said who it is, where that is asked. A login may have a multiple.
+pub(super) static STRANGER_MESSAGE_BYTES: Parameter = Parameter::new(
+    "preAuthMaximumMessageSizeBytes",
+    Settable::Anytime,
+    ParameterKind::Int { default: 16 << 10, min: 1 << 10, max: 48_000_000 },
+);
+
+/// How long such a client may be silent.
+pub(super) static STRANGER_SILENCE: Parameter = Parameter::new(
+    "quirePreAuthSilenceSecs",
+    Settable::Anytime,
+    ParameterKind::Int { default: 600, min: 1, max: INT_MAX },
+);
+
+impl Parameters {
+    /// The longest message of a client that has not said who it is.
+    pub fn stranger_message_bytes_max(&self) -> usize {
+        usize::try_from(self.count(&STRANGER_MESSAGE_BYTES)).unwrap_or(usize::MAX)
+    }
+
+    /// How long such a client may be silent.
+    pub fn stranger_silence_max(&self) -> Duration {
+        Duration::from_secs(self.count(&STRANGER_SILENCE))
+    }
+
+    /// How long clients are told to wait first; `None` when they are told nothing.
+    pub fn client_backoff_millis(&self) -> Option<i64> {
+        let millis = self.find(CLIENT_BACKOFF.name).map(|backoff| self.whole(backoff));
+        millis.filter(|millis| *millis > 0)
+    }
+
+    pub fn limits_connections(&self) -> bool {
+        self.flag(&CONNECTIONS_LIMITED)
+    }
+
+    pub fn connection_pace(&self) -> TokenRate {
+        self.pace(&CONNECTION_RATE, &CONNECTION_BURST)
+    }
+
+    /// How many connections may wait to be let in.
+    pub fn connection_queue_max(&self) -> u64 {
+        self.count(&CONNECTION_QUEUE)
+    }
+
+    pub fn connection_exemptions(&self) -> Ranges {
+        self.ranges(&CONNECTION_EXEMPTIONS)
+    }
+
+    /// Who may connect beyond the limit on connections.
+    pub fn connections_override(&self) -> Ranges {
+        self.ranges(&CONNECTIONS_OVERRIDE)
+    }
+
+    pub fn limits_requests(&self) -> bool {
+        self.asked_always.limits_requests.load(Ordering::Relaxed)
+    }
+
+    pub fn request_pace(&self) -> TokenRate {
+        self.pace(&REQUEST_RATE, &REQUEST_BURST)
+    }
+
+    pub fn request_exemptions(&self) -> Ranges {
+        self.ranges(&REQUEST_EXEMPTIONS)
+    }
+
+    /// Requests that may run at one time; 0 is no limit.
+    pub fn requests_in_flight_max(&self) -> u64 {
+        self.asked_always.requests_in_flight_max.load(Ordering::Relaxed)
+    }
+
+    fn pace(&self, rate: &Parameter, burst: &Parameter) -> TokenRate {
+        let burst_seconds = self.get(burst.name).and_then(|value| value.as_f64());
+        let burst_seconds = burst_seconds.unwrap_or(f64::MAX);
+        TokenRate { per_second: self.whole(rate) as f64, burst_seconds }
+    }
+
+    fn ranges(&self, parameter: &Parameter) -> Ranges {
+        let value = self.get(parameter.name);
+        value.and_then(|value| Ranges::parse(&value).ok()).unwrap_or_default()
+    }
+}
+
+/// How much comes in.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct TokenRate {
+    pub per_second: f64,
+    /// For how many seconds what is not used is kept.
+    pub burst_seconds: f64,
+}
+
+impl TokenRate {
+    /// The most that comes in at once; never so little that nothing would.
+    pub fn capacity(self) -> f64 {
+        (self.per_second * self.burst_seconds).clamp(1.0, f64::MAX)
+    }
+}

@@ -1,0 +1,68 @@
+//! `system.buckets.*`: the measurements of a time series collection, shown as one bucket each.
+
+use super::Computed;
+use crate::context::Context;
+use quire_bson::DocBuf;
+use quire_compat::buckets::SingleBucket;
+use quire_documents::{Collection, Direction, Namespace, Range, ReadView};
+use quire_errors::Result;
+use quire_execution::{BUCKETS, DocumentMaker, local_failure};
+use quire_request::namespaces::namespace;
+use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
+
+/// The most measurements that are read at once.
+const ROWS_MAX: usize = 1024;
+const ROWS_BYTES_MAX: usize = 1 << 20;
+
+pub(super) fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
+    let name = asked.collection().strip_prefix(BUCKETS)?;
+    let catalog = context.catalog().ok()?;
+    let collection = catalog.find_by_name(asked.database(), name)?.clone();
+    collection.time_series()?;
+    Some(Computed::from_makers(move || BucketMaker {
+        collection: collection.clone(),
+        after: None,
+        ended: false,
+    }))
+}
+
+/// The time series whose buckets a name stands for, if there is one.
+pub fn series_of(context: &Context<'_>, asked: &Namespace) -> Result<Option<Arc<Collection>>> {
+    let Some(name) = asked.collection().strip_prefix(BUCKETS) else { return Ok(None) };
+    let named = namespace(asked.database(), name)?;
+    let found = context.catalog()?.find(&named).cloned();
+    Ok(found.filter(|found| found.time_series().is_some()))
+}
+
+/// A scan of the measurements.
+struct BucketMaker {
+    collection: Arc<Collection>,
+    after: Option<Vec<u8>>,
+    ended: bool,
+}
+
+impl DocumentMaker for BucketMaker {
+    fn more(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
+        let Some(series) = self.collection.time_series().filter(|_| !self.ended) else {
+            return Ok(Vec::new());
+        };
+        let lower = self.after.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let range = Range { lower, ..Range::ALL };
+        let (mut buckets, mut bytes, mut last) = (Vec::new(), 0_usize, None);
+        view.scan_rows(self.collection.id, &range, Direction::Forward, &mut |row_key, row| {
+            bytes += row.doc.as_bytes().len();
+            buckets
+                .push(SingleBucket::new(series, row_key, row.doc).map(|bucket| bucket.document()));
+            if buckets.len() < ROWS_MAX && bytes < ROWS_BYTES_MAX {
+                return ControlFlow::Continue(());
+            }
+            last = Some(row_key.to_vec());
+            ControlFlow::Break(())
+        })
+        .map_err(local_failure)?;
+        self.ended = last.is_none();
+        self.after = last;
+        buckets.into_iter().collect()
+    }
+}

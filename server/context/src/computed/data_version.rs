@@ -1,0 +1,55 @@
+//! `admin.system.version`: which version's data the server may write, and in which form it keeps users.
+
+use super::Computed;
+use crate::context::Context;
+use quire_bson::{DocBuf, doc};
+use quire_compat::persona::Persona;
+use quire_documents::{Namespace, ReadView};
+use quire_errors::Result;
+use quire_execution::DocumentMaker;
+
+pub fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
+    let persona = context.server.facts().persona;
+    Some(Computed::from_makers(move || DataVersion { persona, is_read: false }))
+}
+
+pub(super) const DATABASE: &str = "admin";
+pub(super) const NAME: &str = "system.version";
+
+/// The entry in `listCollections`. Without it `mongodump` omits the collection, and `mongorestore` rejects the users.
+pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
+    if context.database() != DATABASE {
+        return None;
+    }
+    let mut listed = doc! { "name": NAME, "type": "collection" };
+    if !name_only {
+        listed.extend(doc! { "options": {}, "info": { "readOnly": false } });
+    }
+    Some(DocBuf::from(&listed))
+}
+
+/// That of SCRAM credentials.
+const USERS_FORMAT: i32 = 5;
+
+struct DataVersion {
+    persona: Persona,
+    is_read: bool,
+}
+
+impl DocumentMaker for DataVersion {
+    fn more(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
+        if std::mem::replace(&mut self.is_read, true) {
+            return Ok(Vec::new());
+        }
+        let version = self.persona.feature_compatibility_version();
+        let version = doc! { "_id": "featureCompatibilityVersion", "version": version };
+        let mut documents = vec![DocBuf::from(&version)];
+        let exists = |name: &&str| view.catalog().find_by_name(DATABASE, name).is_some();
+        if ["system.users", "system.roles"].iter().any(exists) {
+            // Tools that carry users to another server look for it.
+            let schema = doc! { "_id": "authSchema", "currentVersion": USERS_FORMAT };
+            documents.push(DocBuf::from(&schema));
+        }
+        Ok(documents)
+    }
+}

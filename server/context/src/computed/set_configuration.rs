@@ -1,0 +1,26 @@
+//! `local.system.replset`: the configuration of the set.
+
+use super::Computed;
+use crate::context::Context;
+use quire_bson::DocBuf;
+use quire_documents::{Namespace, ReadView};
+use quire_errors::Result;
+use quire_execution::DocumentMaker;
+use quire_replset::config::NewlyAdded;
+
+pub fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
+    let set = context.server.replica_set()?;
+    let detail = set.local_status().detail;
+    let config = detail.map(|detail| detail.config.to_document(NewlyAdded::Hidden));
+    let config = config.as_ref().map(DocBuf::from);
+    Some(Computed::from_makers(move || Configuration(config.clone())))
+}
+
+/// The configuration, until it was read; a member may have none.
+struct Configuration(Option<DocBuf>);
+
+impl DocumentMaker for Configuration {
+    fn more(&mut self, _view: &ReadView) -> Result<Vec<DocBuf>> {
+        Ok(self.0.take().into_iter().collect())
+    }
+}

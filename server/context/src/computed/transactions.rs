@@ -1,0 +1,61 @@
+//! `config.transactions`: what is remembered of sessions whose commands were numbered.
+
+use super::Computed;
+use crate::context::Context;
+use quire_bson::{DocBuf, DocBuilder, RawValue};
+use quire_documents::{Namespace, ReadView, SessionHeader, SessionKey};
+use quire_errors::Result;
+use quire_execution::{DocumentMaker, local_failure};
+use std::ops::ControlFlow;
+
+/// Keys of the store that are looked at before the documents made of them are asked for.
+const KEYS_MAX: usize = 256;
+
+pub fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
+    context.server.replica_set()?;
+    Some(Computed::from_makers(Transactions::default))
+}
+
+/// A walk over the records.
+#[derive(Default)]
+struct Transactions {
+    after: Option<SessionKey>,
+    ended: bool,
+}
+
+impl DocumentMaker for Transactions {
+    fn more(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
+        let mut made = Vec::new();
+        if self.ended {
+            return Ok(made);
+        }
+        let mut make = |session: SessionKey, header: SessionHeader| {
+            made.push(document(&session, &header));
+            ControlFlow::Continue(())
+        };
+        let next = view.scan_sessions(self.after, KEYS_MAX, &mut make).map_err(local_failure)?;
+        self.ended = next.is_none();
+        self.after = next;
+        Ok(made)
+    }
+}
+
+fn document(session: &SessionKey, header: &SessionHeader) -> DocBuf {
+    let time = header.revision;
+    let mut made = DocBuilder::new();
+    made.append_with("_id", |id| {
+        id.append("id", RawValue::Binary { subtype: 4, bytes: &session.id });
+        id.append("uid", RawValue::Binary { subtype: 0, bytes: &session.user });
+    });
+    made.append_i64("txnNum", header.number);
+    made.append_with("lastWriteOpTime", |last| {
+        let (time, increment) = (time.seconds(), time.increment());
+        last.append("ts", RawValue::Timestamp { time, increment });
+        last.append_i64("t", i64::try_from(header.term.0).unwrap_or(i64::MAX));
+    });
+    made.append("lastWriteDate", RawValue::DateTime(header.wall_millis));
+    if header.is_of_transaction() {
+        made.append_str("state", "committed");
+    }
+    made.finish()
+}

@@ -1,0 +1,67 @@
+//! `system.views`: the definitions of a database's views.
+//!
+//! Views are entries of the catalogue like collections. This is where tools and people look for them who
+//! know MongoDB, which keeps them in a collection of this name; it is there while there is a view.
+
+use super::Computed;
+use crate::context::Context;
+use quire_bson::{DocBuf, DocBuilder, doc};
+use quire_documents::{Catalog, Collection, Namespace, ReadView};
+use quire_errors::Result;
+use quire_execution::DocumentMaker;
+use std::sync::Arc;
+
+pub const NAME: &str = "system.views";
+
+/// What a definition tells of a view.
+const TOLD: [&str; 3] = ["viewOn", "pipeline", "collation"];
+
+pub(super) fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
+    let database = asked.database().to_owned();
+    of_database(&*context.catalog().ok()?, &database).next()?;
+    Some(Computed::from_makers(move || Definitions { database: Some(database.clone()) }))
+}
+
+/// The views of a database.
+pub fn of_database<'c>(
+    catalog: &'c Catalog,
+    database: &str,
+) -> impl Iterator<Item = &'c Arc<Collection>> {
+    catalog.collections_of(database).filter(|found| found.is_view())
+}
+
+/// The element of `listCollections`, where there is a view.
+pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
+    let catalog = context.group().documents.catalog();
+    let database = context.database();
+    if catalog.find_by_name(database, NAME).is_some() {
+        return None;
+    }
+    of_database(&catalog, database).next()?;
+    let mut listed = doc! { "name": NAME, "type": "collection" };
+    if !name_only {
+        listed.extend(doc! { "options": {}, "info": { "readOnly": true } });
+    }
+    Some(DocBuf::from(&listed))
+}
+
+/// The definitions, until they were read.
+struct Definitions {
+    database: Option<String>,
+}
+
+impl DocumentMaker for Definitions {
+    fn more(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
+        let Some(database) = self.database.take() else { return Ok(Vec::new()) };
+        Ok(of_database(view.catalog(), &database).map(|view| definition(view)).collect())
+    }
+}
+
+fn definition(view: &Collection) -> DocBuf {
+    let mut b = DocBuilder::new();
+    b.append_str("_id", &view.namespace.to_string());
+    for option in view.options.as_raw().iter().filter(|option| TOLD.contains(&option.key())) {
+        b.append_element(option);
+    }
+    b.finish()
+}

@@ -1,0 +1,150 @@
+//! Reports finished commands and statements to the slow query log and to `system.profile`.
+//!
+//! A profiler record is written like any other document, but not by a command, so one record never
+//! causes another.
+
+use crate::context::Context;
+use crate::server::Server;
+use quire_bson::{DocBuf, DocBuilder, doc};
+use quire_documents::{Layout, Namespace};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::wait::race;
+use quire_execution::writes::{self, InsertOptions};
+use quire_execution::{NewCollection, create_collection};
+use quire_request::command::Admission;
+use quire_request::namespaces::namespace;
+use quire_telemetry::recording::record;
+use quire_telemetry::reported::{FinishedCommand, FinishedStatement, Reported, WorkDone};
+use quire_telemetry::slow::Interest;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+const COLLECTION: &str = "system.profile";
+
+/// The collection's size; as in MongoDB it holds the last of the records.
+const COLLECTION_BYTES_MAX: i64 = 1 << 20;
+
+/// Looks at one finished command: it may be worth a line in the log, and a record.
+pub async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
+    let may_be_slow = finished.command.admission != Admission::Always;
+    let interest =
+        Interest::of(context.server.profiling(), context.database(), finished.took, may_be_slow);
+    if let Some(interest) = interest {
+        if interest.is_slow() {
+            context.server.counters().slow.fetch_add(1, Ordering::Relaxed);
+        }
+        let reported = Reported::of_command(context.operation, context.request, finished);
+        // Seldom, and every command would have room for it.
+        Box::pin(tell(context, &reported, interest)).await;
+    }
+}
+
+/// A statement that is carried out.
+pub struct StatementTimer {
+    began: Instant,
+    before: WorkDone,
+}
+
+impl StatementTimer {
+    pub fn begin(context: &Context<'_>) -> StatementTimer {
+        let figures = &context.operation.figures;
+        // The statement before had a plan of its own.
+        figures.plan.lock().take();
+        StatementTimer { began: Instant::now(), before: WorkDone::of(figures) }
+    }
+
+    /// Looks at the statement as [`note`] does at a command. It is only described when it is told of.
+    pub async fn end<'s>(
+        self,
+        context: &Context<'_>,
+        database: &str,
+        describe: impl FnOnce() -> FinishedStatement<'s>,
+    ) {
+        let took = self.began.elapsed();
+        let Some(interest) = Interest::of(context.server.profiling(), database, took, true) else {
+            return;
+        };
+        let mut statement = describe();
+        if let Some(comment) = context.body().get("comment") {
+            let mut document = DocBuilder::new();
+            statement.document.as_raw().iter().for_each(|field| {
+                document.append_element(field);
+            });
+            document.append("comment", comment);
+            statement.document = document.finish();
+        }
+        statement.took = took;
+        statement.work = WorkDone::of(&context.operation.figures).since(self.before);
+        Box::pin(tell(context, &Reported::of_statement(context.operation, &statement), interest))
+            .await;
+    }
+}
+
+async fn tell(context: &Context<'_>, reported: &Reported<'_>, interest: Interest) {
+    let server = context.server;
+    let (profiling, host) = (server.profiling(), server.host().as_ref());
+    if interest.report(reported, context.client, profiling, server.parameters(), host) {
+        write(context, reported).await;
+    }
+}
+
+/// Creates the collection for a database's records unless it is there.
+pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namespace> {
+    let namespace = namespace(database, COLLECTION)?;
+    let group = server.groups().for_write(database)?;
+    let is_capped =
+        group.documents.catalog().find(&namespace).map(|found| found.capped().is_some());
+    match is_capped {
+        Some(true) => {}
+        // It would keep all records for ever.
+        Some(false) => {
+            let why = format!("{namespace} exists but isn't capped");
+            return Err(CommandError::new(Code::NamespaceExists, why));
+        }
+        None => {
+            let options = DocBuf::from(&doc! { "capped": true, "size": COLLECTION_BYTES_MAX });
+            let new =
+                NewCollection { namespace: namespace.clone(), options, layout: Layout::ByRevision };
+            create_collection(&group.sequencer, server, &new).await?;
+        }
+    }
+    Ok(namespace)
+}
+
+/// Writes a record into the database that it is about. That it cannot be written is no fault of what it
+/// tells of.
+async fn write(context: &Context<'_>, reported: &Reported<'_>) {
+    let Some((database, _)) = reported.namespace.split_once('.') else { return };
+    // While writes are held for a backup, the command that releases them must not wait for them.
+    // Nor can anything be written on a member that is not primary.
+    let server = context.server;
+    if server.groups().replicated().sequencer.holds() > 0 || !server.groups().takes_writes() {
+        return;
+    }
+    let record = record(context.client, reported, server.now_millis());
+    race(insert(context, database, record), context.operation.stopped()).await;
+}
+
+async fn insert(context: &Context<'_>, database: &str, record: DocBuf) {
+    let server = context.server;
+    let outcome = async {
+        let namespace = ensure_collection(server, database).await?;
+        let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
+        let writer = context.internal_writer(&namespace, &constants, true);
+        let options = InsertOptions { ordered: true, keep_empty_timestamps: true, refuse: None };
+        writes::insert(&writer, &[record.as_raw()], options).await
+    };
+    let failed = match outcome.await {
+        Ok(inserted) => inserted.errors.into_iter().next().map(|(_, error)| error),
+        Err(error) => Some(error),
+    };
+    if let Some(error) = failed {
+        tracing::warn!(
+            target: "COMMAND",
+            id = 20703,
+            db = database,
+            error = error.message(),
+            "An operation could not be recorded in system.profile"
+        );
+    }
+}

@@ -1,0 +1,36 @@
+//! Connects the script engine to a running command.
+
+use crate::context::Context;
+use quire_query::interruption::checkpoint;
+use quire_query::scripts::{Check, Scripting, Scripts};
+use quire_request::operations::Operation;
+use std::sync::Arc;
+
+/// By which scripts learn that their operation has to stop, and let others compute.
+pub fn check(operation: &Arc<Operation>) -> Check {
+    let operation = operation.clone();
+    Arc::new(move || {
+        checkpoint()?;
+        operation.check()
+    })
+}
+
+impl Context<'_> {
+    /// Whether the command's query may bring scripts, and by whom they are run.
+    pub fn scripting(&self) -> Scripting {
+        match self.server.script_engine() {
+            Some(engine) => {
+                let begin = || {
+                    engine.begin(check(self.operation), self.server.parameters().script_timeout())
+                };
+                Scripting::On(self.scripts.get_or_init(begin).clone())
+            }
+            None => Scripting::Off,
+        }
+    }
+
+    /// The scripts that the command has compiled.
+    pub fn scripts_used(&self) -> Option<Arc<dyn Scripts>> {
+        self.scripts.get().filter(|scripts| scripts.are_used()).cloned()
+    }
+}

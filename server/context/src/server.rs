@@ -1,0 +1,372 @@
+//! The one place where the parts of a server are constructed and connected.
+
+use crate::command::CommandRegistry;
+use quire_bson::ObjectId;
+use quire_compat::facts::Facts;
+use quire_compat::parameters::Parameters;
+use quire_compat::persona::Behaviour;
+use quire_cursors::Cursors;
+use quire_execution::index_build::Builders;
+use quire_execution::{IdentitySource, TemporaryCollections};
+use quire_failpoints::{AppNameFilter, FailPoints};
+use quire_groups::commit_quorums::CommitQuorums;
+use quire_groups::{GroupRouter, OwnGroup, RaftGroup, Topology};
+use quire_oplog::change_streams::ChangeFeed;
+use quire_query::Workspace;
+use quire_query::scripts::ScriptEngine;
+use quire_replset::ReplicaSet;
+use quire_replset::set::Notice;
+use quire_request::chance::QueryChance;
+use quire_request::clock_dial::ClockSetting;
+use quire_request::computing::{CallersThread, ComputePool};
+use quire_request::host::Host;
+use quire_request::ingress::{ConnectionVerdict, Ingress};
+use quire_request::operations::{Operation, Operations};
+use quire_security::SecurityState;
+use quire_security::access::AccessControl;
+use quire_security::audit::AuditLog;
+use quire_telemetry::counters::Counters;
+use quire_telemetry::profiling::Profiling;
+use quire_telemetry::query_stats::QueryStats;
+use quire_transactions::TransactionManager;
+use quire_transactions::sessions::{Changes, Sessions};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What takes longer is slow, unless an operator says otherwise.
+const SLOW_MILLIS: u64 = 100;
+
+/// The parts of a server that its process chooses.
+pub struct ServerParts {
+    pub commands: &'static CommandRegistry,
+    pub group: RaftGroup,
+    /// What a member of a set has for itself; `None` where `local` is a database like all others.
+    pub own_group: Option<OwnGroup>,
+    /// The set this server is a member of, or is by itself; `None` on a standalone.
+    pub replica_set: Option<Arc<ReplicaSet>>,
+    pub host: Arc<dyn Host>,
+    pub facts: Facts,
+    pub parameters: Parameters,
+    pub compute_pool: Arc<dyn ComputePool>,
+    pub workspace: Workspace,
+    pub script_engine: Option<Arc<dyn ScriptEngine>>,
+    pub access: AccessControl,
+    pub audit_log: Option<AuditLog>,
+    pub profiling: Profiling,
+}
+
+impl ServerParts {
+    /// The parts of a standalone that computes on the threads of its callers, without access control,
+    /// auditing, scripts or temporary files.
+    pub fn new(
+        commands: &'static CommandRegistry,
+        group: RaftGroup,
+        host: Arc<dyn Host>,
+        facts: Facts,
+        parameters: Parameters,
+    ) -> ServerParts {
+        ServerParts {
+            commands,
+            group,
+            own_group: None,
+            replica_set: None,
+            host,
+            facts,
+            parameters,
+            compute_pool: Arc::new(CallersThread),
+            workspace: Workspace::default(),
+            script_engine: None,
+            access: AccessControl::default(),
+            audit_log: None,
+            profiling: Profiling::new(SLOW_MILLIS),
+        }
+    }
+}
+
+/// A running server, shared by all connections.
+pub struct Server {
+    commands: &'static CommandRegistry,
+    groups: Arc<GroupRouter>,
+    host: Arc<dyn Host>,
+    facts: Facts,
+    parameters: Arc<Parameters>,
+    compute_pool: Arc<dyn ComputePool>,
+    workspace: Workspace,
+    script_engine: Option<Arc<dyn ScriptEngine>>,
+    security: Arc<SecurityState>,
+    ingress: Ingress,
+    operations: Arc<Operations>,
+    cursors: Cursors,
+    sessions: Sessions,
+    transactions: TransactionManager,
+    changes: Arc<ChangeFeed>,
+    counters: Arc<Counters>,
+    profiling: Profiling,
+    query_stats: Arc<QueryStats>,
+    chance: QueryChance,
+    index_builds: Builders,
+    commit_quorums: CommitQuorums,
+    temporaries: TemporaryCollections,
+}
+
+impl Server {
+    pub fn new(parts: ServerParts) -> Server {
+        let ServerParts { host, facts, workspace, .. } = parts;
+        let topology = Topology::new(facts.process);
+        let groups = Arc::new(GroupRouter::new(
+            parts.group,
+            parts.own_group,
+            parts.replica_set,
+            facts.read_only,
+            topology,
+        ));
+        let parameters = Arc::new(parts.parameters);
+        let counters = Arc::new(Counters::default());
+        let security = SecurityState::new(
+            parts.access,
+            parts.audit_log,
+            groups.clone(),
+            parameters.clone(),
+            host.clone(),
+            facts.process,
+        );
+        let transactions = TransactionManager::new(
+            groups.clone(),
+            parameters.clone(),
+            host.clone(),
+            counters.clone(),
+            workspace.memory.clone(),
+        );
+        Server {
+            commands: parts.commands,
+            changes: Arc::new(ChangeFeed::new(groups.replicated().replica().log().clone())),
+            groups,
+            host,
+            facts,
+            parameters,
+            compute_pool: parts.compute_pool,
+            workspace,
+            script_engine: parts.script_engine,
+            security: Arc::new(security),
+            ingress: Ingress::default(),
+            operations: Arc::default(),
+            cursors: Cursors::default(),
+            sessions: Sessions::default(),
+            transactions,
+            counters,
+            profiling: parts.profiling,
+            query_stats: Arc::default(),
+            chance: QueryChance::default(),
+            index_builds: Builders::default(),
+            commit_quorums: CommitQuorums::default(),
+            temporaries: TemporaryCollections::default(),
+        }
+    }
+
+    pub fn commands(&self) -> &'static CommandRegistry {
+        self.commands
+    }
+
+    pub fn groups(&self) -> &GroupRouter {
+        &self.groups
+    }
+
+    pub fn host(&self) -> &Arc<dyn Host> {
+        &self.host
+    }
+
+    pub fn facts(&self) -> &Facts {
+        &self.facts
+    }
+
+    pub fn parameters(&self) -> &Parameters {
+        &self.parameters
+    }
+
+    /// Where requests compute that take long.
+    pub fn compute_pool(&self) -> &Arc<dyn ComputePool> {
+        &self.compute_pool
+    }
+
+    /// What all requests may take together: memory, and files where there is a disk.
+    pub fn workspace(&self) -> &Workspace {
+        &self.workspace
+    }
+
+    /// What runs scripts; `None` where they are switched off.
+    pub fn script_engine(&self) -> Option<&Arc<dyn ScriptEngine>> {
+        self.script_engine.as_ref()
+    }
+
+    pub fn security(&self) -> &Arc<SecurityState> {
+        &self.security
+    }
+
+    pub fn ingress(&self) -> &Ingress {
+        &self.ingress
+    }
+
+    pub fn operations(&self) -> &Arc<Operations> {
+        &self.operations
+    }
+
+    pub fn cursors(&self) -> &Cursors {
+        &self.cursors
+    }
+
+    pub fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
+    pub fn transactions(&self) -> &TransactionManager {
+        &self.transactions
+    }
+
+    /// The log of the group, as change streams read it.
+    pub fn changes(&self) -> &Arc<ChangeFeed> {
+        &self.changes
+    }
+
+    pub fn counters(&self) -> &Counters {
+        &self.counters
+    }
+
+    pub fn profiling(&self) -> &Profiling {
+        &self.profiling
+    }
+
+    pub fn query_stats(&self) -> &Arc<QueryStats> {
+        &self.query_stats
+    }
+
+    pub fn chance(&self) -> &QueryChance {
+        &self.chance
+    }
+
+    pub fn index_builds(&self) -> &Builders {
+        &self.index_builds
+    }
+
+    pub fn commit_quorums(&self) -> &CommitQuorums {
+        &self.commit_quorums
+    }
+
+    /// Collections that operations are filling.
+    pub fn temporaries(&self) -> &TemporaryCollections {
+        &self.temporaries
+    }
+
+    /// The replica set of this server, which may have a single node; `None` on a standalone.
+    pub fn replica_set(&self) -> Option<&Arc<ReplicaSet>> {
+        self.groups.replica_set()
+    }
+
+    pub fn topology(&self) -> &Topology {
+        self.groups.topology()
+    }
+
+    pub fn failpoints(&self) -> &Arc<FailPoints> {
+        self.parameters.failpoints()
+    }
+
+    /// The wall clock in milliseconds since the epoch.
+    pub fn now_millis(&self) -> i64 {
+        self.host.now_millis()
+    }
+
+    /// Whether a new connection from there may be served.
+    pub fn admit_connection(&self, remote: Option<SocketAddr>) -> ConnectionVerdict {
+        self.ingress.connect(&self.parameters, remote.map(|remote| remote.ip()))
+    }
+
+    /// What `hello` shows of the set has changed.
+    pub fn set_changed(&self) {
+        self.topology().change();
+        if !self.groups.leads() {
+            self.operations.stop_writes(false);
+        }
+    }
+
+    /// This member takes no writes any more: those that run come to their end.
+    pub fn stepped_down(&self) {
+        self.operations.stop_writes(self.groups.leads());
+    }
+
+    /// This member has lost its role to another. Who was told to step down sees to the rest itself.
+    pub fn deposed(&self) {
+        if self.facts.persona.has(Behaviour::CloseOnStepDown) {
+            self.host.close_connections();
+        }
+    }
+
+    /// Another member tells of its clients.
+    pub fn told(&self, notice: Notice) {
+        match notice {
+            Notice::SnapshotReads | Notice::SnapshotPinned(_) => {
+                let history = &self.groups.replicated().history;
+                history.set_window(self.parameters.snapshot_window_seconds());
+                let retained = match notice {
+                    Notice::SnapshotPinned(at) => {
+                        history.pin_remote(quire_log::Timestamp::new(at.time, at.increment))
+                    }
+                    _ => history.is_read(),
+                };
+                if let Err(error) = retained {
+                    tracing::warn!(
+                        target: "STORAGE",
+                        id = 7_100_070,
+                        error = %error,
+                        "The state of now could not be kept for reads of the past"
+                    );
+                }
+            }
+            // Should the primary have changed meanwhile, its successor hears at the next time.
+            Notice::Sessions(uses) if self.groups.takes_writes() => {
+                self.sessions.hear(&Changes::from(uses), self.parameters.sessions_max());
+            }
+            Notice::Sessions(_) => {}
+        }
+    }
+
+    /// Limits an operation's time from now on, as far as fail points let it.
+    pub fn limit(&self, operation: &Operation, limit: Duration) {
+        let concerned = |whose: &AppNameFilter| whose.includes(operation.client.app_name());
+        if self.failpoints().max_time_never_time_out.enter_if(concerned).is_some() {
+            return;
+        }
+        let over = self.failpoints().max_time_always_time_out.enter_if(concerned).is_some();
+        operation.limit_to(if over { Duration::ZERO } else { limit });
+    }
+
+    /// Forgets cursors and sessions that nobody came back for.
+    pub fn expire_idle(&self) {
+        self.groups.replicated().history.set_window(self.parameters.snapshot_window_seconds());
+        let those_of_sessions = self.parameters.cursors_of_sessions_time_out();
+        self.cursors.expire(self.parameters.cursor_timeout(), those_of_sessions);
+        self.session_upkeep().expire_sessions();
+    }
+}
+
+impl IdentitySource for Server {
+    fn object_id(&self) -> ObjectId {
+        let id = ObjectId::new();
+        match self.host.clock() {
+            ClockSetting::Real => id,
+            ClockSetting::Runs(now) | ClockSetting::Stands(now) => made_at(now, id),
+        }
+    }
+
+    fn random(&self) -> u64 {
+        self.host.random()
+    }
+}
+
+/// The id as it would be, had it been made at another time.
+fn made_at(millis: i64, id: ObjectId) -> ObjectId {
+    // An id has the lowest four bytes of the seconds.
+    let seconds = (millis.div_euclid(1000) & i64::from(u32::MAX)) as u32;
+    let [a, b, c, d] = seconds.to_be_bytes();
+    let [_, _, _, _, e, f, g, h, i, j, k, l] = id.bytes();
+    ObjectId::from_bytes([a, b, c, d, e, f, g, h, i, j, k, l])
+}

@@ -1,0 +1,270 @@
+//! What a name stands for: a collection, a view over one, something computed, or nothing.
+//!
+//! Owns following views to the collection below, and the pipeline that all of them make together. The planner
+//! reads only a [`Resolved`], and each function that returns one checks the user's privileges. A view needs the
+//! privilege on the view alone: the namespaces in its definition were checked when it was defined.
+
+use crate::computed::{self, Computed, Shape};
+use crate::context::Context;
+use quire_access::{AccessTarget, PrivilegeAction};
+use quire_bson::{ArrayBuilder, RawDoc, RawValue};
+use quire_documents::{Catalog, Collection, Documents, Namespace};
+use quire_errors::{Code, CommandError, Result};
+use quire_query::pipeline::{Pipeline, foreign_collections, within};
+use quire_query::{Constants, ValueOrder};
+use quire_request::query_settings::QuerySettings;
+use quire_security::access::own_digest;
+use quire_transactions::sessions::{Listing, collection_namespace};
+use std::sync::Arc;
+
+/// How many views may stand over each other.
+pub const DEPTH_MAX: usize = 20;
+
+/// What a query on a name reads.
+#[derive(Debug)]
+pub struct Resolved {
+    /// The collection below all views.
+    pub namespace: Namespace,
+    /// `None` when it does not exist, which reads as empty.
+    pub collection: Option<Arc<Collection>>,
+    /// The pipelines of the views, the lowest first; empty for a collection.
+    views: Vec<Arc<Collection>>,
+    /// What is no collection: its documents are read as through a view.
+    pub computed: Option<Computed>,
+    pub is_view: bool,
+    /// Where the collection is stored, for those who plan to read it.
+    pub documents: Arc<Documents>,
+    /// What is set for the query that reads.
+    settings: Option<Arc<QuerySettings>>,
+    /// It is a view, and the user may not read everything that its definition reads.
+    hides_source: bool,
+}
+
+/// A namespace that was opened for its statistics. The planner does not accept it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct DescribedNamespace {
+    pub namespace: Namespace,
+    /// `None` when it does not exist or is virtual.
+    pub collection: Option<Arc<Collection>>,
+}
+
+/// Opens a collection, view or virtual collection for a query. Requires `find`.
+pub fn resolve(context: &Context<'_>, asked: Namespace) -> Result<Resolved> {
+    resolve_for(context, asked, PrivilegeAction::Find)
+}
+
+/// Like [`resolve`], for a command that scans documents under another privilege and does not return them.
+pub fn resolve_for(
+    context: &Context<'_>,
+    asked: Namespace,
+    action: PrivilegeAction,
+) -> Result<Resolved> {
+    context.require_on(&asked, &[action])?;
+    open(context, &*context.catalog()?, asked)
+}
+
+/// Like [`resolve`], for a stage such as `$lookup` that was parsed with `constants`.
+pub fn resolve_foreign(
+    context: &Context<'_>,
+    catalog: &Catalog,
+    asked: Namespace,
+    constants: &Constants,
+) -> Result<Resolved> {
+    require_for_stage(context, &asked, PrivilegeAction::Find, constants)?;
+    open(context, catalog, asked)
+}
+
+/// Opens `config.system.sessions` for a query that starts with the filter of `listing`.
+pub fn resolve_sessions(context: &Context<'_>, listing: &Listing) -> Result<Resolved> {
+    authorize_listing(context, listing)?;
+    open(context, &*context.catalog()?, collection_namespace()?)
+}
+
+/// Requires `listSessions` unless `listing` selects only the user's own sessions.
+pub fn authorize_listing(context: &Context<'_>, listing: &Listing) -> Result<()> {
+    let own = own_digest(context.server.security(), context.client);
+    match listing {
+        Listing::Of(users) if users.iter().all(|user| *user == own) => Ok(()),
+        _ => context.require(AccessTarget::Cluster, &[PrivilegeAction::ListSessions]),
+    }
+}
+
+/// Opens a namespace for the statistics stage `stage`, which requires `action` and was parsed with `constants`.
+pub fn describe(
+    context: &Context<'_>,
+    catalog: &Catalog,
+    asked: Namespace,
+    (stage, action): (&str, PrivilegeAction),
+    constants: &Constants,
+) -> Result<DescribedNamespace> {
+    require_for_stage(context, &asked, action, constants)?;
+    // `$collStats` reports on a view itself. The other stages are appended to the view's pipeline.
+    if action == PrivilegeAction::CollStats
+        && let Some(view) = catalog.find(&asked).filter(|found| found.is_view())
+    {
+        return Ok(DescribedNamespace { collection: Some(view.clone()), namespace: asked });
+    }
+    let resolved = open(context, catalog, asked)?;
+    if resolved.view_stages().next().is_some() {
+        let message = format!("{stage} is only valid as the first stage in a pipeline");
+        return Err(CommandError::location(40602, message));
+    }
+    Ok(resolved.described())
+}
+
+fn require_for_stage(
+    context: &Context<'_>,
+    asked: &Namespace,
+    action: PrivilegeAction,
+    constants: &Constants,
+) -> Result<()> {
+    match constants.origin.is_view_definition() {
+        true => Ok(()),
+        false => context.require_on(asked, &[action]),
+    }
+}
+
+/// The caller has checked the privileges.
+fn open(context: &Context<'_>, catalog: &Catalog, asked: Namespace) -> Result<Resolved> {
+    let documents = context.group().documents.clone();
+    let settings = context.operation.query_settings.get().cloned();
+    if let computed @ Some(_) = computed::find(context, &asked) {
+        let stored = Resolved::stored(asked, None, Vec::new(), documents);
+        return Ok(Resolved { computed, is_view: true, settings, ..stored });
+    }
+    let found = follow(catalog, asked, documents)?;
+    let hides_source = found.is_view && !may_read_sources(context, &found);
+    Ok(Resolved { settings, hides_source, ..found })
+}
+
+/// Whether the user may read the collection below a view, and everything that the view's stages name.
+fn may_read_sources(context: &Context<'_>, view: &Resolved) -> bool {
+    let (database, base) = (view.namespace.database(), view.namespace.collection());
+    let may_read =
+        |name| context.allows(&AccessTarget::collection(database, name), &[PrivilegeAction::Find]);
+    !context.server.security().is_enforced()
+        || view.pipelines().flat_map(foreign_collections).chain([base]).all(may_read)
+}
+
+fn follow(catalog: &Catalog, asked: Namespace, documents: Arc<Documents>) -> Result<Resolved> {
+    let mut namespace = asked.clone();
+    let mut views = Vec::new();
+    loop {
+        let found = catalog.find(&namespace);
+        let Some(view) = found.filter(|collection| collection.is_view()) else {
+            views.reverse();
+            return Ok(Resolved::stored(namespace, found.cloned(), views, documents));
+        };
+        if views.len() >= DEPTH_MAX {
+            return Err(CommandError::new(
+                Code::ViewDepthLimitExceeded,
+                format!("View depth too deep or view cycle detected; maximum depth is {DEPTH_MAX}"),
+            )
+            .context(&format!("cannot resolve view '{asked}'")));
+        }
+        let on = view.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();
+        namespace = quire_request::namespaces::namespace(asked.database(), on)?;
+        views.push(view.clone());
+    }
+}
+
+impl Resolved {
+    fn stored(
+        namespace: Namespace,
+        collection: Option<Arc<Collection>>,
+        views: Vec<Arc<Collection>>,
+        documents: Arc<Documents>,
+    ) -> Resolved {
+        let (is_view, computed, settings, hides_source) = (!views.is_empty(), None, None, false);
+        Resolved {
+            namespace,
+            collection,
+            views,
+            computed,
+            is_view,
+            documents,
+            settings,
+            hides_source,
+        }
+    }
+
+    /// The collection below all views, for a view whose definition reads its statistics.
+    pub fn described(&self) -> DescribedNamespace {
+        DescribedNamespace {
+            namespace: self.namespace.clone(),
+            collection: self.collection.clone(),
+        }
+    }
+
+    /// The only indexes that the query may use, if an operator has told it.
+    pub fn allowed_indexes(&self) -> Option<RawDoc<'_>> {
+        self.settings.as_ref()?.allowed_indexes(&self.namespace)
+    }
+
+    /// What is computed and reads like a capped collection.
+    pub fn log(&self) -> Option<&Computed> {
+        self.computed.as_ref().filter(|computed| computed.shape() == Shape::Log)
+    }
+
+    /// The order in which a query compares: as it asks, or as the collection or view has it. That
+    /// of a view is not for queries to choose.
+    pub fn order(&self, asked: Option<ValueOrder>) -> Result<ValueOrder> {
+        // The lowest view comes first, the one that was asked for last.
+        let Some(view) = self.views.last() else {
+            let own = || self.collection.as_ref().map(|collection| collection.order());
+            return Ok(asked.or_else(own).unwrap_or_default());
+        };
+        let own = view.order();
+        match asked {
+            Some(asked) if asked != own => Err(CommandError::new(
+                Code::OptionNotSupportedOnView,
+                format!("Cannot override default collation of view {}", view.namespace),
+            )),
+            _ => Ok(own),
+        }
+    }
+
+    fn pipelines(&self) -> impl Iterator<Item = RawDoc<'_>> {
+        self.views.iter().filter_map(|view| view.option("pipeline")?.as_array())
+    }
+
+    /// The stages of all views, in the order in which they run.
+    fn view_stages(&self) -> impl Iterator<Item = RawValue<'_>> {
+        self.pipelines().flatten().map(|stage| stage.value())
+    }
+
+    /// Puts the stages of all views in front of a sub-pipeline. Returns the constants with which to plan the result.
+    pub fn prepend_to(
+        &self,
+        pipeline: Pipeline,
+        constants: &Constants,
+    ) -> Result<(Pipeline, Arc<Constants>)> {
+        let constants = Arc::new(within(constants, self.view_stages().count())?);
+        let pipeline =
+            if self.hides_source { pipeline.behind_security_barrier()? } else { pipeline };
+        Ok((self.parse(RawDoc::EMPTY, &constants)?.then(pipeline), constants))
+    }
+
+    /// Parses the stages of all views, followed by the client's `stages`.
+    pub fn parse(&self, stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
+        if self.views.is_empty() {
+            return Pipeline::parse(stages, constants);
+        }
+        let mut definition = ArrayBuilder::detached();
+        self.view_stages().for_each(|stage| _ = definition.push(stage));
+        let definition = definition.finish();
+        let (mut starts, mut next) = (Vec::new(), 0_usize);
+        for pipeline in self.pipelines() {
+            starts.push(next);
+            next = next.saturating_add(pipeline.iter().count());
+        }
+        Pipeline::parse_behind_view(
+            definition.as_raw(),
+            &starts,
+            self.hides_source,
+            stages,
+            constants,
+        )
+    }
+}

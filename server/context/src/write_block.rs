@@ -1,0 +1,67 @@
+//! The user write block (`setUserWriteBlockMode`), which is enforced where a writer is opened.
+//!
+//! The databases `admin`, `config` and `local` stay writable, and TTL indexes keep deleting documents.
+
+use crate::context::Context;
+use quire_bson::{DocBuf, RawValue, doc};
+use quire_errors::{Code, CommandError, Result};
+use quire_groups::GroupRouter;
+use quire_groups::shared_settings::SharedSetting;
+use quire_request::operations::Operation;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+const SETTING: SharedSetting<'static> =
+    SharedSetting { collection: "user_writes_critical_sections", id: "global" };
+
+const BLOCKS: &str = "blockUserWrites";
+
+const INTERNAL_DATABASES: [&str; 3] = ["admin", "config", "local"];
+
+/// Turns the block on or off. When it is on and this returns, no user write is in progress.
+pub async fn set(context: &Context<'_>, blocks: bool) -> Result<()> {
+    context.store_setting(&SETTING, DocBuf::from(&doc! { BLOCKS: blocks }).as_raw()).await?;
+    if !blocks {
+        return Ok(());
+    }
+    let server = context.server;
+    let is_admitted = |operation: &Arc<Operation>| {
+        operation.writes_user_data.load(Ordering::SeqCst)
+            || operation.command.name == "commitTransaction"
+    };
+    for operation in server.operations().list().into_iter().filter(is_admitted) {
+        server.operations().work_of(operation.id).await;
+    }
+    // An operation that timed out may have left its entry in the log.
+    server.groups().replicated().sequencer.caught_up().await;
+    Ok(())
+}
+
+pub(crate) fn admit(context: &Context<'_>, database: &str) -> Result<()> {
+    match INTERNAL_DATABASES.contains(&database) {
+        true => Ok(()),
+        false => admit_user_write(context),
+    }
+}
+
+/// Fails while user writes are blocked. An operation that was admitted once may finish, and [`set`] waits for it.
+pub fn admit_user_write(context: &Context<'_>) -> Result<()> {
+    // The flag is set before the setting is read, so either `set` sees the flag or this sees the block.
+    let admitted = &context.operation.writes_user_data;
+    if admitted.swap(true, Ordering::SeqCst) {
+        return Ok(());
+    }
+    check(context.server.groups()).inspect_err(|_| admitted.store(false, Ordering::SeqCst))
+}
+
+/// Fails while user writes are blocked. A standalone cannot turn the block off, so it ignores it.
+pub fn check(groups: &GroupRouter) -> Result<()> {
+    if groups.replica_set().is_none() {
+        return Ok(());
+    }
+    let blocks = SETTING.look(groups, |doc| doc.get(BLOCKS).and_then(RawValue::as_bool))?;
+    match blocks.flatten() {
+        Some(true) => Err(CommandError::new(Code::UserWritesBlocked, "User writes blocked")),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,83 @@
+//! Which requests may run scripts.
+//!
+//! Owns the question that the process asks before it runs a request: a script may take as long as its
+//! operation, and keeps its thread to itself, so it must not run on one that serves others. Names are
+//! looked for in the request's bytes, in the views that it reads, and in the cursor that it goes on
+//! with. What is found may turn out to be a value; nothing that runs a script is missed.
+
+use quire_bson::{RawDoc, RawValue};
+use quire_context::Server;
+use quire_context::views::DEPTH_MAX;
+use quire_protocol::Request;
+use quire_request::command::Authorization;
+
+/// The operators that bring scripts, as their names stand in a document.
+const NAMES: [&[u8]; 3] = [b"$where\0", b"$function\0", b"$accumulator\0"];
+
+/// The command that is made of scripts.
+const MAP_REDUCE: [&str; 2] = ["mapReduce", "mapreduce"];
+
+/// Whether running a request may run scripts. Without an engine it never does, which is all that
+/// this looks at then.
+pub fn may_run_scripts(server: &Server, request: &Request) -> bool {
+    if server.script_engine().is_none() {
+        return false;
+    }
+    match request.command_name() {
+        "insert" => false,
+        name if MAP_REDUCE.contains(&name) => true,
+        "explain" if MAP_REDUCE.contains(&explained_name(request.body())) => true,
+        "getMore" => match request.body().nth(0).map(|element| element.value()) {
+            Some(RawValue::Int64(id)) => server.cursors().runs_scripts(id),
+            _ => false,
+        },
+        name => {
+            let brings = brings_scripts(request) || reads_view_with_scripts(server, request);
+            brings && !is_for_strangers(server, name)
+        }
+    }
+}
+
+fn explained_name(body: RawDoc<'_>) -> &str {
+    let command = body.nth(0).and_then(|element| element.value().as_document());
+    command.and_then(|command| command.nth(0)).map_or("", |element| element.key())
+}
+
+/// Commands that need no login run no scripts. Some wait for as long as they are told: with a script's name in them
+/// strangers could hold all threads that there are for scripts.
+fn is_for_strangers(server: &Server, name: &str) -> bool {
+    let known = server.commands().find(name).map(|known| known.properties.authorization);
+    matches!(known, Some(Authorization::Anyone))
+}
+
+fn brings_scripts(request: &Request) -> bool {
+    names_scripts(request.body())
+        || request.sequences().any(|sequence| sequence.documents.clone().any(names_scripts))
+}
+
+fn names_scripts(doc: RawDoc<'_>) -> bool {
+    let bytes = doc.as_bytes();
+    memchr::memchr_iter(b'$', bytes).any(|at| {
+        let rest = bytes.get(at..).unwrap_or_default();
+        // Every request has names with a `$`, and hardly one goes on as these do.
+        let may_be_one = matches!(rest.get(1), Some(b'w' | b'f' | b'a'));
+        may_be_one && NAMES.iter().any(|name| rest.starts_with(name))
+    })
+}
+
+fn reads_view_with_scripts(server: &Server, request: &Request) -> bool {
+    let Some(RawValue::String(name)) = request.body().nth(0).map(|element| element.value()) else {
+        return false;
+    };
+    let catalog = server.groups().of(request.database()).documents.catalog();
+    let mut name = name;
+    for _ in 0..DEPTH_MAX {
+        let found = catalog.find_by_name(request.database(), name);
+        let Some(view) = found.filter(|collection| collection.is_view()) else { return false };
+        if view.option("pipeline").and_then(RawValue::as_array).is_some_and(names_scripts) {
+            return true;
+        }
+        name = view.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();
+    }
+    false
+}

@@ -1,0 +1,285 @@
+//! The audit log.
+
+use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
+use quire_rig::Rig;
+
+/// What the audit log was told since the last look: the kind, the details and the outcome of each event.
+fn told(rig: &Rig) -> Vec<(String, Document, i32)> {
+    let records = std::mem::take(&mut *rig.host.audited.lock());
+    let told = records.into_iter().map(|record| {
+        let kind = record.get_str("atype").unwrap().to_owned();
+        (kind, record.get_document("param").unwrap().clone(), record.get_i32("result").unwrap())
+    });
+    told.collect()
+}
+
+fn event(kind: &str, param: Document) -> (String, Document, i32) {
+    (kind.to_owned(), param, 0)
+}
+
+#[test]
+fn changes_of_collections_are_told_and_documents_are_not() {
+    let rig = Rig::with_audit_log(None);
+    rig.ok("db", doc! {"create": "a", "capped": false});
+    rig.ok("db", doc! {"create": "v", "viewOn": "a", "pipeline": []});
+    rig.ok("db", doc! {"insert": "b", "documents": [{"_id": 1}]});
+    rig.ok("db", doc! {"insert": "b", "documents": [{"_id": 2}]});
+    rig.ok("db", doc! {"find": "b"});
+    let created = |param| event("createCollection", param);
+    assert_eq!(
+        told(&rig),
+        [
+            created(doc! {"ns": "db.a"}),
+            created(doc! {"ns": "db.v", "viewOn": "a", "pipeline": []}),
+            created(doc! {"ns": "db.b"}),
+        ]
+    );
+    let spec = doc! {"key": {"x": 1}, "name": "x_1"};
+    rig.ok("db", doc! {"createIndexes": "b", "indexes": [spec.clone()]});
+    rig.ok("db", doc! {"dropIndexes": "b", "index": "x_1"});
+    rig.ok("admin", doc! {"renameCollection": "db.b", "to": "db.c"});
+    rig.ok("db", doc! {"drop": "c"});
+    rig.ok("db", doc! {"dropDatabase": 1});
+    assert_eq!(
+        told(&rig),
+        [
+            event(
+                "createIndex",
+                doc! {
+                    "ns": "db.b",
+                    "indexName": "x_1",
+                    "indexSpec": spec,
+                    "indexBuildState": "IndexBuildSucceeded",
+                }
+            ),
+            event("dropIndex", doc! {"ns": "db.b", "indexName": "x_1"}),
+            event("renameCollection", doc! {"old": "db.b", "new": "db.c"}),
+            event("dropCollection", doc! {"ns": "db.c"}),
+            event("dropDatabase", doc! {"ns": "db"}),
+        ]
+    );
+}
+
+#[test]
+fn a_collection_that_a_pipeline_makes_is_told_of() {
+    let rig = Rig::with_audit_log(None);
+    rig.ok("db", doc! {"insert": "a", "documents": [{"_id": 1}]});
+    rig.host.audited.lock().clear();
+    for last in [
+        doc! {"$out": "b"},
+        doc! {"$out": "b"},
+        doc! {"$merge": {"into": {"db": "other", "coll": "c"}}},
+        doc! {"$merge": "d"},
+        doc! {"$match": {}},
+    ] {
+        rig.ok("db", doc! {"aggregate": "a", "pipeline": [last], "cursor": {}});
+    }
+    let made = |ns: &str| event("createCollection", doc! {"ns": ns});
+    assert_eq!(told(&rig), [made("db.b"), made("other.c"), made("db.d")]);
+}
+
+#[test]
+fn collections_are_told_of_that_are_made_out_of_what_a_member_has_for_itself() {
+    let rig = Rig::audited_primary();
+    let made = |ns: &str| event("createCollection", doc! {"ns": ns});
+    rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
+    assert_eq!(told(&rig), [made("local.marks")]);
+    let out = doc! {"$out": {"db": "db", "coll": "c"}};
+    let command = doc! {"aggregate": "marks", "pipeline": [out], "cursor": {}};
+    rig.ok("local", command.clone());
+    assert_eq!(told(&rig), [made("db.c")]);
+    rig.ok("local", command);
+    assert!(told(&rig).is_empty(), "it was there");
+}
+
+#[test]
+fn collections_of_a_transaction_are_told_with_its_commit() {
+    let rig = Rig::audited_primary();
+    let run = |name: &str, target: Bson, number: i64, more: Document| {
+        let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
+        let mut command = doc! {name: target};
+        command.extend(doc! {"lsid": {"id": id}, "txnNumber": number, "autocommit": false});
+        command.extend(more);
+        let database = if name.ends_with("Transaction") { "admin" } else { "db" };
+        rig.ok(database, command);
+    };
+    let documents = doc! {"documents": [{"_id": 1}]};
+    for (number, end) in [(1, "abortTransaction"), (2, "commitTransaction")] {
+        run("create", "a".into(), number, doc! {"startTransaction": true});
+        run("insert", "b".into(), number, documents.clone());
+        run("insert", "b".into(), number, doc! {"documents": [{"_id": 2}]});
+        assert!(told(&rig).is_empty(), "nobody else sees them yet");
+        run(end, 1.into(), number, doc! {});
+    }
+    let made = |ns: &str| event("createCollection", doc! {"ns": ns});
+    assert_eq!(told(&rig), [made("db.a"), made("db.b")]);
+    run("commitTransaction", 1.into(), 2, doc! {});
+    assert!(told(&rig).is_empty(), "it was committed before");
+}
+
+#[test]
+fn who_replaces_whole_databases_is_told_with_what_came_and_went() {
+    let rig = Rig::with_audit_log(None).for_tests();
+    rig.ok("db", doc! {"create": "a"});
+    rig.ok("admin", doc! {"quireSnapshot": "clean"});
+    rig.ok("db", doc! {"drop": "a"});
+    rig.ok("new", doc! {"create": "b"});
+    rig.host.audited.lock().clear();
+    let of = |kind: &str, ns: &str| event(kind, doc! {"ns": ns});
+    rig.ok("admin", doc! {"quireRestore": "clean"});
+    let restored =
+        [of("dropCollection", "new.b"), of("dropDatabase", "new"), of("createCollection", "db.a")];
+    assert_eq!(told(&rig), restored);
+    rig.ok("admin", doc! {"quireFork": "db", "to": "copy"});
+    assert_eq!(told(&rig), [of("createCollection", "copy.a")]);
+    rig.ok("admin", doc! {"quireFork": "db", "to": "copy", "dropTarget": true});
+    assert_eq!(told(&rig), [of("dropCollection", "copy.a"), of("createCollection", "copy.a")]);
+}
+
+#[test]
+fn who_writes_users_and_roles_by_hand_is_told_and_what_he_writes_is_not() {
+    let rig = Rig::with_audit_log(None);
+    rig.ok("admin", doc! {"createUser": "ann", "pwd": "secret", "roles": []});
+    rig.ok("admin", doc! {"createRole": "r", "privileges": [], "roles": []});
+    rig.host.audited.lock().clear();
+    let (users, roles) = ("admin.system.users", "admin.system.roles");
+    let granted = doc! {"$set": {"roles": [{"role": "root", "db": "admin"}]}};
+    let update = doc! {"q": {"user": "ann"}, "u": granted};
+    rig.ok("admin", doc! {"update": "system.users", "updates": [update]});
+    rig.ok("admin", doc! {"find": "system.users"});
+    let delete = |ns: &str| doc! {"op": "d", "ns": ns, "o": {"_id": "none"}};
+    let inner = doc! {"op": "c", "ns": "admin.$cmd", "o": {"applyOps": [delete(users)]}};
+    rig.ok("admin", doc! {"applyOps": [delete(roles), inner]});
+    rig.ok("admin", doc! {"delete": "system.roles", "deletes": [{"q": {}, "limit": 0}]});
+    rig.ok("admin", doc! {"_mergeAuthzCollections": 1, "tempUsersCollection": "admin.none"});
+    let written =
+        |ns: &str, by: &str| event("directAuthMutation", doc! {"ns": ns, "operation": by});
+    assert_eq!(
+        told(&rig),
+        [
+            written(users, "update"),
+            written(roles, "applyOps"),
+            written(users, "applyOps"),
+            written(roles, "delete"),
+            written(users, "_mergeAuthzCollections"),
+        ]
+    );
+}
+
+#[test]
+fn who_is_refused_is_told_with_what_he_wanted() {
+    let rig = Rig::with_audit_log(None).for_tests();
+    let data = doc! {"errorCode": 13, "failCommands": ["find", "insert"]};
+    let on = doc! {"configureFailPoint": "failCommand", "mode": {"times": 2}, "data": data};
+    rig.ok("admin", on);
+    rig.refused("db", doc! {"find": "c", "filter": {"a": 1}});
+    let told = told(&rig);
+    let [(kind, param, 13)] = told.as_slice() else { panic!("{told:?}") };
+    assert_eq!((kind.as_str(), param.get_str("command").ok()), ("authCheck", Some("find")));
+    assert_eq!(param.get_str("ns").ok(), Some("db.c"));
+    let wanted = param.get_document("args").unwrap();
+    assert_eq!(wanted.get_document("filter").ok(), Some(&doc! {"a": 1}));
+
+    rig.refused("db", doc! {"insert": "c", "documents": [{}]});
+    rig.ok("admin", doc! {"setParameter": 1, "auditAuthorizationSuccess": true});
+    rig.host.audited.lock().clear();
+    rig.ok("db", doc! {"count": "c"});
+    rig.ok("db", doc! {"hello": 1});
+    let records = std::mem::take(&mut *rig.host.audited.lock());
+    assert_eq!(records.len(), 1, "what everybody may do is not worth it: {records:?}");
+    assert_eq!(records[0].get_i32("result").ok(), Some(0));
+}
+
+#[test]
+fn a_change_that_nobody_has_waited_for_is_told_of_too() {
+    let rig = Rig::with_audit_log(None).for_tests();
+    for code in [50, 11601, 26] {
+        let data = doc! {"errorCode": code, "failCommands": ["dropUser"]};
+        let on = doc! {"configureFailPoint": "failCommand", "mode": {"times": 1}, "data": data};
+        rig.ok("admin", on);
+        rig.refused("db", doc! {"dropUser": "ann"});
+    }
+    let ann = doc! {"user": "ann", "db": "db"};
+    let ended = |code| ("dropUser".to_owned(), ann.clone(), code);
+    assert_eq!(told(&rig), [ended(50), ended(11601)], "the last one was refused");
+}
+
+#[test]
+fn an_application_may_say_something_and_a_filter_leaves_out_the_rest() {
+    let rig = Rig::with_audit_log(Some(r#"{ atype: "applicationMessage", "param.msg": /^a/ }"#));
+    rig.ok("db", doc! {"create": "a"});
+    rig.ok("admin", doc! {"logApplicationMessage": "b"});
+    rig.ok("admin", doc! {"logApplicationMessage": "a deploy"});
+    assert_eq!(told(&rig), [event("applicationMessage", doc! {"msg": "a deploy"})]);
+    assert_eq!(rig.refused("admin", doc! {"logApplicationMessage": 1}).0, 14);
+    rig.ok("admin", doc! {"logRotate": "audit"});
+    assert_eq!(Rig::new().refused("admin", doc! {"logRotate": "audit"}).0, 4);
+    Rig::new().ok("admin", doc! {"logApplicationMessage": "to the log"});
+}
+
+#[test]
+fn a_record_tells_of_the_connection() {
+    let rig = Rig::with_audit_log(None);
+    let other = rig.connect_from(Some("10.0.0.7:4711".parse().unwrap()));
+    let known = other.connect_at("10.0.0.1:27017".parse().unwrap());
+    rig.ok("db", doc! {"create": "a"});
+    other.ok("db", doc! {"create": "b"});
+    other.ok("db", doc! {"create": "c"});
+    known.ok("db", doc! {"create": "d"});
+    let records = std::mem::take(&mut *rig.host.audited.lock());
+    let [own, others, again, known] = records.as_slice() else { panic!("{records:?}") };
+    assert_eq!(own.get_document("remote").ok(), Some(&doc! {"unix": "anonymous"}));
+    assert_eq!(others.get_document("remote").ok(), Some(&doc! {"ip": "10.0.0.7", "port": 4711}));
+    assert_eq!(others.get_document("local").ok(), Some(&doc! {"unix": "anonymous"}));
+    assert_eq!(known.get_document("local").ok(), Some(&doc! {"ip": "10.0.0.1", "port": 27017}));
+    assert_eq!(others.get("uuid"), again.get("uuid"));
+    assert_ne!(others.get("uuid"), own.get("uuid"));
+}
+
+#[test]
+fn what_a_member_sends_for_its_client_is_told_as_that_ones() {
+    let rig = Rig::with_audit_log(None);
+    let sent = |name: &str| {
+        let user = doc! {"user": "ann", "db": "db"};
+        let roles = [doc! {"role": "readWrite", "db": "db"}];
+        doc! {"create": name, "$audit": {"$impersonatedUser": user, "$impersonatedRoles": roles}}
+    };
+    rig.ok("db", sent("a"));
+    rig.client.login.enter_as_server();
+    rig.client.note_internal();
+    rig.ok("db", doc! {"create": "b"});
+    rig.ok("db", sent("c"));
+    let records = std::mem::take(&mut *rig.host.audited.lock());
+    let users: Vec<Vec<&str>> = records
+        .iter()
+        .map(|record| {
+            let users = record.get_array("users").unwrap().iter();
+            users.map(|user| user.as_document().unwrap().get_str("user").unwrap()).collect()
+        })
+        .collect();
+    assert_eq!(users, [vec![], vec!["__system"], vec!["ann"]], "anybody can say so");
+    let roles = records[2].get_array("roles").unwrap();
+    assert_eq!(roles, &[Bson::from(doc! {"role": "readWrite", "db": "db"})]);
+}
+
+#[test]
+fn logins_and_changes_of_users_are_told_and_no_password_is() {
+    let rig = Rig::with_audit_log(None);
+    rig.ok("db", doc! {"createUser": "ann", "pwd": "secret", "roles": ["read"]});
+    rig.ok("db", doc! {"updateUser": "ann", "pwd": "secret"});
+    rig.ok("db", doc! {"dropUser": "ann"});
+    let ann = doc! {"user": "ann", "db": "db"};
+    let with = |more: Document| ann.clone().into_iter().chain(more).collect::<Document>();
+    assert_eq!(
+        told(&rig),
+        [
+            event("createUser", with(doc! {"roles": ["read"]})),
+            event("updateUser", with(doc! {"passwordChanged": true})),
+            event("dropUser", ann.clone()),
+        ]
+    );
+    let wrong = doc! {"authenticate": 1, "mechanism": "MONGODB-X509", "user": "CN=ann"};
+    assert_eq!(rig.refused("$external", wrong).0, 18);
+    let param = doc! {"user": "CN=ann", "db": "$external", "mechanism": "MONGODB-X509"};
+    assert_eq!(told(&rig), [("authenticate".to_owned(), param, 18)]);
+}

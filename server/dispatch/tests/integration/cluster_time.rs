@@ -1,0 +1,57 @@
+//! Which clients may advance the cluster time.
+
+use quire_auth::ScramMechanism;
+use quire_bson::{Document, Timestamp, doc};
+use quire_rig::Rig;
+
+const KEY: &str = "c2VjcmV0";
+
+/// A command of a client that has heard of this time.
+fn having_heard(time: Timestamp, mut command: Document) -> Document {
+    command.insert("$clusterTime", doc! {"clusterTime": time});
+    command
+}
+
+fn find_after(time: Timestamp) -> Document {
+    having_heard(time, doc! {"find": "c", "readConcern": {"afterClusterTime": time}})
+}
+
+/// The operator of a guarded set, its time, and one that is still to come.
+fn guarded() -> (Rig, Timestamp, Timestamp) {
+    let rig = Rig::guarded_primary(KEY);
+    rig.ok("admin", doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]});
+    let root = rig.connect_as("root", "secret");
+    let now = told(&root.ok("db", doc! {"ping": 1}));
+    (root, now, Timestamp { time: now.time + 500, increment: 1 })
+}
+
+fn told(reply: &Document) -> Timestamp {
+    reply.get_document("$clusterTime").unwrap().get_timestamp("clusterTime").unwrap()
+}
+
+#[test]
+fn whoever_logs_in_does_not_set_the_time_of_all() {
+    let (root, now, later) = guarded();
+    assert_eq!(told(&root.ok("db", having_heard(later, doc! {"ping": 1}))), now);
+    // Nor by waiting for it: the primary knows that nothing was ever written then.
+    assert_eq!(root.refused("db", find_after(later)).0, 72);
+    root.ok("db", find_after(now));
+    let wrote = root.ok("db", doc! {"insert": "c", "documents": [{}]});
+    assert!(wrote.get_timestamp("operationTime").unwrap() < later);
+
+    let member = root.connect();
+    let known = member.log_in(ScramMechanism::Sha256, "local", ("__system", KEY));
+    assert_eq!(known, Ok(()));
+    assert_eq!(told(&member.ok("db", having_heard(later, doc! {"ping": 1}))), later);
+    root.ok("db", find_after(later));
+}
+
+#[test]
+fn a_secondary_waits_for_what_its_clients_have_seen_elsewhere() {
+    let (root, _, later) = guarded();
+    root.step_down();
+    let mut find = find_after(later);
+    find.insert("$readPreference", doc! {"mode": "secondary"});
+    find.insert("maxTimeMS", 20);
+    assert_eq!(root.refused("db", find).0, 50);
+}

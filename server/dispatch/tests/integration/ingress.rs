@@ -1,0 +1,73 @@
+//! Rate limits on requests.
+
+use quire_bson::{Document, doc};
+use quire_rig::Rig;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+const SOMEBODY: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+
+/// A client from elsewhere, of a server with these parameters.
+fn rig(settings: Document) -> Rig {
+    let rig = Rig::new();
+    let remote = SocketAddr::new(SOMEBODY, 40_000);
+    let mut command = doc! { "setParameter": 1 };
+    command.extend(settings);
+    rig.ok("admin", command);
+    rig.connect_from(Some(remote))
+}
+
+fn three_per_second() -> Document {
+    doc! {
+        "ingressRequestAdmissionRatePerSec": 3,
+        "ingressRequestAdmissionBurstCapacitySecs": 1.0,
+        "ingressRequestRateLimiterEnabled": true,
+    }
+}
+
+#[test]
+fn requests_beyond_the_rate_are_refused_before_any_work() {
+    let rig = rig(three_per_second());
+    let insert = || rig.run("db", doc! { "insert": "c", "documents": [{}] });
+    let refused = (0..10).map(|_| insert()).find(|reply| reply.contains_key("code")).unwrap();
+    let labels: Vec<_> = refused.get_array("errorLabels").unwrap().iter().collect();
+    assert_eq!(refused.get_i32("code").unwrap(), 462);
+    assert_eq!(refused.get_str("codeName").unwrap(), "IngressRequestRateLimitExceeded");
+    assert_eq!(labels, [&"SystemOverloadedError".into(), &"RetryableError".into()]);
+    assert_eq!(rig.stored("db", "c").len(), 3);
+}
+
+#[test]
+fn a_connection_is_greeted_and_an_operator_served_whatever_the_rate() {
+    let rig = rig(three_per_second());
+    for _ in 0..20 {
+        rig.ok("admin", doc! { "hello": 1 });
+    }
+    // Over the Unix socket.
+    let rig = rig.connect();
+    for _ in 0..20 {
+        rig.ok("admin", doc! { "ping": 1 });
+    }
+    let status = rig.ok("admin", doc! { "serverStatus": 1 });
+    let network = status.get_document("network").unwrap();
+    let figures = network.get_document("ingressRequestRateLimiter").unwrap();
+    assert_eq!(figures.get_i64("rejectedAdmissions").unwrap(), 0);
+    assert!(figures.get_i64("exemptedAdmissions").unwrap() >= 40, "{figures}");
+}
+
+#[test]
+fn whoever_ends_a_transaction_is_let_in_since_others_wait_for_that() {
+    let rig = rig(three_per_second());
+    for name in ["commitTransaction", "abortTransaction"].repeat(10) {
+        assert_eq!(rig.refused("admin", doc! { name: 1 }).0, 125, "there is none");
+    }
+}
+
+#[test]
+fn requests_are_exempt_from_named_addresses() {
+    let mut settings = three_per_second();
+    settings.insert("ingressRequestRateLimiterExemptions", doc! { "ranges": ["192.0.2.0/24"] });
+    let rig = rig(settings);
+    for _ in 0..20 {
+        rig.ok("admin", doc! { "ping": 1 });
+    }
+}

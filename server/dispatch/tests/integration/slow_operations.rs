@@ -1,0 +1,223 @@
+//! The slow query log and the profiler.
+
+use quire_bson::{Bson, Document, doc};
+use quire_rig::{Rig, first_batch};
+
+/// A database with an index on `a`, of which every operation is recorded from now on.
+fn rig() -> Rig {
+    let rig = Rig::new();
+    let documents: Vec<Document> = (0..6).map(|n| doc! {"_id": n, "a": n}).collect();
+    rig.ok("test", doc! {"insert": "c", "documents": documents});
+    rig.ok("test", doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a_1"}]});
+    rig.ok("test", doc! {"profile": 2});
+    rig
+}
+
+/// The records so far; those before them are forgotten.
+fn records(rig: &Rig) -> Vec<Document> {
+    let records = rig.stored("test", "system.profile");
+    rig.ok("test", doc! {"profile": 0});
+    rig.ok("test", doc! {"drop": "system.profile"});
+    rig.ok("test", doc! {"profile": 2});
+    records
+}
+
+fn holds(record: &Document, expected: Document) {
+    for (name, value) in expected {
+        assert_eq!(record.get(&name), Some(&value), "{name} of {record}");
+    }
+}
+
+#[test]
+fn each_update_has_a_record_with_what_it_was() {
+    let rig = rig();
+    rig.ok(
+        "test",
+        doc! {"update": "c", "updates": [
+            {"q": {"a": {"$gte": 4}}, "u": {"$set": {"b": 1}}, "multi": true, "hint": "a_1"},
+            {"q": {"_id": 0}, "u": {"$set": {"a": 0}}},
+            {"q": {"x": 1}, "u": {"$set": {"y": 1}}, "upsert": true},
+        ]},
+    );
+    let records = records(&rig);
+    assert_eq!(records.len(), 3, "{records:#?}");
+    for record in &records {
+        holds(record, doc! {"op": "update", "ns": "test.c"});
+        assert!(!record.contains_key("responseLength"), "{record}");
+    }
+    let many = doc! {
+        "q": {"a": {"$gte": 4}}, "u": {"$set": {"b": 1}}, "multi": true, "upsert": false, "hint": "a_1",
+    };
+    holds(
+        &records[0],
+        doc! {
+            "command": many, "planSummary": "IXSCAN { a: 1 }", "keysExamined": 2_i64,
+            "docsExamined": 2_i64, "nMatched": 2_i64, "nModified": 2_i64,
+        },
+    );
+    let one = doc! {"q": {"_id": 0}, "u": {"$set": {"a": 0}}, "multi": false, "upsert": false};
+    holds(
+        &records[1],
+        doc! {
+            "command": one, "planSummary": "EXPRESS_IXSCAN { _id: 1 },EXPRESS_UPDATE",
+            "docsExamined": 1_i64, "nMatched": 1_i64, "nModified": 0_i64,
+        },
+    );
+    holds(
+        &records[2],
+        doc! {"planSummary": "COLLSCAN", "nMatched": 0_i64, "nModified": 0_i64, "nUpserted": 1_i64},
+    );
+}
+
+#[test]
+fn each_delete_has_a_record_and_one_that_failed_tells_why() {
+    let rig = rig();
+    let deletes = doc! {"delete": "c", "ordered": false, "deletes": [
+        {"q": {"a": 1}, "limit": 1},
+        {"q": {"a": {"$nonsense": 1}}, "limit": 0},
+        {"q": {"_id": 3}, "limit": 0, "collation": {"locale": "simple"}},
+    ]};
+    assert_eq!(rig.refused("test", deletes).0, 2);
+    let records = records(&rig);
+    assert_eq!(records.len(), 3, "{records:#?}");
+    let command = doc! {"q": {"a": 1}, "limit": 1};
+    holds(
+        &records[0],
+        doc! {"op": "remove", "command": command, "planSummary": "IXSCAN { a: 1 }", "ndeleted": 1_i64},
+    );
+    holds(&records[1], doc! {"op": "remove", "ok": 0, "errCode": 2});
+    assert!(!records[1].contains_key("ndeleted"), "{records:#?}");
+    let command = doc! {"q": {"_id": 3}, "limit": 0, "collation": {"locale": "simple"}};
+    holds(&records[2], doc! {"command": command, "ndeleted": 1_i64});
+}
+
+#[test]
+fn statements_of_a_bulk_write_are_recorded_where_they_write() {
+    let rig = rig();
+    rig.ok(
+        "admin",
+        doc! {"bulkWrite": 1, "nsInfo": [{"ns": "test.c"}], "ops": [
+            {"update": 0, "filter": {"a": 2}, "updateMods": {"$inc": {"a": 10}}},
+            {"delete": 0, "filter": {"a": 3}},
+        ]},
+    );
+    let records = records(&rig);
+    let kinds: Vec<_> = records.iter().map(|record| record.get_str("op").unwrap()).collect();
+    assert_eq!(kinds, ["update", "remove"], "{records:#?}");
+}
+
+#[test]
+fn the_next_documents_of_a_cursor_are_recorded_with_the_command_that_opened_it() {
+    let rig = rig();
+    let find = doc! {"find": "c", "filter": {"a": {"$gt": 0}}, "batchSize": 2};
+    let reply = rig.ok("test", find);
+    let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
+    rig.ok("test", doc! {"getMore": id, "collection": "c", "batchSize": 1});
+    rig.ok("test", doc! {"getMore": id, "collection": "c"});
+    let records = records(&rig);
+    assert_eq!(records.len(), 3, "{records:#?}");
+    for (record, op) in records.iter().zip(["query", "getmore", "getmore"]) {
+        holds(record, doc! {"op": op, "cursorid": id, "planSummary": "IXSCAN { a: 1 }"});
+    }
+    let shape = |record: &Document| record.get_str("queryShapeHash").unwrap().to_owned();
+    assert!(records.iter().all(|record| shape(record) == shape(&records[0])), "{records:#?}");
+    assert!(!records[0].contains_key("originatingCommand"));
+    let originating = records[1].get_document("originatingCommand").unwrap();
+    holds(originating, doc! {"find": "c", "filter": {"a": {"$gt": 0}}});
+    assert!(!records[1].contains_key("cursorExhausted"), "{records:#?}");
+    holds(&records[2], doc! {"cursorExhausted": true, "nreturned": 2_i64});
+}
+
+#[test]
+fn a_record_tells_whether_its_documents_were_sorted() {
+    let rig = rig();
+    let find = |sort: Document| doc! {"find": "c", "filter": {"a": {"$gte": 0}}, "sort": sort};
+    rig.ok("test", find(doc! {"a": 1}));
+    let mut by_hand = find(doc! {"b": 1});
+    by_hand.insert("batchSize", 1);
+    let id = rig.ok("test", by_hand).get_document("cursor").unwrap().get_i64("id").unwrap();
+    rig.ok("test", doc! {"getMore": id, "collection": "c"});
+    let records = records(&rig);
+    let sorted = records.iter().map(|record| record.get_bool("hasSortStage").ok());
+    assert_eq!(sorted.collect::<Vec<_>>(), [None, Some(true), Some(true)], "{records:#?}");
+}
+
+#[test]
+fn records_have_a_capped_collection_that_stays_while_there_may_be_more() {
+    let rig = rig();
+    assert_eq!(rig.refused("test", doc! {"drop": "system.profile"}).0, 20);
+    rig.ok("test", doc! {"profile": 0});
+    rig.ok("test", doc! {"drop": "system.profile"});
+    rig.ok("test", doc! {"create": "system.profile"});
+    assert_eq!(rig.refused("test", doc! {"profile": 2}).0, 48);
+    assert_eq!(rig.ok("test", doc! {"profile": -1}).get_i32("was").unwrap(), 0);
+}
+
+#[test]
+fn reads_of_the_profile_are_recorded_once_each() {
+    let rig = rig();
+    rig.ok("test", doc! {"profile": -1});
+    rig.ok("test", doc! {"ping": 1});
+    rig.ok("test", doc! {"find": "system.profile"});
+    rig.ok("test", doc! {"count": "system.profile"});
+    let pipeline = [doc! {"$collStats": {"count": {}}}];
+    rig.ok(
+        "test",
+        doc! {"aggregate": "system.profile", "pipeline": pipeline.to_vec(), "cursor": {}},
+    );
+    let records = records(&rig);
+    let namespaces: Vec<_> = records.iter().map(|record| record.get_str("ns").unwrap()).collect();
+    assert_eq!(namespaces, ["test.system.profile"; 3]);
+}
+
+/// How often each index was used.
+fn uses(rig: &Rig) -> Vec<(String, i64)> {
+    let pipeline = [doc! {"$indexStats": {}}];
+    let command = doc! {"aggregate": "c", "pipeline": pipeline.to_vec(), "cursor": {}};
+    let shown = first_batch(&rig.ok("test", command));
+    let uses = |index: &Document| {
+        let accesses = index.get_document("accesses").unwrap();
+        assert!(matches!(accesses.get("since"), Some(Bson::DateTime(_))), "{index}");
+        (index.get_str("name").unwrap().to_owned(), accesses.get_i64("ops").unwrap())
+    };
+    shown.iter().map(uses).collect()
+}
+
+#[test]
+fn every_operation_counts_as_one_use_of_each_index_that_it_uses() {
+    let rig = rig();
+    let mut expected = [("_id_".to_owned(), 0), ("a_1".to_owned(), 0)];
+    assert_eq!(uses(&rig), expected);
+    let indexes = doc! {"key": {"b": 1}, "name": "b_1"};
+    let cases: [(Document, [i64; 2]); 13] = [
+        (doc! {"find": "c", "filter": {"a": 1}}, [0, 1]),
+        (doc! {"find": "c", "filter": {"_id": 1}}, [1, 0]),
+        (doc! {"find": "c", "filter": {"_id": {"$gt": 1}}}, [1, 0]),
+        (doc! {"find": "c", "filter": {"b": 1}}, [0, 0]),
+        (doc! {"find": "c", "filter": {"$or": [{"a": 1}, {"a": 3}, {"_id": 2}]}}, [1, 1]),
+        (doc! {"explain": {"find": "c", "filter": {"a": 1}}}, [0, 0]),
+        (doc! {"count": "c", "query": {"a": 1}}, [0, 1]),
+        (doc! {"distinct": "c", "key": "a", "query": {"a": {"$gt": 2}}}, [0, 1]),
+        (doc! {"aggregate": "c", "pipeline": [{"$match": {"a": 1}}], "cursor": {}}, [0, 1]),
+        (doc! {"update": "c", "updates": [{"q": {"a": 1}, "u": {"$set": {"b": 1}}}]}, [0, 1]),
+        (doc! {"update": "c", "updates": [{"q": {"_id": 1}, "u": {"$set": {"b": 2}}}]}, [1, 0]),
+        (doc! {"findAndModify": "c", "query": {"a": 1}, "update": {"$set": {"b": 3}}}, [0, 1]),
+        (doc! {"delete": "c", "deletes": [{"q": {"a": 1}, "limit": 1}]}, [0, 1]),
+    ];
+    for (command, more) in cases {
+        rig.ok("test", command.clone());
+        expected.iter_mut().zip(more).for_each(|((_, count), more)| *count += more);
+        assert_eq!(uses(&rig), expected, "{command}");
+    }
+    rig.ok("test", doc! {"createIndexes": "c", "indexes": [indexes]});
+    assert_eq!(uses(&rig).last(), Some(&("b_1".to_owned(), 0)));
+}
+
+#[test]
+fn a_cursor_uses_its_index_once() {
+    let rig = rig();
+    let reply = rig.ok("test", doc! {"find": "c", "filter": {"a": {"$gte": 0}}, "batchSize": 2});
+    let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
+    rig.ok("test", doc! {"getMore": id, "collection": "c"});
+    assert_eq!(uses(&rig)[1].1, 1);
+}

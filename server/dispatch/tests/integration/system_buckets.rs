@@ -1,0 +1,94 @@
+//! The virtual collection `system.buckets.*`.
+
+use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
+use quire_rig::{Rig, first_batch};
+
+/// Two time series, of which the first has measurements.
+fn filled(rig: &Rig) {
+    for name in ["s", "t"] {
+        let options = doc! {"timeField": "at", "metaField": "of"};
+        rig.ok("db", doc! {"create": name, "timeseries": options});
+    }
+    rig.ok("db", doc! {"insert": "s", "documents": measurements()});
+}
+
+fn measurements() -> Vec<Document> {
+    let at = |n: i32| DateTime::from_millis(1_700_000_000_000 + i64::from(n) * 400_000);
+    let mut all: Vec<Document> =
+        (0..20).map(|n| doc! {"_id": n, "at": at(n), "of": n % 2, "x": 7 - n}).collect();
+    all.push(doc! {"_id": 20, "at": at(20), "y": {"z": [1]}});
+    all
+}
+
+#[test]
+fn a_bucket_that_is_small_only_as_one_is_refused() {
+    let rig = Rig::new();
+    let options = doc! {"timeField": "at", "metaField": "of"};
+    rig.ok("db", doc! {"create": "s", "timeseries": options});
+    let at = DateTime::from_millis(1_700_000_000_000);
+    let times: Document = (0..1000).map(|n| (n.to_string(), at.into())).collect();
+    let (control, meta) = (doc! {"version": 1}, "x".repeat(1 << 20));
+    let bucket = doc! {"_id": 1, "control": control, "meta": meta, "data": {"at": times}};
+    let insert = doc! {"insert": "system.buckets.s", "documents": [bucket]};
+    let errors = rig.run("db", insert).get_array("writeErrors").unwrap().clone();
+    assert_eq!(errors[0].as_document().unwrap().get_i32("code").unwrap(), 10_334);
+}
+
+#[test]
+fn a_series_is_copied_by_its_buckets() {
+    let rig = Rig::new();
+    filled(&rig);
+    let buckets = first_batch(&rig.ok("db", doc! {"find": "system.buckets.s"}));
+    assert_eq!(buckets.len(), 21);
+    let inserted = rig.ok("db", doc! {"insert": "system.buckets.t", "documents": buckets.clone()});
+    assert_eq!(inserted.get_i32("n").unwrap() as usize, buckets.len());
+    let copied = rig.ok("db", doc! {"find": "t", "sort": {"_id": 1}});
+    let same =
+        |(a, b): (&Document, &Document)| a.iter().all(|(name, value)| b.get(name) == Some(value));
+    let copied = first_batch(&copied);
+    assert_eq!(copied.len(), 21);
+    assert!(measurements().iter().zip(&copied).all(same), "{copied:?}");
+    let newer = doc! {"_id": 1, "control": {"version": 4}, "data": {}};
+    let insert = doc! {"insert": "system.buckets.t", "documents": [newer]};
+    let errors = rig.run("db", insert).get_array("writeErrors").unwrap().clone();
+    assert_eq!(errors[0].as_document().unwrap().get_i32("code").unwrap(), 115);
+}
+
+#[test]
+fn buckets_that_are_sent_again_are_not_inserted_twice() {
+    let rig = Rig::primary();
+    filled(&rig);
+    let buckets = first_batch(&rig.ok("db", doc! {"find": "system.buckets.s"}));
+    let session = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
+    let count = buckets.len() as i32;
+    let insert = doc! {
+        "insert": "system.buckets.t", "documents": buckets, "lsid": {"id": session},
+        "txnNumber": 1_i64,
+    };
+    for _ in 0..2 {
+        assert_eq!(rig.ok("db", insert.clone()).get_i32("n").unwrap(), count);
+        assert_eq!(rig.ok("db", doc! {"count": "t"}).get_i32("n").unwrap(), 21);
+    }
+}
+
+#[test]
+fn compressed_buckets_give_their_measurements() {
+    let rig = Rig::new();
+    filled(&rig);
+    let column = |bytes: &[u8]| Binary { subtype: BinarySubtype::Column, bytes: bytes.to_vec() };
+    // One number of 60 bits behind the first value: a second later, and one more.
+    let later = [&[0x80][..], &(14_u64 | 2000 << 4).to_le_bytes(), &[0]].concat();
+    let times = [&[9, 0][..], &1_766_000_000_000_i64.to_le_bytes(), &later].concat();
+    let more = [&[0x80][..], &(14_u64 | 2 << 4).to_le_bytes(), &[0]].concat();
+    let values = [&[16, 0][..], &7_i32.to_le_bytes(), &more].concat();
+    let bucket = doc! {
+        "_id": 1, "control": {"version": 2, "count": 2}, "meta": "north",
+        "data": {"at": column(&times), "x": column(&values)},
+    };
+    rig.ok("db", doc! {"insert": "system.buckets.t", "documents": [bucket]});
+    let found = first_batch(&rig.ok("db", doc! {"find": "t", "projection": {"_id": 0}}));
+    let at = |millis: i64| DateTime::from_millis(1_766_000_000_000 + millis);
+    let expected =
+        [doc! {"at": at(0), "of": "north", "x": 7}, doc! {"at": at(1000), "of": "north", "x": 8}];
+    assert_eq!(found, expected);
+}

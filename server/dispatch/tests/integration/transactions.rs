@@ -1,0 +1,780 @@
+//! Transactions as clients see them.
+
+mod figures;
+
+use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
+use quire_query::Workspace;
+use quire_rig::{Rig, block_on, first_batch};
+use std::sync::Arc;
+use std::time::Duration;
+
+const TRANSIENT: &str = "TransientTransactionError";
+
+/// A client's session with a transaction, whose first statement is yet to come.
+struct Session {
+    rig: Rig,
+    id: u8,
+    number: i64,
+    is_begun: bool,
+}
+
+impl Session {
+    fn new(rig: &Rig, id: u8) -> Session {
+        Session { rig: rig.connect(), id, number: 1, is_begun: false }
+    }
+
+    /// The command as the next statement.
+    fn statement(&mut self, mut command: Document) -> Document {
+        command.insert("lsid", lsid(self.id));
+        command.insert("txnNumber", self.number);
+        command.insert("autocommit", false);
+        if !std::mem::replace(&mut self.is_begun, true) {
+            command.insert("startTransaction", true);
+        }
+        command
+    }
+
+    fn run(&mut self, command: Document) -> Document {
+        let command = self.statement(command);
+        self.rig.run("db", command)
+    }
+
+    #[track_caller]
+    fn ok(&mut self, command: Document) -> Document {
+        let command = self.statement(command);
+        self.rig.ok("db", command)
+    }
+
+    /// The code of the failure, and whether the client may begin again.
+    #[track_caller]
+    fn refused(&mut self, command: Document) -> (i32, bool) {
+        refusal(&self.run(command))
+    }
+
+    fn end(&self, name: &str) -> Document {
+        let mut command = doc! { name: 1, "lsid": lsid(self.id), "txnNumber": self.number };
+        command.insert("autocommit", false);
+        self.rig.run("admin", command)
+    }
+
+    #[track_caller]
+    fn commit(&self) {
+        let reply = self.end("commitTransaction");
+        assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
+    }
+
+    #[track_caller]
+    fn abort(&self) {
+        let reply = self.end("abortTransaction");
+        assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
+    }
+
+    /// The next transaction of the session.
+    fn next(&mut self) {
+        (self.number, self.is_begun) = (self.number + 1, false);
+    }
+}
+
+fn lsid(n: u8) -> Document {
+    doc! { "id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] } }
+}
+
+#[track_caller]
+fn refusal(reply: &Document) -> (i32, bool) {
+    let code = reply.get_i32("code").unwrap_or_else(|_| panic!("no failure in {reply}"));
+    let labels = reply.get_array("errorLabels").cloned().unwrap_or_default();
+    (code, labels.contains(&Bson::from(TRANSIENT)))
+}
+
+fn rig() -> Rig {
+    let rig = Rig::primary();
+    rig.ok("db", doc! { "insert": "c", "documents": [{ "_id": 1, "n": 0 }, { "_id": 2, "n": 0 }] });
+    rig.ok("db", doc! { "create": "d" });
+    rig
+}
+
+fn increment(id: i32) -> Document {
+    doc! { "update": "c", "updates": [{ "q": { "_id": id }, "u": { "$inc": { "n": 1 } } }] }
+}
+
+fn insert(collection: &str, id: i32) -> Document {
+    doc! { "insert": collection, "documents": [{ "_id": id, "n": 0 }] }
+}
+
+fn all(collection: &str) -> Document {
+    doc! { "find": collection, "sort": { "_id": 1 } }
+}
+
+#[test]
+fn a_transaction_is_ended_though_its_client_does_not_wait_for_that() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    rig.server.operations().client_left(&session.rig.client);
+    assert_eq!(session.refused(increment(2)).0, 279, "nobody asks for that any more");
+    session.commit();
+    rig.ok("db", increment(1));
+    assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 2 });
+}
+
+#[test]
+fn every_statement_sees_those_before_it_and_nobody_else_does_until_the_commit() {
+    let rig = rig();
+    let before = rig.stored("db", "c");
+    let mut session = Session::new(&rig, 1);
+    session.ok(insert("c", 3));
+    session.ok(increment(1));
+    session.ok(doc! { "update": "c", "updates": [{ "q": {}, "u": { "$inc": { "n": 10 } }, "multi": true }] });
+    session.ok(doc! { "delete": "c", "deletes": [{ "q": { "n": 10, "_id": 2 }, "limit": 1 }] });
+    let found = session.ok(doc! {
+        "findAndModify": "c", "query": { "_id": 3 }, "update": { "$set": { "m": 1 } }, "new": true,
+    });
+    let third = doc! { "_id": 3, "n": 10, "m": 1 };
+    assert_eq!(found.get_document("value").unwrap(), &third);
+    session.ok(insert("d", 1));
+    let expected = [doc! { "_id": 1, "n": 11 }, third];
+    assert_eq!(first_batch(&session.ok(all("c"))), expected);
+    assert_eq!(
+        first_batch(&session.ok(doc! { "find": "c", "filter": { "_id": 1 } })),
+        expected[..1]
+    );
+    let joined = vec![
+        doc! { "$lookup": { "from": "d", "localField": "_id", "foreignField": "_id", "as": "d" } },
+    ];
+    let joined = session.ok(doc! { "aggregate": "c", "pipeline": joined, "cursor": {} });
+    let of_first = first_batch(&joined)[0].get_array("d").unwrap().len();
+    assert_eq!(of_first, 1);
+    let values = session.ok(doc! { "distinct": "c", "key": "n" });
+    assert_eq!(values.get_array("values").unwrap(), &[Bson::Int32(10), Bson::Int32(11)]);
+    // Drivers count so.
+    let count = vec![doc! { "$match": {} }, doc! { "$group": { "_id": 1, "n": { "$sum": 1 } } }];
+    let counted = session.ok(doc! { "aggregate": "c", "pipeline": count, "cursor": {} });
+    assert_eq!(first_batch(&counted), [doc! { "_id": 1, "n": 2 }]);
+    assert_eq!(rig.stored("db", "c"), before);
+    session.commit();
+    assert_eq!(rig.stored("db", "c"), expected);
+    assert_eq!(rig.stored("db", "d").len(), 1);
+}
+
+#[test]
+fn documents_come_in_the_order_in_which_they_were_inserted() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    for id in [7, 5, 9, 6] {
+        session.ok(insert("d", id));
+    }
+    session.ok(doc! { "delete": "d", "deletes": [{ "q": { "_id": 5 }, "limit": 1 }] });
+    session.ok(insert("d", 5));
+    let ids = |reply: &Document| {
+        let found = first_batch(reply);
+        found.iter().map(|one| one.get_i32("_id").unwrap()).collect::<Vec<_>>()
+    };
+    let expected = [7, 9, 6, 5];
+    assert_eq!(ids(&session.ok(doc! { "find": "d" })), expected);
+    session.commit();
+    assert_eq!(ids(&rig.ok("db", doc! { "find": "d" })), expected);
+}
+
+#[test]
+fn what_is_aborted_was_never_there() {
+    let rig = rig();
+    let before = rig.stored("db", "c");
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    session.abort();
+    assert_eq!(rig.stored("db", "c"), before);
+    assert_eq!(refusal(&session.end("abortTransaction")), (251, true));
+    assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+    session.next();
+    session.ok(increment(1));
+    session.commit();
+    assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 1 });
+}
+
+#[test]
+fn a_commit_that_is_sent_again_is_answered_alike() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    for _ in 0..3 {
+        session.commit();
+    }
+    assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 1 });
+    assert_eq!(refusal(&session.end("abortTransaction")).0, 256);
+    assert_eq!(session.refused(increment(1)).0, 256);
+    let listed = first_batch(&rig.ok("config", doc! { "find": "transactions" }));
+    assert_eq!(listed[0].get_str("state").ok(), Some("committed"));
+}
+
+#[test]
+fn a_commit_is_done_whatever_becomes_of_its_write_concern() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    let mut commit = doc! { "commitTransaction": 1, "writeConcern": { "w": 2 } };
+    commit.extend(doc! { "lsid": lsid(1), "txnNumber": 1_i64, "autocommit": false });
+    for _ in 0..2 {
+        let reply = rig.ok("admin", commit.clone());
+        let error = reply.get_document("writeConcernError").unwrap();
+        assert_eq!(error.get_i32("code").unwrap(), 100, "there is one member: {reply}");
+        assert!(!reply.contains_key("errorLabels"), "drivers judge by the code: {reply}");
+    }
+    assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 1 });
+}
+
+#[test]
+fn a_transaction_reads_the_moment_in_which_it_began() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    let seen = first_batch(&session.ok(all("c")));
+    rig.ok("db", increment(2));
+    rig.ok("db", insert("c", 7));
+    assert_eq!(first_batch(&session.ok(all("c"))), seen);
+    assert_eq!(session.refused(increment(2)), (112, true), "somebody was quicker");
+    assert_eq!(session.refused(all("c")), (251, true), "and that was the end");
+}
+
+#[test]
+fn of_two_transactions_that_write_a_row_the_second_fails_at_once() {
+    let rig = rig();
+    let (mut first, mut second) = (Session::new(&rig, 1), Session::new(&rig, 2));
+    first.ok(increment(1));
+    second.ok(increment(2));
+    assert_eq!(second.refused(increment(1)), (112, true));
+    first.ok(increment(2));
+    first.commit();
+    let n = |document: &Document| document.get_i32("n").unwrap();
+    assert_eq!(rig.stored("db", "c").iter().map(n).collect::<Vec<_>>(), [1, 1]);
+}
+
+#[test]
+fn a_plain_write_waits_for_the_transaction_that_has_its_row() {
+    for commits in [true, false] {
+        let rig = rig();
+        let mut session = Session::new(&rig, 1);
+        session.ok(increment(1));
+        let mut hurried = increment(1);
+        hurried.insert("maxTimeMS", 20);
+        assert_eq!(rig.refused("db", hurried).0, 50);
+        std::thread::scope(|scope| {
+            let waiting = scope.spawn(|| rig.connect().ok("db", increment(1)));
+            rig.connect().ok("db", increment(2));
+            std::thread::sleep(Duration::from_millis(30));
+            assert!(!waiting.is_finished());
+            if commits {
+                session.commit()
+            } else {
+                session.abort()
+            }
+            assert_eq!(waiting.join().unwrap().get_i32("nModified").unwrap(), 1);
+        });
+        let n = if commits { 2 } else { 1 };
+        assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": n });
+    }
+}
+
+#[test]
+fn a_statement_that_fails_ends_the_transaction_whatever_the_order() {
+    let rig = rig();
+    for ordered in [true, false] {
+        let mut session = Session::new(&rig, if ordered { 1 } else { 2 });
+        session.ok(increment(1));
+        let documents = vec![doc! { "_id": 5 }, doc! { "_id": 1 }, doc! { "_id": 6 }];
+        let reply = session.run(doc! { "insert": "c", "documents": documents, "ordered": ordered });
+        let errors = reply.get_array("writeErrors").unwrap();
+        assert_eq!((errors.len(), reply.get_i32("n").unwrap()), (1, 1), "{reply}");
+        assert_eq!(errors[0].as_document().unwrap().get_i32("code").unwrap(), 11000);
+        assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+    }
+    assert_eq!(rig.stored("db", "c").len(), 2);
+}
+
+#[test]
+fn a_transaction_writes_a_quarter_of_what_all_requests_may_take() {
+    let memory = Arc::new(MemoryBudget::new(256 << 20));
+    let rig = Rig::primary_with(Workspace { memory: memory.clone(), ..Workspace::default() });
+    rig.ok("db", doc! { "create": "d" });
+    let mut session = Session::new(&rig, 1);
+    let large = |id: i32| {
+        let text = "x".repeat(15 << 20);
+        doc! { "insert": "d", "documents": [{ "_id": id, "text": text }] }
+    };
+    (0..4).for_each(|id| _ = session.ok(large(id)));
+    session.commit();
+    assert_eq!(rig.stored("db", "d").len(), 4);
+    session.next();
+    (4..8).for_each(|id| _ = session.ok(large(id)));
+    let reply = session.run(large(8));
+    let error = reply.get_array("writeErrors").unwrap()[0].as_document().unwrap();
+    assert_eq!(error.get_i32("code").unwrap(), 257);
+    assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+    let taken = memory.shares().find(|share| share.user == MemoryUser::Transactions);
+    assert_eq!(taken.map(|share| share.bytes), Some(0));
+}
+
+#[test]
+fn bulk_writes_belong_to_transactions_like_all_others() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    let ops = vec![
+        doc! { "insert": 0, "document": { "_id": 5 } },
+        doc! { "update": 0, "filter": { "_id": 1 }, "updateMods": { "$set": { "n": 5 } } },
+        doc! { "delete": 1, "filter": {}, "multi": true },
+    ];
+    let bulk = doc! { "bulkWrite": 1, "ops": &ops, "nsInfo": [{ "ns": "db.c" }, { "ns": "db.d" }] };
+    let command = session.statement(bulk.clone());
+    let reply = rig.ok("admin", command);
+    assert_eq!(reply.get_i32("nInserted").unwrap(), 1);
+    assert_eq!(rig.stored("db", "c").len(), 2);
+    session.commit();
+    assert_eq!(rig.stored("db", "c").len(), 3);
+    session.next();
+    let command = session.statement(bulk);
+    let reply = rig.run("admin", command);
+    assert_eq!(reply.get_i32("nErrors").unwrap(), 1, "{reply}");
+    assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+}
+
+#[test]
+fn a_cursor_belongs_to_the_transaction_in_which_it_was_opened() {
+    let rig = rig();
+    rig.ok("db", insert("c", 3));
+    let mut session = Session::new(&rig, 1);
+    let open = |reply: Document| reply.get_document("cursor").unwrap().get_i64("id").unwrap();
+    let few = || doc! { "find": "c", "batchSize": 1 };
+    let (own, second) = (open(session.ok(few())), open(session.ok(few())));
+    let more = |id: i64| doc! { "getMore": id, "collection": "c" };
+    let rest = session.ok(more(own));
+    assert_eq!(rest.get_document("cursor").unwrap().get_array("nextBatch").unwrap().len(), 2);
+    let mut outside = more(second);
+    outside.insert("lsid", lsid(1));
+    assert_eq!(rig.refused("db", outside).0, 50740);
+    let mut plain = few();
+    plain.insert("lsid", lsid(1));
+    let plain = open(rig.ok("db", plain));
+    assert_eq!(session.refused(more(plain)).0, 50739);
+    rig.server.expire_idle();
+    assert_eq!(rig.server.cursors().counts().open, 1, "what failed took its cursor along");
+}
+
+#[test]
+fn collections_and_their_first_indexes_are_made_within() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(doc! { "create": "new" });
+    let index = doc! { "key": { "n": 1 }, "name": "n_1", "unique": true };
+    let indexes = |on: &str| doc! { "createIndexes": on, "indexes": [&index] };
+    let made = session.ok(indexes("new"));
+    assert_eq!(made.get_i32("numIndexesAfter").unwrap(), 2);
+    session.ok(insert("new", 1));
+    session.ok(insert("implicit", 1));
+    let names = |rig: &Rig| {
+        let listed = first_batch(&rig.ok("db", doc! { "listCollections": 1, "nameOnly": true }));
+        listed.iter().map(|one| one.get_str("name").unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    assert_eq!(names(&rig).len(), 2);
+    rig.ok("db", doc! { "create": "meanwhile" });
+    session.commit();
+    assert_eq!(names(&rig).len(), 5);
+    assert_eq!(rig.refused("db", insert("new", 2)).0, 11000, "the index is there, and is unique");
+    for on in ["c", "d"] {
+        session.next();
+        assert_eq!(session.refused(indexes(on)), (263, false));
+    }
+    session.next();
+    assert_eq!(session.refused(doc! { "create": "c" }), (48, false));
+    session.next();
+    session.ok(doc! { "create": "raced" });
+    rig.ok("db", doc! { "create": "raced" });
+    assert_eq!(refusal(&session.end("commitTransaction")), (112, true));
+}
+
+#[test]
+fn an_index_to_which_a_statement_gives_its_first_array_is_read_as_one_with_arrays() {
+    let rig = rig();
+    let index = doc! { "key": { "n": 1 }, "name": "n_1" };
+    rig.ok("db", doc! { "createIndexes": "c", "indexes": [index] });
+    let mut session = Session::new(&rig, 1);
+    let array = doc! { "q": { "_id": 1 }, "u": { "$set": { "n": [0, 5] } } };
+    session.ok(doc! { "update": "c", "updates": [array] });
+    // One item is greater and another one less.
+    let between = doc! { "find": "c", "filter": { "n": { "$gt": 1, "$lt": 3 } } };
+    assert_eq!(first_batch(&session.ok(between)), [doc! { "_id": 1, "n": [0, 5] }]);
+}
+
+#[test]
+fn an_index_over_a_collection_that_is_empty_again_holds_for_what_comes_in() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(insert("new", 1));
+    session.ok(doc! { "delete": "new", "deletes": [{ "q": { "_id": 1 }, "limit": 1 }] });
+    let index = doc! { "key": { "n": 1 }, "name": "n_1", "unique": true };
+    session.ok(doc! { "createIndexes": "new", "indexes": [index] });
+    session.ok(insert("new", 2));
+    let reply = session.run(insert("new", 3));
+    let error = reply.get_array("writeErrors").unwrap()[0].as_document().unwrap();
+    assert_eq!(error.get_i32("code").unwrap(), 11000);
+}
+
+#[test]
+fn whoever_alters_a_collection_waits_for_the_transactions_in_it() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| rig.connect().ok("db", doc! { "drop": "c" }));
+        std::thread::sleep(Duration::from_millis(30));
+        assert!(!waiting.is_finished());
+        session.ok(increment(2));
+        session.commit();
+        waiting.join().unwrap();
+    });
+    assert!(rig.stored("db", "c").is_empty());
+    let (mut reader, mut writer) = (Session::new(&rig, 2), Session::new(&rig, 3));
+    reader.ok(all("d"));
+    writer.ok(all("d"));
+    rig.ok("db", doc! { "drop": "d" });
+    reader.ok(all("d"));
+    assert_eq!(writer.refused(insert("d", 1)), (112, true));
+}
+
+#[test]
+fn no_transaction_passes_whoever_waits_to_alter_its_collection() {
+    let rig = rig();
+    let (mut open, mut late) = (Session::new(&rig, 1), Session::new(&rig, 2));
+    open.ok(increment(1));
+    let told = std::thread::scope(|scope| {
+        let altering = scope.spawn(|| rig.connect().ok("db", doc! { "drop": "c" }));
+        // Until somebody waits they come in.
+        while !altering.is_finished() && late.run(increment(2)).get("code").is_none() {
+            late.end("abortTransaction");
+            late.next();
+        }
+        late.next();
+        let told = late.run(increment(2));
+        open.end("commitTransaction");
+        altering.join().unwrap();
+        told
+    });
+    assert_eq!(refusal(&told), (24, true));
+    assert!(rig.stored("db", "c").is_empty());
+}
+
+#[test]
+fn what_takes_too_long_is_ended() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    rig.host.advance(Duration::from_secs(59));
+    rig.server.transactions().expire_transactions();
+    session.ok(increment(1));
+    rig.host.advance(Duration::from_secs(2));
+    rig.server.transactions().expire_transactions();
+    rig.ok("db", increment(1));
+    assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+    let status = rig.ok("admin", doc! { "serverStatus": 1 });
+    let counted = status.get_document("transactions").unwrap();
+    let counts = ["totalStarted", "totalAborted", "totalCommitted", "currentOpen"]
+        .map(|name| counted.get_i64(name).unwrap());
+    assert_eq!(counts, [1, 1, 0, 0]);
+}
+
+#[test]
+fn a_statement_for_which_there_is_no_memory_has_its_client_begin_again() {
+    let rig = rig();
+    let mut others = MemoryCharge::new(&rig.server.workspace().memory, MemoryUser::Stages);
+    others.hold(usize::MAX - 100).unwrap();
+    let mut session = Session::new(&rig, 1);
+    assert_eq!(session.refused(increment(1)), (112, true));
+    drop(others);
+    session.next();
+    session.ok(increment(1));
+    session.commit();
+}
+
+#[test]
+fn a_primary_that_steps_down_ends_its_transactions() {
+    let rig = rig();
+    let (mut open, mut committed) = (Session::new(&rig, 1), Session::new(&rig, 2));
+    open.ok(increment(1));
+    committed.ok(increment(2));
+    committed.commit();
+    rig.step_down();
+    assert_eq!(refusal(&open.end("commitTransaction")).0, 10107);
+    rig.server.transactions().expire_transactions();
+    assert_eq!(
+        rig.server
+            .transactions()
+            .checkouts()
+            .transactions
+            .open
+            .load(std::sync::atomic::Ordering::Relaxed),
+        0
+    );
+}
+
+#[test]
+fn a_session_has_one_thing_open_at_a_time() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    session.next();
+    session.ok(increment(1));
+    let mut older = Session { rig: rig.connect(), id: 1, number: 1, is_begun: true };
+    assert_eq!(older.refused(increment(1)).0, 225);
+    let mut again = Session { rig: rig.connect(), id: 1, number: 2, is_begun: false };
+    assert_eq!(again.refused(increment(1)).0, 117);
+    let mut unknown = Session { rig: rig.connect(), id: 1, number: 9, is_begun: true };
+    assert_eq!(unknown.refused(increment(1)), (251, true));
+    session.commit();
+    let mut numbered = increment(1);
+    numbered.insert("lsid", lsid(1));
+    numbered.insert("txnNumber", 2_i64);
+    assert_eq!(rig.refused("db", numbered.clone()).0, 217, "the number was a transaction's");
+    numbered.insert("txnNumber", 3_i64);
+    rig.ok("db", numbered);
+    assert_eq!(refusal(&session.end("commitTransaction")).0, 225);
+    assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 2 });
+}
+
+#[test]
+fn ending_or_killing_a_session_ends_its_transaction() {
+    for (name, is_list) in
+        [("endSessions", true), ("killSessions", true), ("killAllSessions", false)]
+    {
+        let rig = rig();
+        let mut session = Session::new(&rig, 1);
+        session.ok(increment(1));
+        let sessions = if is_list { vec![lsid(1)] } else { Vec::new() };
+        rig.ok("admin", doc! { name: sessions });
+        rig.ok("db", increment(1));
+        assert_eq!(refusal(&session.end("commitTransaction")), (251, true), "{name}");
+    }
+}
+
+#[test]
+fn an_idle_transaction_is_shown_by_current_op() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    let shown = rig.ok("admin", doc! { "currentOp": 1, "type": "idleSession" });
+    let shown = shown.get_array("inprog").unwrap();
+    assert_eq!(shown.len(), 1);
+    let transaction = shown[0].as_document().unwrap().get_document("transaction").unwrap();
+    let parameters = transaction.get_document("parameters").unwrap();
+    assert_eq!(parameters.get_i64("txnNumber").unwrap(), 1);
+}
+
+#[test]
+fn a_statement_waits_for_those_who_alter_its_collection_and_is_shown_meanwhile() {
+    let rig = rig();
+    rig.ok("admin", doc! { "setParameter": 1, "maxTransactionLockRequestTimeoutMillis": -1 });
+    let group = rig.server.groups().replicated();
+    let id = group.documents.catalog().find_by_name("db", "c").unwrap().id;
+    let hold = block_on(group.sequencer.hold_collection(id));
+    let mut session = Session::new(&rig, 1);
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| session.ok(increment(1)));
+        let asked = doc! { "currentOp": 1, "transaction.parameters.txnNumber": 1, "active": true };
+        while rig.ok("admin", asked.clone()).get_array("inprog").unwrap().is_empty() {
+            assert!(!waiting.is_finished());
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        drop(hold);
+        waiting.join().unwrap();
+    });
+    session.commit();
+    assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 1 });
+}
+
+#[test]
+fn the_oplog_has_a_transaction_as_one_operation() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    session.ok(insert("d", 4));
+    session.commit();
+    let filter = doc! { "ns": "admin.$cmd", "o.applyOps": { "$exists": true } };
+    let shown = first_batch(&rig.ok("local", doc! { "find": "oplog.rs", "filter": filter }));
+    assert_eq!(shown.len(), 1, "{shown:?}");
+    assert_eq!(shown[0].get_i64("txnNumber").unwrap(), 1);
+    let operations = shown[0].get_document("o").unwrap().get_array("applyOps").unwrap();
+    let told: Vec<(&str, &str)> = operations
+        .iter()
+        .map(|one| one.as_document().unwrap())
+        .map(|one| (one.get_str("op").unwrap(), one.get_str("ns").unwrap()))
+        .collect();
+    assert_eq!(told, [("u", "db.c"), ("i", "db.d")]);
+}
+
+/// Those of the oplog that are transactions, without their operations.
+fn applied(rig: &Rig, filter: Document, sort: i32) -> Vec<Document> {
+    let all = doc! { "$and": [{ "o.applyOps": { "$exists": true } }, filter] };
+    let shape = doc! { "o.partialTxn": 1, "o.count": 1, "ts": 1, "prevOpTime.ts": 1 };
+    first_batch(&rig.ok(
+        "local",
+        doc! {
+            "find": "oplog.rs", "filter": all, "projection": shape, "sort": { "$natural": sort },
+            "batchSize": 1000,
+        },
+    ))
+}
+
+#[test]
+fn a_large_transaction_is_several_operations_that_follow_each_other() {
+    // The first is one entry of the log, and the second takes several.
+    for documents in [2, 3] {
+        let rig = rig();
+        let mut session = Session::new(&rig, 1);
+        for id in 0..documents {
+            let text = "x".repeat(7 << 20);
+            session.ok(doc! { "insert": "d", "documents": [{ "_id": id, "text": text }] });
+        }
+        session.commit();
+        let shown = applied(&rig, doc! {}, 1);
+        let (last, before) = shown.split_last().unwrap();
+        assert_eq!(before.len() + 1, documents as usize);
+        let more = doc! { "partialTxn": true };
+        assert!(before.iter().all(|one| one.get_document("o").unwrap() == &more));
+        assert_eq!(last.get_document("o").unwrap(), &doc! { "count": i64::from(documents) });
+        for pair in shown.windows(2) {
+            let before = pair[1].get_document("prevOpTime").unwrap().get_timestamp("ts").unwrap();
+            assert_eq!(before, pair[0].get_timestamp("ts").unwrap());
+        }
+    }
+}
+
+#[test]
+fn the_parts_of_a_transaction_are_found_in_the_oplog_from_both_sides_and_by_their_times() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    for first in [0, 20] {
+        let documents: Vec<Document> =
+            (first..first + 20).map(|id| doc! { "_id": id, "text": "x".repeat(1 << 19) }).collect();
+        session.ok(doc! { "insert": "d", "documents": documents });
+    }
+    session.commit();
+    rig.ok("db", increment(1));
+    let all = applied(&rig, doc! {}, 1);
+    assert!(all.len() > 10, "{} operations", all.len());
+    let time = |one: &Document| one.get_timestamp("ts").unwrap();
+    assert!(all.windows(2).all(|pair| time(&pair[0]) < time(&pair[1])));
+    let count = all.last().unwrap().get_document("o").unwrap().get_i64("count").unwrap();
+    assert_eq!(count, 40);
+    let mut backward = applied(&rig, doc! {}, -1);
+    backward.reverse();
+    assert_eq!(backward, all);
+    for place in [0, 4, all.len() - 1] {
+        let at = time(&all[place]);
+        assert_eq!(applied(&rig, doc! { "ts": { "$gte": at } }, 1), all[place..]);
+        assert_eq!(applied(&rig, doc! { "ts": { "$gt": at } }, 1), all[place + 1..]);
+        assert_eq!(applied(&rig, doc! { "ts": { "$lte": at } }, 1), all[..=place]);
+        let mut before = applied(&rig, doc! { "ts": { "$lte": at } }, -1);
+        before.reverse();
+        assert_eq!(before, all[..=place]);
+    }
+}
+
+#[test]
+fn what_may_not_run_within_is_refused_and_leaves_the_transaction_as_it_is() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    session.ok(increment(1));
+    let out = vec![doc! { "$out": "x" }];
+    let refused = [
+        ("db", doc! { "count": "c" }, 263),
+        ("db", doc! { "drop": "c" }, 263),
+        ("db", doc! { "listCollections": 1 }, 263),
+        ("db", doc! { "explain": { "find": "c" } }, 263),
+        ("admin", doc! { "ping": 1 }, 263),
+        ("config", doc! { "find": "c" }, 263),
+        ("local", doc! { "insert": "c", "documents": [{}] }, 263),
+        ("db", doc! { "find": "system.profile" }, 263),
+        ("db", doc! { "find": "system.views" }, 263),
+        ("db", doc! { "delete": "system.js", "deletes": [{ "q": {}, "limit": 0 }] }, 50791),
+        ("db", doc! { "findAndModify": "system.js", "query": {}, "remove": true }, 50781),
+        ("db", doc! { "find": "c", "readConcern": { "level": "local" } }, 72),
+        ("db", doc! { "insert": "c", "documents": [{}], "writeConcern": { "w": 1 } }, 72),
+    ];
+    for (database, command, code) in refused {
+        let statement = session.statement(command.clone());
+        let reply = rig.run(database, statement);
+        assert_eq!(refusal(&reply), (code, false), "{command} gave {reply}");
+    }
+    session.ok(increment(1));
+    let written = doc! { "aggregate": "c", "pipeline": out, "cursor": {} };
+    assert_eq!(session.refused(written), (263, false));
+    assert_eq!(refusal(&session.end("commitTransaction")), (251, true), "this one had begun");
+}
+
+#[test]
+fn a_capped_collection_refuses_statements_that_mean_no_document_too() {
+    let rig = rig();
+    rig.ok("db", doc! { "create": "capped", "capped": true, "size": 4096 });
+    let update = doc! { "update": "capped", "updates": [{ "q": {}, "u": { "$set": { "a": 1 } } }] };
+    let reply = rig.run("db", Session::new(&rig, 1).statement(update));
+    let error = reply.get_array("writeErrors").unwrap()[0].as_document().unwrap();
+    assert_eq!(error.get_i32("code").unwrap(), 263);
+}
+
+#[test]
+fn collections_of_admin_are_written_as_others() {
+    let rig = rig();
+    let mut session = Session::new(&rig, 1);
+    rig.ok("admin", session.statement(insert("own", 1)));
+    let count = || rig.ok("admin", doc! { "count": "own" }).get_i32("n").unwrap();
+    assert_eq!(count(), 0);
+    session.end("commitTransaction");
+    assert_eq!(count(), 1);
+}
+
+#[test]
+fn neither_views_nor_cursors_that_wait_for_more_belong_to_transactions() {
+    let rig = rig();
+    rig.ok("db", doc! { "create": "capped", "capped": true, "size": 4096 });
+    rig.ok("db", insert("capped", 1));
+    let refused = [
+        (doc! { "create": "view", "viewOn": "c" }, 263),
+        (doc! { "find": "capped", "tailable": true }, 72),
+        (doc! { "find": "c", "readOnce": true }, 263),
+        (doc! { "aggregate": "c", "pipeline": [], "explain": true }, 263),
+        (doc! { "aggregate": "c", "pipeline": [{ "$unionWith": "c" }], "cursor": {} }, 263),
+        (doc! { "aggregate": "c", "pipeline": [{ "$changeStream": {} }], "cursor": {} }, 263),
+    ];
+    for (id, (command, code)) in (1..).zip(refused) {
+        assert_eq!(Session::new(&rig, id).refused(command), (code, false));
+    }
+}
+
+#[test]
+fn a_transaction_is_begun_with_a_read_concern_that_it_can_have() {
+    let rig = rig();
+    let table = [
+        ("local", None),
+        ("majority", None),
+        ("snapshot", None),
+        ("linearizable", Some(72)),
+        ("available", Some(72)),
+    ];
+    for (id, (level, code)) in (1..).zip(table) {
+        let mut session = Session::new(&rig, id);
+        let mut find = all("c");
+        find.insert("readConcern", doc! { "level": level });
+        let reply = session.run(find);
+        assert_eq!(reply.get_i32("code").ok(), code, "{level}: {reply}");
+    }
+}
+
+#[test]
+fn a_commit_is_a_command_of_a_transaction() {
+    let rig = rig();
+    let bare = |command: Document| rig.refused("admin", command).0;
+    assert_eq!(bare(doc! { "commitTransaction": 1 }), 125);
+    let mut numbered = doc! { "commitTransaction": 1, "lsid": lsid(1), "txnNumber": 1_i64 };
+    assert_eq!(bare(numbered.clone()), 50768);
+    numbered.insert("autocommit", false);
+    assert_eq!(bare(numbered.clone()), 251);
+    numbered.insert("startTransaction", true);
+    assert_eq!(bare(numbered), 263);
+}

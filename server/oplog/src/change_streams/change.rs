@@ -1,0 +1,316 @@
+//! Changes, from an entry of the log to the document that watchers read.
+//!
+//! Owns which effects are changes to them, and the fields of each event.
+
+#[cfg(test)]
+mod tests;
+
+use super::ddl::{self, DdlEvent};
+use super::images::EventImages;
+use super::options::StreamOptions;
+use super::resume_token::{EventPlace, ResumeToken};
+use super::update_description;
+use crate::oplog_view::{identity_of, time_of};
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, difference};
+use quire_documents::{CollectionId, Effect, Effects, Namespace, SessionKey, UpdatedRow};
+use quire_log::Timestamp;
+
+/// What an event takes beside the document that it tells of.
+const EVENT_BYTES: usize = 512;
+
+/// Something that happened to a collection or a database.
+pub(super) struct LoggedChange<'a> {
+    pub(super) place: EventPlace,
+    pub(super) kind: ChangeKind<'a>,
+    /// The collection, with its UUID and the name that it had. A view has no UUID.
+    collection: Option<(Option<&'a [u8; 16]>, &'a Namespace)>,
+    /// The document that was there before, where the collection keeps such.
+    image: Option<RawDoc<'a>>,
+    wall_millis: i64,
+    /// The session and number of the transaction that it belongs to.
+    transaction: Option<(&'a SessionKey, i64)>,
+}
+
+pub(super) enum ChangeKind<'a> {
+    Insert(RawDoc<'a>),
+    Replace(RawDoc<'a>),
+    Update {
+        collection: CollectionId,
+        row_key: &'a [u8],
+        difference: RawDoc<'a>,
+        row: &'a UpdatedRow,
+    },
+    /// With the `_id` of the document, alone in one.
+    Delete(RawDoc<'a>),
+    Drop,
+    DropDatabase(&'a str),
+    Rename {
+        to: &'a Namespace,
+        dropped: Option<&'a [u8; 16]>,
+    },
+    /// What is told only to those who ask for such changes.
+    Expanded(DdlEvent<'a>),
+}
+
+impl<'a> LoggedChange<'a> {
+    /// The change at a place of an entry's effects; `None` where there is none that anybody watches.
+    pub(super) fn at(
+        position: usize,
+        content: &'a Effects,
+        entry_time: Timestamp,
+    ) -> Option<LoggedChange<'a>> {
+        let effect = content.effects.get(position)?;
+        let image = content.image_before(position);
+        let kind = ChangeKind::of(content, effect, image)?;
+        let collection = match effect.collection() {
+            Some(id) => Some(identity_of(content, id)?),
+            None => None,
+        };
+        let part = content.part();
+        let transaction = part.map(|part| (&part.session, part.number)).or(content.commits());
+        let behind = content.effects.len() - 1 - position;
+        let (time, number) = match (part, transaction) {
+            (Some(part), _) => (part.commit, part.effects_before.saturating_add(position as u64)),
+            (None, Some(_)) => (entry_time, position as u64),
+            (None, None) => (time_of(effect, behind, entry_time), 0),
+        };
+        let place = EventPlace { time, is_event: true, number, is_invalidation: false };
+        let wall_millis = content.wall_millis;
+        Some(LoggedChange { place, kind, collection, image, wall_millis, transaction })
+    }
+
+    /// The collection by the name that it had.
+    pub(super) fn namespace(&self) -> Option<&'a Namespace> {
+        self.collection.map(|(_, namespace)| namespace)
+    }
+
+    fn uuid(&self) -> Option<&'a [u8; 16]> {
+        self.collection.and_then(|(uuid, _)| uuid)
+    }
+
+    /// Whether a view was created, altered or dropped, or a time series altered, written to or dropped.
+    pub(super) fn is_of_view(&self) -> bool {
+        self.collection.is_some_and(|(uuid, _)| uuid.is_none())
+    }
+
+    /// The document as it was before the change.
+    pub(super) fn before(&self) -> Option<DocBuf> {
+        self.image.map(DocBuf::from)
+    }
+
+    /// The document as an update has left it.
+    pub(super) fn after(&self) -> Option<DocBuf> {
+        let ChangeKind::Update { difference, row, .. } = self.kind else { return None };
+        let before = self.image?;
+        match row {
+            UpdatedRow::Whole { doc, .. } => Some(doc.as_raw().into()),
+            UpdatedRow::Patched { .. } => difference::apply(before, difference).ok(),
+        }
+    }
+
+    /// The place of the event by which those who watched only what is gone hear that it is.
+    pub(super) fn invalidation(&self) -> EventPlace {
+        EventPlace { is_invalidation: true, ..self.place }
+    }
+
+    pub(super) fn token_at(&self, place: EventPlace) -> ResumeToken {
+        let mut what = DocBuilder::new();
+        what.append_str("operationType", self.kind.name());
+        if let Some(key) = self.kind.document_key() {
+            what.append_doc("documentKey", key.as_raw());
+        }
+        if let Some(description) = self.kind.description() {
+            what.append_doc("operationDescription", description.as_raw());
+        }
+        ResumeToken::of_event(place, self.uuid(), what.finish().as_raw())
+    }
+
+    /// The event. Who asks for expanded ones is told more of each change.
+    pub(super) fn document(&self, options: &StreamOptions, images: &EventImages) -> DocBuf {
+        let expanded = options.expanded;
+        let after = match self.kind {
+            ChangeKind::Insert(doc) | ChangeKind::Replace(doc) => Some(RawValue::Document(doc)),
+            _ => images.after.value(),
+        };
+        let bytes = after.and_then(RawValue::as_document).map_or(0, |doc| doc.as_bytes().len());
+        let bytes = Vec::with_capacity(EVENT_BYTES.saturating_add(bytes));
+        let mut b = DocBuilder::in_buffer(bytes);
+        let uuid = self.uuid().filter(|_| expanded);
+        self.append_head(&mut b, (self.place, self.kind.name()), uuid);
+        if let Some(after) = after {
+            b.append("fullDocument", after);
+        }
+        if let ChangeKind::DropDatabase(name) = self.kind {
+            b.append_with("ns", |ns| _ = ns.append_str("db", name));
+        }
+        if let Some(namespace) = self.namespace() {
+            append_namespace(&mut b, "ns", namespace);
+        }
+        if let ChangeKind::Expanded(DdlEvent { namespace_type: Some(created), .. }) = self.kind {
+            b.append_str("nsType", created);
+        }
+        if let ChangeKind::Rename { to, .. } = self.kind {
+            append_namespace(&mut b, "to", to);
+        }
+        if let Some(key) = self.kind.document_key() {
+            b.append_doc("documentKey", key.as_raw());
+        }
+        if let Some(description) = self.kind.description().filter(|_| expanded) {
+            b.append_doc("operationDescription", description.as_raw());
+        }
+        if let ChangeKind::Update { difference, .. } = self.kind {
+            match options.raw_differences {
+                true => b.append_with("rawUpdateDescription", |b| {
+                    b.append_i32("$v", 2).append_doc("diff", difference);
+                }),
+                false => b.append_with("updateDescription", |b| {
+                    update_description::append(b, difference, expanded);
+                }),
+            };
+        }
+        if let ChangeKind::Expanded(DdlEvent { state_before: Some(before), .. }) = self.kind {
+            b.append_doc("stateBeforeChange", before);
+        }
+        if let Some(before) = images.before.value() {
+            b.append("fullDocumentBeforeChange", before);
+        }
+        if let Some((session, number)) = self.transaction {
+            b.append_i64("txnNumber", number);
+            b.append_with("lsid", |lsid| {
+                lsid.append("id", RawValue::Binary { subtype: 4, bytes: &session.id });
+                lsid.append("uid", RawValue::Binary { subtype: 0, bytes: &session.user });
+            });
+        }
+        b.finish()
+    }
+
+    /// What names the event in a message. Its documents may be larger than any reply.
+    pub(super) fn summary(&self) -> DocBuf {
+        let (time, increment) = (self.place.time.seconds(), self.place.time.increment());
+        let mut b = DocBuilder::new();
+        b.append_str("operationType", self.kind.name());
+        if let Some(namespace) = self.namespace() {
+            append_namespace(&mut b, "ns", namespace);
+        }
+        b.append("clusterTime", RawValue::Timestamp { time, increment });
+        if let Some((_, number)) = self.transaction {
+            b.append_i64("txnNumber", number);
+        }
+        b.finish()
+    }
+
+    /// The event that tells that a stream is at its end.
+    pub(super) fn invalidate(&self) -> DocBuf {
+        let mut b = DocBuilder::new();
+        self.append_head(&mut b, (self.invalidation(), "invalidate"), None);
+        b.finish()
+    }
+
+    fn append_head(
+        &self,
+        b: &mut DocBuilder,
+        (place, name): (EventPlace, &str),
+        uuid: Option<&[u8; 16]>,
+    ) {
+        let (time, increment) = (place.time.seconds(), place.time.increment());
+        b.append_doc("_id", self.token_at(place).to_doc().as_raw());
+        b.append_str("operationType", name);
+        b.append("clusterTime", RawValue::Timestamp { time, increment });
+        if let Some(bytes) = uuid {
+            b.append("collectionUUID", RawValue::Binary { subtype: 4, bytes });
+        }
+        b.append("wallTime", RawValue::DateTime(self.wall_millis));
+    }
+}
+
+pub(super) fn append_namespace(b: &mut DocBuilder, name: &str, namespace: &Namespace) {
+    b.append_with(name, |b| {
+        b.append_str("db", namespace.database()).append_str("coll", namespace.collection());
+    });
+}
+
+impl<'a> ChangeKind<'a> {
+    fn of(
+        content: &'a Effects,
+        effect: &'a Effect,
+        image: Option<RawDoc<'a>>,
+    ) -> Option<ChangeKind<'a>> {
+        Some(match effect {
+            Effect::InsertRow { doc, .. } => ChangeKind::Insert(doc.as_raw()),
+            Effect::ReplaceRow { doc, .. } => ChangeKind::Replace(doc.as_raw()),
+            Effect::UpdateRow { collection, row_key, difference, row, .. } => ChangeKind::Update {
+                collection: *collection,
+                row_key,
+                difference: difference.as_raw(),
+                row,
+            },
+            Effect::DeleteRow { id, .. } => {
+                ChangeKind::Delete(id.as_ref().map_or(RawDoc::EMPTY, DocBuf::as_raw))
+            }
+            Effect::DropCollection { .. } => ChangeKind::Drop,
+            Effect::DropDatabase { name } => ChangeKind::DropDatabase(name),
+            Effect::RenameCollection { to, drop_target, .. } => {
+                let dropped = drop_target.and_then(|id| identity_of(content, id));
+                ChangeKind::Rename { to, dropped: dropped.and_then(|(uuid, _)| uuid) }
+            }
+            _ => ChangeKind::Expanded(ddl::event(content, effect, image)?),
+        })
+    }
+
+    fn name(&self) -> &'static str {
+        match self {
+            ChangeKind::Insert(_) => "insert",
+            ChangeKind::Replace(_) => "replace",
+            ChangeKind::Update { .. } => "update",
+            ChangeKind::Delete(_) => "delete",
+            ChangeKind::Drop => "drop",
+            ChangeKind::DropDatabase(_) => "dropDatabase",
+            ChangeKind::Rename { .. } => "rename",
+            ChangeKind::Expanded(event) => event.name,
+        }
+    }
+
+    /// Whether it wrote a document or took it away.
+    pub(super) fn is_of_document(&self) -> bool {
+        matches!(self, ChangeKind::Insert(_)) || self.had_document()
+    }
+
+    /// Whether it changed or took away a document.
+    pub(super) fn had_document(&self) -> bool {
+        matches!(self, ChangeKind::Replace(_) | ChangeKind::Update { .. } | ChangeKind::Delete(_))
+    }
+
+    /// The `_id` of the document that changed, alone in one.
+    pub(super) fn document_key(&self) -> Option<DocBuf> {
+        let doc = match self {
+            ChangeKind::Insert(doc) | ChangeKind::Replace(doc) | ChangeKind::Delete(doc) => *doc,
+            ChangeKind::Update { row: UpdatedRow::Whole { doc, .. }, .. } => doc.as_raw(),
+            ChangeKind::Update { row: UpdatedRow::Patched { id, .. }, .. } => id.as_raw(),
+            ChangeKind::Drop
+            | ChangeKind::DropDatabase(_)
+            | ChangeKind::Rename { .. }
+            | ChangeKind::Expanded(_) => return None,
+        };
+        let mut key = DocBuilder::new();
+        if let Some(id) = doc.get("_id") {
+            key.append("_id", id);
+        }
+        Some(key.finish())
+    }
+
+    /// The `operationDescription` of the event.
+    fn description(&self) -> Option<DocBuf> {
+        match self {
+            ChangeKind::Rename { to, dropped } => {
+                let mut b = DocBuilder::new();
+                append_namespace(&mut b, "to", to);
+                if let Some(bytes) = dropped {
+                    b.append("dropTarget", RawValue::Binary { subtype: 4, bytes: *bytes });
+                }
+                Some(b.finish())
+            }
+            ChangeKind::Expanded(event) => Some(event.description.clone()),
+            _ => None,
+        }
+    }
+}

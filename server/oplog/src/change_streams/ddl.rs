@@ -1,0 +1,80 @@
+//! The events that only streams with `showExpandedEvents` receive.
+//!
+//! As in MongoDB, a time series appears as the view of its buckets: only changes of that view are events.
+
+use crate::oplog_view::{Modification, command_of, identity_of};
+use quire_bson::{DocBuf, DocBuilder, RawDoc};
+use quire_compat::buckets::view_definition;
+use quire_documents::{CollectionId, Effect, Effects, IndexId, Layout};
+
+/// The fields that depend on the kind of event.
+pub(super) struct DdlEvent<'a> {
+    pub(super) name: &'static str,
+    pub(super) description: DocBuf,
+    pub(super) namespace_type: Option<&'static str>,
+    pub(super) state_before: Option<RawDoc<'a>>,
+}
+
+impl<'a> DdlEvent<'a> {
+    fn new(name: &'static str, description: DocBuf) -> DdlEvent<'a> {
+        DdlEvent { name, description, namespace_type: None, state_before: None }
+    }
+}
+
+/// Returns the event for an effect, if it has one. `image` is the image that precedes the effect.
+pub(super) fn event<'a>(
+    content: &'a Effects,
+    effect: &'a Effect,
+    image: Option<RawDoc<'a>>,
+) -> Option<DdlEvent<'a>> {
+    let is_view =
+        |id: CollectionId| identity_of(content, id).is_some_and(|(uuid, _)| uuid.is_none());
+    match effect {
+        Effect::CreateCollection { namespace, options, layout, .. } => {
+            let (kind, description) = match view_definition(namespace, options.as_raw()) {
+                Some(definition) => ("timeseries", definition),
+                None if *layout == Layout::View => ("view", options.clone()),
+                None => ("collection", without_name(command_of(content, effect)?.as_raw())),
+            };
+            Some(DdlEvent { namespace_type: Some(kind), ..DdlEvent::new("create", description) })
+        }
+        Effect::ModifyCollection { id, options } if is_view(*id) => {
+            let request = Modification::read(image?)?.request;
+            let (_, namespace) = identity_of(content, *id)?;
+            let definition = match view_definition(namespace, options.as_raw()) {
+                Some(definition) => request.get("timeseries").map(|_| definition)?,
+                None => options.clone(),
+            };
+            Some(DdlEvent::new("modify", definition))
+        }
+        _ if effect.collection().is_some_and(is_view) => None,
+        Effect::ModifyCollection { .. } | Effect::ModifyIndex { .. } => {
+            let Modification { request, state_before } = Modification::read(image?)?;
+            Some(DdlEvent {
+                state_before: Some(state_before),
+                ..DdlEvent::new("modify", request.into())
+            })
+        }
+        // An index is reported once queries can use it.
+        Effect::IndexReady { index, .. } => index_event("createIndexes", content, *index),
+        Effect::DropIndex { index, .. } => index_event("dropIndexes", content, *index),
+        _ => None,
+    }
+}
+
+fn without_name(command: RawDoc<'_>) -> DocBuf {
+    let mut options = DocBuilder::new();
+    command.iter().skip(1).for_each(|option| _ = options.append_element(option));
+    options.finish()
+}
+
+fn index_event<'a>(name: &'static str, content: &Effects, index: IndexId) -> Option<DdlEvent<'a>> {
+    let created = content.effects.iter().find_map(|effect| match effect {
+        Effect::CreateIndex { id, spec, .. } if *id == index => Some(spec),
+        _ => None,
+    });
+    let spec = content.names.index(index).or(created)?;
+    let mut b = DocBuilder::new();
+    b.append_array("indexes", |list| _ = list.push_doc(spec.as_raw()));
+    Some(DdlEvent::new(name, b.finish()))
+}

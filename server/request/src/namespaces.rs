@@ -1,0 +1,13 @@
+//! Validates the namespaces that clients name.
+
+use quire_documents::{Namespace, NamespaceError};
+use quire_errors::{Code, CommandError, Result};
+
+/// A namespace from a client's words.
+pub fn namespace(database: &str, collection: &str) -> Result<Namespace> {
+    Namespace::new(database, collection).map_err(invalid_namespace)
+}
+
+pub fn invalid_namespace(error: NamespaceError) -> CommandError {
+    CommandError::new(Code::InvalidNamespace, error.to_string())
+}

@@ -1,0 +1,216 @@
+//! What an operator has set for all queries of one shape.
+//!
+//! Owns what can be set. Where it is kept, and how a query hears of it, is the affair of the commands.
+
+use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
+use quire_documents::Namespace;
+use quire_errors::{CommandError, Result};
+
+const HINTS: &str = "indexHints";
+const FRAMEWORK: &str = "queryFramework";
+const REJECT: &str = "reject";
+const COMMENT: &str = "comment";
+
+/// The settings of one shape.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QuerySettings {
+    /// As they are shown. The hints are an array, however they were given.
+    settings: DocBuf,
+}
+
+impl QuerySettings {
+    /// Wraps settings that were validated before they were stored.
+    pub fn stored(settings: DocBuf) -> QuerySettings {
+        QuerySettings { settings }
+    }
+
+    /// Reads what a command sets.
+    pub fn parse(given: RawDoc<'_>) -> Result<QuerySettings> {
+        let mut arguments = FieldReader::arguments("setQuerySettings.settings", given)?;
+        let mut settings = DocBuilder::new();
+        if let Some(hints) = arguments.take(HINTS) {
+            let hints = match hints {
+                RawValue::Document(one) => read_hints([RawValue::Document(one)].into_iter()),
+                RawValue::Array(all) => read_hints(all.iter().map(|hint| hint.value())),
+                wrong => Err(arguments.wrong_type(HINTS, wrong, "array")),
+            };
+            settings.append(HINTS, RawValue::Array(hints?.as_raw()));
+        }
+        if let Some(framework) = arguments.optional_str(FRAMEWORK)? {
+            // There is one way to run a query here, whatever it is called.
+            if !matches!(framework, "classic" | "sbe") {
+                return Err(CommandError::bad_value(format!(
+                    "Enumeration value '{framework}' for field 'setQuerySettings.settings.{FRAMEWORK}' \
+                     is not a valid value."
+                )));
+            }
+            settings.append_str(FRAMEWORK, framework);
+        }
+        if let Some(reject) = arguments.optional_bool(REJECT)? {
+            settings.append_bool(REJECT, reject);
+        }
+        if let Some(comment) = arguments.take(COMMENT) {
+            settings.append(COMMENT, comment);
+        }
+        arguments.finish()?;
+        if settings.is_empty() {
+            return Err(CommandError::location(
+                8_727_502,
+                "settings field in setQuerySettings command cannot be empty",
+            ));
+        }
+        Ok(QuerySettings { settings: settings.finish() })
+    }
+
+    /// These with newer ones over them.
+    #[must_use]
+    pub fn changed_by(&self, newer: &QuerySettings) -> QuerySettings {
+        let mut settings = DocBuilder::new();
+        for name in [HINTS, FRAMEWORK, REJECT, COMMENT] {
+            if let Some(value) = newer.as_raw().get(name).or(self.as_raw().get(name)) {
+                settings.append(name, value);
+            }
+        }
+        QuerySettings { settings: settings.finish() }
+    }
+
+    pub fn as_raw(&self) -> RawDoc<'_> {
+        self.settings.as_raw()
+    }
+
+    /// Whether all is as if nothing had been set.
+    pub fn changes_nothing(&self) -> bool {
+        self.as_raw().iter().all(|setting| match (setting.key(), setting.value()) {
+            (REJECT, RawValue::Boolean(reject)) => !reject,
+            (HINTS, RawValue::Array(hints)) => hints.is_empty(),
+            (COMMENT, _) => true,
+            _ => false,
+        })
+    }
+
+    /// Whether such queries are refused.
+    pub fn rejects(&self) -> bool {
+        self.as_raw().get(REJECT).and_then(RawValue::as_bool) == Some(true)
+    }
+
+    /// The only indexes of a collection that such queries may use, by their names or key patterns.
+    pub fn allowed_indexes(&self, namespace: &Namespace) -> Option<RawDoc<'_>> {
+        let hints = self.as_raw().get(HINTS)?.as_array()?;
+        let mut hints = hints.iter().filter_map(|hint| hint.value().as_document());
+        let hint = hints.find(|hint| {
+            let place = hint.get("ns").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
+            let part = |name: &str| place.get(name).and_then(RawValue::as_str);
+            part("db") == Some(namespace.database()) && part("coll") == Some(namespace.collection())
+        })?;
+        hint.get("allowedIndexes")?.as_array()
+    }
+}
+
+/// Checks hints, each of which tells which indexes of a collection may be used. Those that name none
+/// are left out.
+fn read_hints<'h>(given: impl Iterator<Item = RawValue<'h>>) -> Result<DocBuf> {
+    let mut hints = ArrayBuilder::detached();
+    let mut places = Vec::new();
+    for hint in given {
+        let RawValue::Document(hint) = hint else {
+            return Err(CommandError::type_mismatch(format!(
+                "BSON field 'setQuerySettings.settings.{HINTS}' has an item of the wrong type '{}', \
+                 expected type 'object'",
+                hint.type_name()
+            )));
+        };
+        let mut arguments = FieldReader::arguments("indexHints", hint)?;
+        let mut place = FieldReader::arguments("ns", arguments.doc("ns")?)?;
+        let mut named = Vec::new();
+        for (part, code) in [("db", 8_727_500), ("coll", 8_727_501)] {
+            let why = format!("invalid index hint: 'ns.{part}' field is missing");
+            let name = place.optional_str(part)?;
+            named.push(name.ok_or_else(|| CommandError::location(code, why))?);
+        }
+        place.finish()?;
+        let allowed = arguments.array("allowedIndexes")?;
+        arguments.finish()?;
+        for index in allowed {
+            match index.value() {
+                RawValue::String(_) => {}
+                RawValue::Document(pattern) if !pattern.is_empty() => {}
+                RawValue::Document(_) => {
+                    let why = "key pattern index can't be empty";
+                    return Err(CommandError::location(9_646_000, why));
+                }
+                _ => {
+                    let why = "Hint must be a string or an object";
+                    return Err(CommandError::failed_to_parse(why));
+                }
+            }
+        }
+        if allowed.is_empty() {
+            continue;
+        }
+        if places.contains(&named) {
+            let why = format!("Collection '{}' has already index hints specified", named.join("."));
+            return Err(CommandError::location(7_746_608, why));
+        }
+        places.push(named);
+        hints.push_doc(hint);
+    }
+    Ok(hints.finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::QuerySettings;
+    use quire_bson::{DocBuf, Document, doc};
+    use quire_documents::Namespace;
+
+    fn parse(given: &Document) -> Result<QuerySettings, i32> {
+        let given = DocBuf::from(given);
+        QuerySettings::parse(given.as_raw()).map_err(|error| error.code().number())
+    }
+
+    fn hint(coll: &str, indexes: &[&str]) -> Document {
+        doc! {"ns": {"db": "db", "coll": coll}, "allowedIndexes": indexes}
+    }
+
+    #[test]
+    fn only_what_has_a_meaning_can_be_set() {
+        let nowhere = doc! {"ns": {"db": "db"}, "allowedIndexes": ["a"]};
+        for (given, code) in [
+            (doc! {}, 8_727_502),
+            (doc! {"queryFramework": "other"}, 2),
+            (doc! {"reject": 1}, 14),
+            (doc! {"maxTimeMS": 5}, 40415),
+            (doc! {"indexHints": 5}, 14),
+            (doc! {"indexHints": nowhere}, 8_727_501),
+            (doc! {"indexHints": [hint("c", &["a"]), hint("c", &["b"])]}, 7_746_608),
+        ] {
+            assert_eq!(parse(&given), Err(code), "{given}");
+        }
+        assert!(parse(&doc! {"queryFramework": "classic", "comment": 5}).is_ok());
+    }
+
+    #[test]
+    fn newer_settings_leave_what_they_do_not_name() {
+        let hints = [hint("c", &["a"]), hint("d", &["b"])];
+        let older = parse(&doc! {"indexHints": hints.to_vec(), "reject": true}).unwrap();
+        let both = older.changed_by(&parse(&doc! {"reject": false}).unwrap());
+        assert!(older.rejects() && !both.rejects());
+        let allowed = |name: &str| {
+            let namespace = Namespace::new("db", name).unwrap();
+            let allowed = both.allowed_indexes(&namespace)?;
+            Some(allowed.nth(0)?.value().as_str()?.to_owned())
+        };
+        assert_eq!(
+            [allowed("c"), allowed("d"), allowed("e")],
+            [Some("a".to_owned()), Some("b".to_owned()), None]
+        );
+        assert!(!both.changes_nothing());
+        for nothing in [
+            doc! {"reject": false, "comment": "c"},
+            doc! {"indexHints": hint("c", &[])},
+            doc! {"indexHints": [hint("c", &[])]},
+        ] {
+            assert!(parse(&nothing).unwrap().changes_nothing(), "{nothing}");
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Holding requests against the rights of their clients.
+
+use super::first_user::{current_rights, lacks_first_user};
+use super::sasl::ends;
+use crate::SecurityState;
+use quire_access::{
+    AccessRights, AccessTarget, ActionSet, Demands, EXTERNAL, PrivilegeAction, Privileges,
+    ResourcePattern,
+};
+use quire_bson::{DocBuf, shell_text};
+use quire_errors::{Code, CommandError, Result};
+use quire_log::{Completeness, StateMachine};
+use quire_protocol::Request;
+use quire_replset::MemberState;
+use quire_request::client::Client;
+use quire_request::command::{AccessRequest, Authorization};
+use quire_request::operations::Operation;
+use quire_request::redaction;
+use std::sync::Arc;
+
+/// The bytes of a refused command that its error shows.
+const SHOWN_BYTES_MAX: usize = 1_000;
+
+/// Rejects a request whose text asks for more than its user's privileges. Otherwise records the user's rights in the
+/// operation, for the checks of the namespaces that it opens. Every command passes here.
+pub fn authorize(security: &SecurityState, operation: &Operation, request: &Request) -> Result<()> {
+    let (client, command) = (&operation.client, operation.command);
+    if !security.access.is_enforced() || matches!(command.authorization, Authorization::Anyone) {
+        return Ok(());
+    }
+    if client.login.current().is_some_and(|user| user.has_expired(security.host.now_millis())) {
+        let message = format!(
+            "Command {} requires reauthentication since the current authorization session has expired. \
+             Please re-auth.",
+            command.name
+        );
+        return Err(CommandError::new(Code::ReauthenticationRequired, message));
+    }
+    let Some(rights) = rights_of(security, client)? else {
+        let message = format!("Command {} requires authentication", command.name);
+        return Err(CommandError::new(Code::Unauthorized, message));
+    };
+    if rights.is_expected {
+        // Who has to make him is noted before he can make other users.
+        lacks_first_user(security)?;
+    }
+    let login = client.login.current();
+    let user = login.as_ref().map(|login| &login.name);
+    let mut demands = Demands::default();
+    let vocabulary = security.parameters.persona().vocabulary();
+    let asked = AccessRequest { request, rights: &rights, user, vocabulary };
+    command.authorization.demand(&asked, &mut demands)?;
+    if !demands.are_met_by(&rights.privileges) {
+        return Err(refusal(request));
+    }
+    *operation.demands.lock() = demands;
+    let _ = operation.rights.set(rights);
+    Ok(())
+}
+
+pub fn refusal(request: &Request) -> CommandError {
+    let shown = redaction::command(request.body(), SHOWN_BYTES_MAX);
+    let shown = shell_text(DocBuf::from(&shown).as_raw());
+    let database = request.database();
+    let message = format!("not authorized on {database} to execute command {shown}");
+    CommandError::new(Code::Unauthorized, message)
+}
+
+/// What a client may do now; `None` for one who has to say first who he is. A user who was dropped, or may not
+/// come this way any more, is nobody from here on.
+pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc<AccessRights>>> {
+    let documents = &security.groups.metadata().documents;
+    let Some(user) = client.login.current() else { return of_nobody(security, client) };
+    let (version, before) = user.rights.lock().clone();
+    if version >= documents.server_data_version() {
+        return Ok(Some(before));
+    }
+    let (version, rights) = current_rights(security, &user.name, user.granted.as_deref())?;
+    let is_he = |now: &Arc<AccessRights>| {
+        let is_same = match before.is_expected {
+            true => now.is_expected || security.access.expected.is_made_here(),
+            false => now.are_of_same_user(&before),
+        };
+        is_same && now.admit(ends(client))
+    };
+    match rights.filter(is_he) {
+        Some(now) => {
+            *user.rights.lock() = (version, now.clone());
+            Ok(Some(now))
+        }
+        None => {
+            tracing::info!(
+                target: "ACCESS",
+                id = 20245,
+                ctx = client.name(),
+                user = %user.name,
+                "Removed deleted user from session cache of user information"
+            );
+            client.login.leave();
+            of_nobody(security, client)
+        }
+    }
+}
+
+/// Before there is any user, whoever sits at the machine may make the first one and the set. While a copy of another
+/// member's state arrives nobody knows yet who is in it.
+fn of_nobody(security: &SecurityState, client: &Client) -> Result<Option<Arc<AccessRights>>> {
+    use PrivilegeAction::{
+        CreateUser, GetCmdLineOpts, GetParameter, GrantRole, ReplSetConfigure, ReplSetGetStatus,
+        ServerStatus, Shutdown,
+    };
+    let is_here = client.remote.is_none_or(|remote| remote.ip().to_canonical().is_loopback());
+    let is_first = is_here
+        && security.parameters.lets_localhost_in()
+        && security.groups.metadata().documents.completeness() == Completeness::Whole
+        && security.access.awaits_first_user(&security.groups.metadata().documents)?;
+    if !is_first {
+        return Ok(None);
+    }
+    let mut privileges = Privileges::default();
+    let database = |name: &str| ResourcePattern::Database(name.to_owned());
+    privileges.grant(database("admin"), ActionSet::of(&[CreateUser, GrantRole]));
+    privileges.grant(database(EXTERNAL), ActionSet::of(&[CreateUser]));
+    let set_up = ActionSet::of(&[ReplSetConfigure, ReplSetGetStatus]);
+    privileges.grant(ResourcePattern::Cluster, set_up);
+    let set = security.groups.replica_set();
+    if set.is_some_and(|set| set.local_status().state == MemberState::Arbiter) {
+        // It has no documents, so no user either, ever.
+        let look = ActionSet::of(&[GetCmdLineOpts, GetParameter, ServerStatus, Shutdown]);
+        privileges.grant(ResourcePattern::Cluster, look);
+    }
+    Ok(Some(Arc::new(AccessRights::of(privileges))))
+}
+
+/// Whether the client of a command may do these things as well, for a command that does more for some than for
+/// others.
+pub fn may(
+    security: &SecurityState,
+    client: &Client,
+    target: &AccessTarget,
+    actions: &[PrivilegeAction],
+) -> Result<bool> {
+    if !security.access.is_enforced() {
+        return Ok(true);
+    }
+    let rights = rights_of(security, client)?;
+    let actions = ActionSet::of(actions);
+    Ok(rights.is_some_and(|rights| rights.privileges.allow(target, actions)))
+}
+
+/// Whether the client of a command may still do what it was allowed to when it began.
+pub fn may_go_on(security: &SecurityState, client: &Client, demands: &Demands) -> Result<bool> {
+    if !security.access.is_enforced() {
+        return Ok(true);
+    }
+    let rights = rights_of(security, client)?;
+    Ok(rights.is_some_and(|rights| demands.are_met_by(&rights.privileges)))
+}
+
+/// With whose eyes a command looks that shows more to some than to others; `None` where everybody sees
+/// everything.
+pub fn limits_of(security: &SecurityState, client: &Client) -> Result<Option<Arc<AccessRights>>> {
+    if !security.access.is_enforced() {
+        return Ok(None);
+    }
+    let rights = rights_of(security, client)?;
+    Ok(Some(rights.unwrap_or_default()))
+}

@@ -1,0 +1,47 @@
+//! Logging in by a certificate: `MONGODB-X509`.
+//!
+//! Owns who the owner of a certificate is. That it is his own, and that an authority vouches for it, is known by then:
+//! no other one is ever a client's.
+
+use super::sasl::{enter, look_up, refuse};
+use crate::SecurityState;
+use quire_access::{EXTERNAL, LoggedIn, MemberKeys, UserName};
+use quire_auth::X509;
+use quire_errors::Result;
+use quire_request::client::Client;
+use std::sync::Arc;
+
+/// Lets in the owner of the connection's certificate, who may say whom he takes it to name.
+pub fn enter_by_certificate(
+    security: &SecurityState,
+    client: &Client,
+    claimed: Option<&str>,
+    is_speculative: bool,
+) -> Result<UserName> {
+    let nobody = |why| {
+        let user = UserName::new(claimed.unwrap_or_default(), EXTERNAL);
+        refuse((security, client), &user, X509, why)
+    };
+    let certificate = client.certificate.get();
+    if certificate.is_some_and(|certificate| certificate.is_member) {
+        let (name, rights) = (MemberKeys::name(), (u64::MAX, MemberKeys::rights()));
+        let member = LoggedIn::new(name.clone(), X509, None, rights);
+        enter(security, client, Arc::new(member), is_speculative)?;
+        return Ok(name);
+    }
+    if !security.parameters.offers_mechanism(X509) {
+        return Err(nobody("certificates are not among authenticationMechanisms"));
+    }
+    let Some(certificate) = certificate else {
+        return Err(nobody("the connection has no certificate of its client"));
+    };
+    if claimed.is_some_and(|claimed| claimed != certificate.subject) {
+        return Err(nobody("There is no x.509 client certificate matching the user."));
+    }
+    let name = UserName::new(&*certificate.subject, EXTERNAL);
+    let roles = certificate.roles.clone();
+    let rights = look_up(security, client, (&name, roles.as_deref()), X509)?;
+    let user = LoggedIn::new(name.clone(), X509, roles, rights);
+    enter(security, client, Arc::new(user), is_speculative)?;
+    Ok(name)
+}

@@ -1,0 +1,92 @@
+//! Commands that one member forwards to another on behalf of a client.
+//!
+//! The forwarding member names its client's user in MongoDB's generic argument `$audit`. The receiving member runs
+//! the command as that user: privileges, `$$USER_ROLES`, sessions and the audit log all refer to the user, not to
+//! the member. The argument is ignored unless the connection is authenticated as a member.
+
+use crate::SecurityState;
+use quire_access::{LoggedIn, MemberKeys, UserName, append_role_names, role_names};
+use quire_bson::{DocBuilder, RawDoc, RawValue};
+use quire_errors::{Code, CommandError, Result};
+use quire_request::client::Client;
+use std::sync::Arc;
+
+pub const IMPERSONATION_ARGUMENT: &str = "$audit";
+const USER: &str = "$impersonatedUser";
+const ROLES: &str = "$impersonatedRoles";
+
+/// Present for a user who has a document in `admin.system.users`.
+const USER_ID: &str = "$impersonatedUserId";
+
+/// Names the client's user, if there is one, in a command that is forwarded.
+pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
+    let Some(user) = client.login.current() else { return };
+    let rights = user.rights.lock().1.clone();
+    command.append_with(IMPERSONATION_ARGUMENT, |audit| {
+        audit.append_with(USER, |name| user.name.append(name));
+        audit.append_array(ROLES, |list| append_role_names(list, &rights.roles));
+        if let Some(id) = &rights.id {
+            audit.append(USER_ID, RawValue::Binary { subtype: 4, bytes: id });
+        }
+    });
+}
+
+/// Restores the member's own login when the forwarded command ends.
+pub struct Impersonation<'a> {
+    client: &'a Client,
+    member: Arc<LoggedIn>,
+}
+
+impl Drop for Impersonation<'_> {
+    fn drop(&mut self) {
+        self.client.login.enter(self.member.clone());
+    }
+}
+
+/// Logs a member's connection in as the user that `command` names, until the result is dropped.
+pub fn impersonate<'a>(
+    security: &SecurityState,
+    client: &'a Client,
+    command: RawDoc<'_>,
+) -> Result<Option<Impersonation<'a>>> {
+    if !client.is_internal() {
+        return Ok(None);
+    }
+    let member = client.login.current().filter(|member| MemberKeys::is_name(&member.name));
+    let (Some(member), Some(audit)) = (member, command.get(IMPERSONATION_ARGUMENT)) else {
+        return Ok(None);
+    };
+    let malformed = || CommandError::bad_value(format!("$audit requires {USER} and {ROLES}"));
+    let audit = audit.as_document().ok_or_else(malformed)?;
+    let name = user_name(audit).ok_or_else(malformed)?;
+    if MemberKeys::is_name(&name) {
+        return Ok(None);
+    }
+    // This member may know of a revocation that the sender has not applied yet, so the user's document has priority.
+    // The listed roles apply to a user whose certificate or token grants them.
+    let (id, granted) = match audit.get(USER_ID) {
+        Some(RawValue::Binary { bytes, .. }) => (bytes.try_into().ok(), None),
+        Some(_) => return Err(malformed()),
+        None => {
+            let roles = audit.get(ROLES).and_then(RawValue::as_array).ok_or_else(malformed)?;
+            (None, Some(role_names(roles, &name.database)?))
+        }
+    };
+    let (_, rights) = security.access.rights.look(
+        &security.groups.metadata().documents,
+        &name,
+        granted.as_deref(),
+    )?;
+    let rights = rights.filter(|rights| rights.id == id).ok_or_else(|| {
+        CommandError::new(Code::Unauthorized, format!("User {name} no longer exists"))
+    })?;
+    // Never refreshed: that would check the user's address restrictions against the member's address.
+    let user = LoggedIn::new(name, member.mechanism, granted, (u64::MAX, rights));
+    client.login.enter(Arc::new(user));
+    Ok(Some(Impersonation { client, member }))
+}
+
+fn user_name(audit: RawDoc<'_>) -> Option<UserName> {
+    let user = audit.get(USER)?.as_document()?;
+    Some(UserName::new(user.get("user")?.as_str()?, user.get("db")?.as_str()?))
+}

@@ -1,0 +1,63 @@
+//! Readers of the status page and of the metrics: browsers, and whoever collects figures.
+//!
+//! Owns that the figures are for those who may run `serverStatus`. Such a reader shows his name and password with each
+//! request (RFC 7617), and is slowed and told of like anybody who logs in.
+
+use super::sasl::{credentials, look_up, mechanisms_of, refuse};
+use crate::SecurityState;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use quire_access::{AccessTarget, ActionSet, PrivilegeAction, UserName};
+use quire_auth::{ScramMechanism, Zeroizing};
+use quire_errors::Result;
+use quire_request::client::Client;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+/// What the logs call this way in.
+const PLAINLY: &str = "Basic";
+
+/// Checks the `Authorization` header of a request for the server's figures. Derives a key from the password, so it
+/// blocks for milliseconds. The error is how long the caller has to delay the rejection.
+pub fn admit_reader(
+    security: &SecurityState,
+    remote: Option<SocketAddr>,
+    authorization: Option<&str>,
+) -> std::result::Result<(), Duration> {
+    if !security.access.is_enforced() {
+        return Ok(());
+    }
+    let (user, password) = authorization.and_then(shown).ok_or(Duration::ZERO)?;
+    let client = Client::new(0, remote);
+    if !is_password_of(security, &user, &password).map_err(|_| Duration::ZERO)? {
+        refuse((security, &client), &user, PLAINLY, "wrong password");
+        let address = remote.map(|remote| remote.ip());
+        return Err(security.access.attempts.failed(address, &user, Instant::now()));
+    }
+    let status = ActionSet::of(&[PrivilegeAction::ServerStatus]);
+    match look_up(security, &client, (&user, None), PLAINLY) {
+        Ok((_, rights)) if rights.privileges.allow(&AccessTarget::Cluster, status) => Ok(()),
+        _ => Err(Duration::ZERO),
+    }
+}
+
+/// A user of `admin` and his password.
+fn shown(authorization: &str) -> Option<(UserName, Zeroizing<String>)> {
+    let (scheme, encoded) = authorization.split_once(' ')?;
+    if !scheme.eq_ignore_ascii_case(PLAINLY) {
+        return None;
+    }
+    let decoded = Zeroizing::new(STANDARD.decode(encoded.trim()).ok()?);
+    let (user, password) = std::str::from_utf8(&decoded).ok()?.split_once(':')?;
+    Some((UserName::new(user, "admin"), Zeroizing::new(password.to_owned())))
+}
+
+fn is_password_of(security: &SecurityState, user: &UserName, password: &str) -> Result<bool> {
+    let offered = mechanisms_of(security, user)?;
+    let mut known = ScramMechanism::ALL.into_iter();
+    let kept = match known.find(|mechanism| offered.contains(&mechanism.name())) {
+        Some(mechanism) => credentials(security, mechanism, user)?,
+        None => Vec::new(),
+    };
+    Ok(kept.iter().any(|kept| kept.are_of(&user.user, password)))
+}

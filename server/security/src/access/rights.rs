@@ -1,0 +1,143 @@
+//! What users may do now.
+//!
+//! Owns reading them and their roles from `admin`, and keeping what came of that until one of them changes.
+//! Every member does it for itself, as all of them have the documents.
+
+use parking_lot::Mutex;
+use quire_access::{
+    AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
+};
+use quire_bson::{Bson, RawValue, bson};
+use quire_documents::{Documents, id_row_key};
+use quire_errors::Result;
+use quire_execution::local_failure;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+const DATABASE: &str = "admin";
+const USERS: &str = "system.users";
+const ROLES: &str = "system.roles";
+
+/// Users whose rights are kept; when there are more, all are forgotten and looked up again.
+const KEPT_MAX: usize = 1000;
+
+/// `None` for names that nobody has.
+type RightsByName = HashMap<UserName, Option<Arc<AccessRights>>>;
+
+/// The rights that were looked up while the documents had this version.
+#[derive(Debug, Default)]
+pub(super) struct KnownRights {
+    kept: Mutex<(u64, RightsByName)>,
+}
+
+impl KnownRights {
+    /// The rights of a user as they are now, and the version that they are of; `None` for one who is not
+    /// there. Whoever was granted roles elsewhere needs no document.
+    pub(super) fn look(
+        &self,
+        documents: &Documents,
+        name: &UserName,
+        granted: Option<&[RoleName]>,
+    ) -> Result<(u64, Option<Arc<AccessRights>>)> {
+        // Read first: what changes from here on is looked up again.
+        let version = documents.server_data_version();
+        if let Some(roles) = granted {
+            let user = UserRecord {
+                name: name.clone(),
+                id: None,
+                credentials: Vec::new(),
+                roles: roles.to_vec(),
+                restrictions: Restrictions::default(),
+            };
+            return Ok((version, Some(Arc::new(rights(documents, user)?))));
+        }
+        {
+            let mut kept = self.kept.lock();
+            if kept.0 != version || kept.1.len() >= KEPT_MAX {
+                *kept = (version, HashMap::new());
+            }
+            if let Some(known) = kept.1.get(name) {
+                return Ok((version, known.clone()));
+            }
+        }
+        let found = read_user(documents, name)?.map(|user| rights(documents, user)).transpose()?;
+        let found = found.map(Arc::new);
+        let mut kept = self.kept.lock();
+        if kept.0 == version {
+            kept.1.insert(name.clone(), found.clone());
+        }
+        Ok((version, found))
+    }
+}
+
+pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
+    let granted = resolve(&user.roles, &mut |name| read_role(documents, name))?;
+    // Whoever vouches for users without a document names groups of which most mean nothing here.
+    for missing in granted.missing.iter().filter(|_| user.id.is_some()) {
+        tracing::warn!(
+            target: "ACCESS",
+            id = 7_100_101,
+            user = %user.name,
+            role = %missing,
+            "A role that a user was given does not exist"
+        );
+    }
+    let own = Some(user.restrictions).filter(|own| !own.is_empty());
+    Ok(AccessRights {
+        id: user.id,
+        is_expected: false,
+        privileges: granted.privileges,
+        roles: user.roles,
+        role_documents: granted.roles.iter().map(role_document).collect(),
+        all_roles: granted.roles,
+        restrictions: granted.restrictions.into_iter().chain(own).collect(),
+    })
+}
+
+/// An element of `$$USER_ROLES`.
+fn role_document(name: &RoleName) -> Bson {
+    bson!({ "_id": name.id(), "role": &*name.role, "db": &*name.database })
+}
+
+/// What is kept of a user.
+pub fn read_user(documents: &Documents, name: &UserName) -> Result<Option<UserRecord>> {
+    let record = look_up(documents, USERS, &name.id(), UserRecord::read)?;
+    // Two names may make one id: `a.b` of `c`, and `b` of `c.a`, if there were such a database.
+    Ok(record.filter(|record| record.name == *name))
+}
+
+/// A role that somebody made.
+pub fn read_role(documents: &Documents, name: &RoleName) -> Result<Option<RoleRecord>> {
+    let record = look_up(documents, ROLES, &name.id(), RoleRecord::read)?;
+    Ok(record.filter(|record| record.name == *name))
+}
+
+fn look_up<T>(
+    documents: &Documents,
+    collection: &str,
+    id: &str,
+    read: fn(quire_bson::RawDoc<'_>) -> Result<T>,
+) -> Result<Option<T>> {
+    let view = documents.live();
+    let Some(collection) = view.catalog().find_by_name(DATABASE, collection) else {
+        return Ok(None);
+    };
+    let mut found = None;
+    let key = id_row_key(RawValue::String(id));
+    view.get_row(collection.id, &key, &mut |row| found = Some(read(row.doc)))
+        .map_err(local_failure)?;
+    found.transpose()
+}
+
+/// Whether there is any user or role.
+pub(super) fn any_exist(documents: &Documents) -> Result<bool> {
+    let view = documents.live();
+    for name in [USERS, ROLES] {
+        if let Some(collection) = view.catalog().find_by_name(DATABASE, name)
+            && view.counts(collection.id).map_err(local_failure)?.documents > 0
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

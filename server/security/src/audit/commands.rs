@@ -1,0 +1,350 @@
+//! What commands do that is worth a record.
+//!
+//! Owns which ones, and what is told of each. Reads and writes of documents are not: who may do them has been
+//! decided, and changes of users, roles, collections and the set are what decides it next time.
+//! A change is told of also when nobody has waited for its end: it may take effect all the same, and a client could
+//! otherwise change something and leave no trace, by hanging up at once or by giving it a millisecond.
+
+use super::telling::named;
+use super::{AuditEvent, by_hand, replaced};
+use crate::SecurityState;
+use quire_bson::{Bson, Document, RawDoc, RawValue, doc, shell_value};
+use quire_documents::{Catalog, Namespace};
+use quire_errors::{Code, CommandError};
+use quire_execution::writes::ends_command;
+use quire_protocol::Request;
+use quire_replset::config::NewlyAdded;
+use quire_request::client::Client;
+use quire_request::command::{Authorization, CommandProperties, OperationClass};
+use quire_request::generic::GenericArguments;
+use quire_request::namespaces::namespace;
+use quire_request::operations::Operation;
+use quire_request::redaction;
+use std::sync::Arc;
+
+/// The bytes of a command that was refused.
+const COMMAND_BYTES_MAX: usize = 50_000;
+
+/// Commands about users and about roles. An event has the name of its command.
+const OF_USERS: &[&str] = &[
+    "createUser",
+    "dropAllUsersFromDatabase",
+    "dropUser",
+    "grantRolesToUser",
+    "revokeRolesFromUser",
+    "updateUser",
+];
+const OF_ROLES: &[&str] = &[
+    "createRole",
+    "dropAllRolesFromDatabase",
+    "dropRole",
+    "grantPrivilegesToRole",
+    "grantRolesToRole",
+    "revokePrivilegesFromRole",
+    "revokeRolesFromRole",
+    "updateRole",
+];
+
+/// What those may change, but for passwords.
+const GRANTED: &[&str] = &["customData", "roles", "privileges", "authenticationRestrictions"];
+
+/// The parts of a running command that audit events describe.
+#[derive(Clone, Copy)]
+pub struct AuditContext<'a> {
+    pub security: &'a SecurityState,
+    pub client: &'a Client,
+    pub request: &'a Request,
+    pub generic: &'a GenericArguments,
+    pub operation: &'a Operation,
+}
+
+impl<'a> AuditContext<'a> {
+    /// The value of the command's first field.
+    pub(super) fn target(&self) -> RawValue<'a> {
+        self.request.body().nth(0).map_or(RawValue::Null, |first| first.value())
+    }
+}
+
+/// A command that will be told of.
+pub struct AuditedCommand<'a> {
+    context: AuditContext<'a>,
+    /// `None` when it was.
+    before: Option<Box<BeforeCommand>>,
+}
+
+/// What has to be known of a command before it runs.
+#[derive(Debug)]
+struct BeforeCommand {
+    /// The collections that it names and that were not there, where it writes.
+    missing: Vec<Namespace>,
+    /// All collections, where it may replace them.
+    replaced: Option<Arc<Catalog>>,
+    set_config: Option<Document>,
+    /// Whose the connection was, where it is given up.
+    users: Vec<Document>,
+}
+
+impl<'a> AuditedCommand<'a> {
+    /// `None` where nobody keeps an audit log, and cheap.
+    pub fn begin(context: &AuditContext<'a>) -> Option<AuditedCommand<'a>> {
+        context.security.audit_log.as_ref()?;
+        let (command, is_write) = (context.operation.command.name, context.operation.is_write);
+        // Most commands read, and change nothing of this.
+        let mut missing = if is_write { named_collections(context) } else { Vec::new() };
+        missing.retain(|namespace| !is_there(context, namespace));
+        let users = if command == "logout" { users(context) } else { Vec::new() };
+        let set_config = set_config(context);
+        let replaces = replaced::replaces_databases(command);
+        let replaced = replaces
+            .then(|| context.security.groups.of(context.request.database()).documents.catalog());
+        let before = Box::new(BeforeCommand { missing, replaced, set_config, users });
+        Some(AuditedCommand { context: *context, before: Some(before) })
+    }
+
+    /// Tells of the command, which has come to its end.
+    pub fn end(mut self, error: Option<&CommandError>) {
+        if let Some(before) = self.before.take() {
+            before.tell(&self.context, error);
+        }
+    }
+}
+
+impl Drop for AuditedCommand<'_> {
+    /// Its client has left before its end.
+    fn drop(&mut self) {
+        if let Some(before) = self.before.take() {
+            let left = CommandError::new(Code::ClientDisconnect, "the client has left");
+            before.tell(&self.context, Some(&left));
+        }
+    }
+}
+
+impl BeforeCommand {
+    fn tell(&self, context: &AuditContext<'_>, error: Option<&CommandError>) {
+        let security = context.security;
+        let tell = |event| security.audit(Some(context.client), event);
+        let is_refused = error.is_some_and(|error| error.code() == Code::Unauthorized);
+        let is_for_everybody =
+            matches!(context.operation.command.authorization, Authorization::Anyone);
+        let is_allowed =
+            error.is_none() && !is_for_everybody && security.parameters.audits_successes();
+        if is_refused || is_allowed {
+            let result = if is_refused { Code::Unauthorized.number() } else { 0 };
+            tell(AuditEvent { kind: "authCheck", param: checked(context), result });
+        }
+        if error.is_none_or(ends_command) {
+            let changes = self.changes(context).into_iter();
+            let outcome = |own| error.map_or(own, |error| error.code().number());
+            changes
+                .map(|event| AuditEvent { result: outcome(event.result), ..event })
+                .for_each(tell);
+        }
+    }
+
+    fn changes(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
+        let (command, body) = (context.operation.command, context.request.body());
+        let database = context.request.database();
+        let ns = context.operation.namespace.as_str();
+        let one = |kind, param| vec![AuditEvent { kind, param, result: 0 }];
+        match command.name {
+            // It was there, just as it was wanted, or is there once its transaction commits.
+            "create" if self.missing.is_empty() || context.generic.in_transaction => Vec::new(),
+            "create" => {
+                one("createCollection", with(doc! { "ns": ns }, body, &["viewOn", "pipeline"]))
+            }
+            "createIndexes" => indexes(ns, body),
+            "drop" => {
+                let result = match self.missing.is_empty() {
+                    true => 0,
+                    false => Code::NamespaceNotFound.number(),
+                };
+                vec![AuditEvent { kind: "dropCollection", param: doc! { "ns": ns }, result }]
+            }
+            "dropDatabase" => one("dropDatabase", doc! { "ns": database }),
+            "dropIndexes" => dropped_indexes(ns, body),
+            "renameCollection" => {
+                let mut param = doc! { "old": context.target().to_bson() };
+                param.extend(body.get("to").map(|to| ("new".to_owned(), to.to_bson())));
+                one("renameCollection", param)
+            }
+            "replSetInitiate" | "replSetReconfig" => {
+                let mut param = Document::new();
+                let old = self.set_config.clone().map(|old| ("old".to_owned(), Bson::from(old)));
+                param.extend(old);
+                param.extend(set_config(context).map(|new| ("new".to_owned(), Bson::from(new))));
+                one("replSetReconfig", param)
+            }
+            "logApplicationMessage" => {
+                one("applicationMessage", doc! { "msg": context.target().to_bson() })
+            }
+            "logout" if self.users != users(context) => one(
+                "logout",
+                doc! {
+                    "reason": "Logging out on user request",
+                    "initialUsers": self.users.clone(),
+                    "updatedUsers": users(context),
+                },
+            ),
+            "shutdown" => one("shutdown", Document::new()),
+            _ => match about_logins(command, database, body) {
+                Some(event) => vec![event],
+                None => {
+                    [self.replaced(context), self.made(context), by_hand::changes(context)].concat()
+                }
+            },
+        }
+    }
+
+    fn replaced(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
+        let after = || context.security.groups.of(context.request.database()).documents.catalog();
+        self.replaced.as_ref().map_or_else(Vec::new, |before| replaced::changes(before, &after()))
+    }
+
+    /// Collections that came by writing to them, or with the transaction that the command has committed.
+    fn made(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
+        let transaction = context.operation.figures.transaction.get();
+        let committed = transaction.map_or(&[][..], |facts| facts.made_collections());
+        if !context.operation.is_write || self.missing.is_empty() && committed.is_empty() {
+            return Vec::new();
+        }
+        let made = self.missing.iter().filter(|namespace| is_there(context, namespace));
+        made.chain(committed)
+            .map(|namespace| AuditEvent {
+                kind: "createCollection",
+                param: doc! { "ns": namespace.to_string() },
+                result: 0,
+            })
+            .collect()
+    }
+}
+
+/// Whether there is a collection, which may be in another database than the command.
+fn is_there(context: &AuditContext<'_>, namespace: &Namespace) -> bool {
+    let documents = &context.security.groups.of(namespace.database()).documents;
+    documents.look_in_catalog(|catalog| catalog.find(namespace).is_some())
+}
+
+fn users(context: &AuditContext<'_>) -> Vec<Document> {
+    context.client.login.current().iter().map(|user| named(&user.name)).collect()
+}
+
+pub(super) fn named_collections(context: &AuditContext<'_>) -> Vec<Namespace> {
+    if context.operation.command.class != OperationClass::BulkWrite {
+        let named = context
+            .target()
+            .as_str()
+            .and_then(|name| namespace(context.request.database(), name).ok());
+        return named.into_iter().chain(filled_collection(context)).collect();
+    }
+    let Some(RawValue::Array(places)) = context.request.body().get("nsInfo") else {
+        return Vec::new();
+    };
+    let full = places.iter().filter_map(|place| place.value().as_document()?.get("ns")?.as_str());
+    full.filter_map(|full| {
+        let (database, collection) = full.split_once('.')?;
+        namespace(database, collection).ok()
+    })
+    .collect()
+}
+
+/// The collection to which a pipeline writes.
+fn filled_collection(context: &AuditContext<'_>) -> Option<Namespace> {
+    let stages = context.request.body().get("pipeline").filter(|_| context.operation.is_write)?;
+    let last = stages.as_array()?.iter().last()?.value().as_document()?.nth(0)?;
+    let options = last.value();
+    let named = match last.key() {
+        "$out" => options,
+        "$merge" => options.as_document().and_then(|all| all.get("into")).unwrap_or(options),
+        _ => return None,
+    };
+    let (database, collection) = match named {
+        RawValue::Document(named) => {
+            let database = named.get("db").and_then(RawValue::as_str);
+            (database.unwrap_or(context.request.database()), named.get("coll")?.as_str()?)
+        }
+        named => (context.request.database(), named.as_str()?),
+    };
+    namespace(database, collection).ok()
+}
+
+/// The set's configuration, for commands that change it.
+fn set_config(context: &AuditContext<'_>) -> Option<Document> {
+    if !matches!(context.operation.command.name, "replSetInitiate" | "replSetReconfig") {
+        return None;
+    }
+    let detail = context.security.groups.replica_set()?.detail()?;
+    Some(detail.config.to_document(NewlyAdded::Hidden))
+}
+
+/// What somebody wanted to do.
+fn checked(context: &AuditContext<'_>) -> Document {
+    let ns = context.operation.namespace.as_str();
+    doc! {
+        "command": context.operation.command.name,
+        "ns": ns.strip_suffix(".$cmd").unwrap_or(ns),
+        "args": redaction::command(context.request.body(), COMMAND_BYTES_MAX),
+    }
+}
+
+/// The same with some fields of the command, where it has them.
+fn with(mut param: Document, body: RawDoc<'_>, fields: &[&str]) -> Document {
+    for field in fields {
+        param.extend(body.get(field).map(|value| ((*field).to_owned(), value.to_bson())));
+    }
+    param
+}
+
+fn indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
+    let Some(RawValue::Array(specs)) = body.get("indexes") else { return Vec::new() };
+    let made = specs.iter().filter_map(|spec| spec.value().as_document());
+    made.map(|spec| AuditEvent {
+        kind: "createIndex",
+        param: doc! {
+            "ns": ns,
+            "indexName": spec.get("name").map(|name| name.to_bson()),
+            "indexSpec": spec.to_document(),
+            "indexBuildState": "IndexBuildSucceeded",
+        },
+        result: 0,
+    })
+    .collect()
+}
+
+fn dropped_indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
+    let names: Vec<String> = match body.get("index") {
+        Some(RawValue::String(name)) => vec![name.to_owned()],
+        Some(RawValue::Array(names)) => {
+            names.iter().filter_map(|name| Some(name.value().as_str()?.to_owned())).collect()
+        }
+        Some(key) => vec![shell_value(key)],
+        None => Vec::new(),
+    };
+    let event = |name| AuditEvent {
+        kind: "dropIndex",
+        param: doc! { "ns": ns, "indexName": name },
+        result: 0,
+    };
+    names.into_iter().map(event).collect()
+}
+
+/// A change of users or roles.
+pub(super) fn about_logins(
+    command: &CommandProperties,
+    database: &str,
+    body: RawDoc<'_>,
+) -> Option<AuditEvent> {
+    let who = match command.name {
+        name if OF_USERS.contains(&name) => "user",
+        name if OF_ROLES.contains(&name) => "role",
+        _ => return None,
+    };
+    let mut param = Document::new();
+    if let Some(RawValue::String(name)) = body.nth(0).map(|element| element.value()) {
+        param.insert(who, name);
+    }
+    param.insert("db", database);
+    if command.name == "updateUser" {
+        param.insert("passwordChanged", body.get("pwd").is_some());
+    }
+    Some(AuditEvent { kind: command.name, param: with(param, body, GRANTED), result: 0 })
+}

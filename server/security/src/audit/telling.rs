@@ -1,0 +1,62 @@
+//! The server tells its audit log of something.
+//!
+//! Owns what every record has: when it was, and who was at which end of which connection.
+
+use super::AuditEvent;
+use crate::SecurityState;
+use quire_access::UserName;
+use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
+use quire_request::client::Client;
+use std::net::SocketAddr;
+
+/// A user as records have him.
+pub(super) fn named(user: &UserName) -> Document {
+    doc! { "user": &*user.user, "db": &*user.database }
+}
+
+impl SecurityState {
+    /// Writes an event into the audit log if there is one, and if it is wanted there. What nobody has caused
+    /// from outside has no client.
+    pub fn audit(&self, client: Option<&Client>, event: AuditEvent) {
+        let Some(log) = &self.audit_log else { return };
+        let connection = self.connection_uuid(client.map_or(0, |client| client.id));
+        let end = |address: fn(&Client) -> Option<SocketAddr>| match client {
+            None => doc! { "isSystemUser": true },
+            Some(client) => match address(client) {
+                Some(address) => {
+                    doc! { "ip": address.ip().to_string(), "port": i32::from(address.port()) }
+                }
+                None => doc! { "unix": "anonymous" },
+            },
+        };
+        let user = client.and_then(|client| client.login.current());
+        let users: Vec<Document> = user.iter().map(|user| named(&user.name)).collect();
+        let roles = user.iter().flat_map(|user| user.roles());
+        let roles: Vec<Document> =
+            roles.map(|given| doc! { "role": given.role, "db": given.database }).collect();
+        let record = doc! {
+            "atype": event.kind,
+            "ts": DateTime::from_millis(self.host.now_millis()),
+            "uuid": Binary { subtype: BinarySubtype::Uuid, bytes: connection.to_vec() },
+            "local": end(|client| client.reached),
+            "remote": end(|client| client.remote),
+            "users": users,
+            "roles": roles,
+            "param": event.param,
+            "result": event.result,
+        };
+        log.write(record, &connection);
+    }
+
+    /// By which all records of one connection are found: the process and the connection's number, as a UUID
+    /// whose maker has chosen its bits (version 8).
+    fn connection_uuid(&self, connection: i64) -> [u8; 16] {
+        let mut uuid = [0; 16];
+        let (process, number) = uuid.split_at_mut(8);
+        process.copy_from_slice(&self.process.bytes()[4..]);
+        number.copy_from_slice(&connection.to_be_bytes());
+        uuid[6] = (uuid[6] & 0x0f) | 0x80;
+        uuid[8] = (uuid[8] & 0x3f) | 0x80;
+        uuid
+    }
+}

@@ -1,0 +1,131 @@
+//! Which versions of the API each application declared within the last day.
+
+use parking_lot::Mutex;
+use quire_bson::{DocBuilder, RawValue};
+use quire_compat::stable_api::{ApiVersion, Declared};
+use quire_request::client::Client;
+use std::collections::BTreeMap;
+
+/// How long a declaration is shown.
+const KEPT_MILLIS: i64 = 24 * 60 * 60 * 1000;
+
+/// The most applications that are remembered; one more waits until another is forgotten.
+const APPLICATIONS_MAX: usize = 1_000;
+
+/// A connection's declaration is noted again when it is this old.
+const NOTED_MILLIS: i64 = 60 * 1000;
+
+/// When an application last declared each version: none, 1 and 2.
+type LastSeen = [Option<i64>; 3];
+
+const SHOWN: [&str; 3] = ["default", "1", "2"];
+
+/// What `serverStatus` shows as `metrics.apiVersions`.
+#[derive(Debug, Default)]
+pub struct ApiUsage {
+    applications: Mutex<BTreeMap<String, LastSeen>>,
+}
+
+impl ApiUsage {
+    /// Notes what a command of this client declared.
+    pub fn note(&self, client: &Client, declared: &Declared, now: i64) {
+        let version = match declared.version() {
+            None => 0,
+            Some(ApiVersion::One) => 1,
+            Some(ApiVersion::Two) => 2,
+            Some(ApiVersion::Unknown) => return,
+        };
+        // The name stands in the document of its first hello, which not every command shall look through.
+        if client.metadata().is_none() || !client.is_due(version, now, NOTED_MILLIS) {
+            return;
+        }
+        // The name becomes a key, which cannot hold a zero byte.
+        let name = client.app_name().filter(|name| !name.is_empty() && !name.contains('\0'));
+        let Some(name) = name else { return };
+        let mut applications = self.applications.lock();
+        if !applications.contains_key(name) && applications.len() >= APPLICATIONS_MAX {
+            applications.retain(|_, seen| seen.iter().any(|seen| is_recent(*seen, now)));
+            if applications.len() >= APPLICATIONS_MAX {
+                return;
+            }
+        }
+        let seen = applications.entry(name.to_owned()).or_default();
+        if let Some(seen) = seen.get_mut(version) {
+            *seen = Some(now);
+        }
+    }
+
+    pub fn append(&self, b: &mut DocBuilder, now: i64) {
+        for (name, seen) in self.applications.lock().iter() {
+            let versions = SHOWN.iter().zip(seen).filter(|(_, seen)| is_recent(**seen, now));
+            let versions: Vec<&str> = versions.map(|(shown, _)| *shown).collect();
+            if versions.is_empty() {
+                continue;
+            }
+            b.append_array(name, |list| {
+                for version in versions {
+                    list.push(RawValue::String(version));
+                }
+            });
+        }
+    }
+}
+
+fn is_recent(seen: Option<i64>, now: i64) -> bool {
+    seen.is_some_and(|seen| now.saturating_sub(seen) < KEPT_MILLIS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ApiUsage;
+    use quire_bson::{DocBuf, DocBuilder, Document, RawValue, doc};
+    use quire_compat::stable_api::Declared;
+    use quire_request::client::Client;
+
+    fn named(name: &str) -> Client {
+        let metadata = DocBuf::from(&doc! {
+            "application": {"name": name},
+            "driver": {"name": "d", "version": "1"},
+            "os": {"type": "Linux"},
+        });
+        let client = Client::new(1, None);
+        client.describe(RawValue::Document(metadata.as_raw())).unwrap();
+        client
+    }
+
+    fn shown(usage: &ApiUsage, now: i64) -> Document {
+        let mut b = DocBuilder::new();
+        usage.append(&mut b, now);
+        b.finish().as_raw().to_document()
+    }
+
+    fn first_version() -> Declared {
+        let mut declared = Declared::default();
+        declared.read("apiVersion", RawValue::String("1")).unwrap();
+        declared
+    }
+
+    #[test]
+    fn what_applications_declare_is_shown_for_a_day() {
+        const HOUR: i64 = 3_600_000;
+        let usage = ApiUsage::default();
+        usage.note(&named("a"), &first_version(), HOUR);
+        usage.note(&named("a"), &Declared::default(), 3 * HOUR);
+        usage.note(&named("zero\0byte"), &Declared::default(), 3 * HOUR);
+        assert_eq!(shown(&usage, 4 * HOUR), doc! {"a": ["default", "1"]});
+        assert_eq!(shown(&usage, 26 * HOUR), doc! {"a": ["default"]});
+        assert_eq!(shown(&usage, 28 * HOUR), doc! {});
+    }
+
+    #[test]
+    fn more_applications_than_there_is_room_for_wait_until_others_are_forgotten() {
+        let usage = ApiUsage::default();
+        for n in 0..1_001 {
+            usage.note(&named(&format!("app{n}")), &first_version(), 1);
+        }
+        assert_eq!(shown(&usage, 2).len(), 1_000);
+        let tomorrow = 25 * 3_600_000;
+        usage.note(&named("late"), &first_version(), tomorrow);
+        assert_eq!(shown(&usage, tomorrow), doc! {"late": ["1"]});
+    }
+}

@@ -1,0 +1,240 @@
+//! What is told of something that has run, to the log and to the profiler alike.
+//!
+//! Owns the two kinds of it: a command, and one of the statements that an `update` or a `delete` carries
+//! out one after the other. Statements are told of one by one, because an index may help one and not the
+//! next; their command then is a line in the log at the most.
+
+use quire_bson::{DocBuf, RawDoc, RawValue};
+use quire_documents::Namespace;
+use quire_errors::CommandError;
+use quire_execution::EXPRESS;
+use quire_protocol::Request;
+use quire_query::QueryShape;
+use quire_request::command::{CommandProperties, DataUse, OperationClass};
+use quire_request::operations::{Operation, OperationStats};
+use std::borrow::Cow;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The names of what is counted, by which log readers and profilers know them.
+const COUNTED: [&str; 8] = [
+    "keysExamined",
+    "docsExamined",
+    "nMatched",
+    "nModified",
+    "nUpserted",
+    "ninserted",
+    "ndeleted",
+    "nreturned",
+];
+
+/// What was examined and done: a number for each of [`COUNTED`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WorkDone([u64; COUNTED.len()]);
+
+impl WorkDone {
+    /// All that an operation has done so far.
+    pub fn of(figures: &OperationStats) -> WorkDone {
+        let counters = [
+            &figures.keys_examined,
+            &figures.docs_examined,
+            &figures.matched,
+            &figures.modified,
+            &figures.upserted,
+            &figures.inserted,
+            &figures.deleted,
+            &figures.returned,
+        ];
+        WorkDone(counters.map(|counter| counter.load(Ordering::Relaxed)))
+    }
+
+    /// What was done since an earlier moment.
+    pub fn since(mut self, earlier: WorkDone) -> WorkDone {
+        for (now, before) in self.0.iter_mut().zip(earlier.0) {
+            *now = now.saturating_sub(before);
+        }
+        self
+    }
+}
+
+/// One command that has run.
+pub struct FinishedCommand<'a> {
+    pub command: &'static CommandProperties,
+    pub took: Duration,
+    pub error: Option<&'a CommandError>,
+    pub reply_bytes: usize,
+}
+
+/// One statement that has run.
+pub struct FinishedStatement<'a> {
+    pub class: OperationClass,
+    pub namespace: &'a Namespace,
+    /// As its client wrote it.
+    pub document: DocBuf,
+    pub work: WorkDone,
+    pub took: Duration,
+    pub error: Option<&'a CommandError>,
+}
+
+impl<'a> FinishedStatement<'a> {
+    /// What it did and how long it took is filled in by who has measured it.
+    pub fn new(
+        class: OperationClass,
+        namespace: &'a Namespace,
+        document: DocBuf,
+        error: Option<&'a CommandError>,
+    ) -> FinishedStatement<'a> {
+        let (work, took) = (WorkDone::default(), Duration::ZERO);
+        FinishedStatement { class, namespace, document, work, took, error }
+    }
+}
+
+/// Either of them as it is told.
+pub struct Reported<'a> {
+    /// Its kind as `currentOp` and the profiler name it, and as the log does.
+    pub operation: &'static str,
+    pub log_type: &'static str,
+    pub namespace: Cow<'a, str>,
+    pub body: RawDoc<'a>,
+    /// Of a `getMore`: the command that opened the cursor.
+    pub originating: Option<RawDoc<'a>>,
+    pub cursor: Option<i64>,
+    pub cursor_exhausted: bool,
+    pub used_disk: bool,
+    /// It sorted what no index gives in that order.
+    pub sorted: bool,
+    pub plan: Option<Cow<'static, str>>,
+    pub took: Duration,
+    pub error: Option<&'a CommandError>,
+    /// A statement has no reply of its own.
+    pub reply_bytes: Option<usize>,
+    /// Whether the profiler keeps an entry of it.
+    pub is_entered: bool,
+    work: WorkDone,
+    /// What is told though it is nothing.
+    told_always: &'static [&'static str],
+}
+
+impl<'a> Reported<'a> {
+    pub fn of_command(
+        operation: &'a Operation,
+        request: &'a Request,
+        finished: &FinishedCommand<'a>,
+    ) -> Reported<'a> {
+        let command = finished.command;
+        let by_statement = matches!(command.class, OperationClass::Update | OperationClass::Delete);
+        let (namespace, kind) = match by_statement {
+            true => (format!("{}.$cmd", request.database()).into(), "command"),
+            false => (operation.namespace.as_str().into(), operation_kind(operation)),
+        };
+        let left = operation.figures.cursor.load(Ordering::Relaxed);
+        let asked = match (command.class, request.body().nth(0).map(|first| first.value())) {
+            (OperationClass::GetMore, Some(RawValue::Int64(id))) => id,
+            _ => left,
+        };
+        let gives_cursor = matches!(command.class, OperationClass::Query | OperationClass::GetMore);
+        let plan = operation.figures.plan.lock().clone();
+        Reported {
+            operation: kind,
+            log_type: "command",
+            namespace,
+            body: request.body(),
+            originating: operation.figures.originating.get().map(|command| command.as_raw()),
+            cursor: (asked != 0).then_some(asked),
+            cursor_exhausted: gives_cursor && left == 0 && finished.error.is_none(),
+            used_disk: operation.figures.used_disk.load(Ordering::Relaxed),
+            sorted: operation.figures.sorts.load(Ordering::Relaxed),
+            told_always: if plan.is_some() {
+                &["keysExamined", "docsExamined", "nreturned"]
+            } else {
+                &[]
+            },
+            plan,
+            took: finished.took,
+            error: finished.error,
+            reply_bytes: Some(finished.reply_bytes),
+            // What reads and writes no data says nothing about the database that is profiled.
+            is_entered: !by_statement && !matches!(command.data_use, DataUse::None),
+            work: WorkDone::of(&operation.figures),
+        }
+    }
+
+    pub fn of_statement(
+        operation: &'a Operation,
+        statement: &'a FinishedStatement<'a>,
+    ) -> Reported<'a> {
+        let is_update = statement.class == OperationClass::Update;
+        let kind = if is_update { "update" } else { "remove" };
+        let told_always: &[_] = match (statement.error, is_update) {
+            (Some(_), _) => &["keysExamined", "docsExamined"],
+            (None, true) => &["keysExamined", "docsExamined", "nMatched", "nModified"],
+            (None, false) => &["keysExamined", "docsExamined", "ndeleted"],
+        };
+        Reported {
+            operation: kind,
+            log_type: kind,
+            namespace: statement.namespace.to_string().into(),
+            body: statement.document.as_raw(),
+            originating: None,
+            cursor: None,
+            cursor_exhausted: false,
+            used_disk: false,
+            sorted: false,
+            plan: plan_of(operation, statement),
+            took: statement.took,
+            error: statement.error,
+            reply_bytes: None,
+            is_entered: true,
+            work: statement.work,
+            told_always,
+        }
+    }
+
+    pub fn millis(&self) -> i64 {
+        i64::try_from(self.took.as_millis()).unwrap_or(i64::MAX)
+    }
+
+    /// The hash of the query's shape, by which statistics and settings know it; that of the command that opened the
+    /// cursor, where it goes on.
+    pub fn shape_hash(&self) -> Option<String> {
+        let (database, _) = self.namespace.split_once('.')?;
+        let shape = QueryShape::of(self.originating.unwrap_or(self.body), database)?;
+        Some(shape.hash().to_owned())
+    }
+
+    /// What was examined and done, by name, as far as there is anything to tell.
+    pub fn counted(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let told = |(name, n): &(&'static str, u64)| *n > 0 || self.told_always.contains(name);
+        COUNTED.into_iter().zip(self.work.0).filter(told)
+    }
+
+    /// One of these.
+    pub fn count(&self, name: &str) -> Option<u64> {
+        self.counted().find(|(counted, _)| *counted == name).map(|(_, n)| n)
+    }
+}
+
+/// The plan of a statement. A document that is named by its `_id` is found without one, and what is done
+/// with it then goes by a name of its own.
+fn plan_of(operation: &Operation, statement: &FinishedStatement<'_>) -> Option<Cow<'static, str>> {
+    let plan = operation.figures.plan.lock().clone()?;
+    let is_update = statement.class == OperationClass::Update;
+    let done = if is_update { "EXPRESS_UPDATE" } else { "EXPRESS_DELETE" };
+    Some(match plan == EXPRESS {
+        true => format!("{plan},{done}").into(),
+        false => plan,
+    })
+}
+
+/// The kind of an operation by the names that `currentOp` and the profiler use.
+pub fn operation_kind(operation: &Operation) -> &'static str {
+    match operation.command.class {
+        OperationClass::Insert => "insert",
+        OperationClass::Query => "query",
+        OperationClass::Update => "update",
+        OperationClass::Delete => "remove",
+        OperationClass::GetMore => "getmore",
+        OperationClass::BulkWrite => "bulkWrite",
+        OperationClass::Command => "command",
+    }
+}

@@ -1,0 +1,138 @@
+//! How busy each collection is.
+//!
+//! Owns the counters behind `top` and behind the latencies of `$collStats`. They are bounded: once too
+//! many namespaces were seen, those that are new are not counted until others are forgotten.
+
+use crate::counters::{LATENCY_BUCKETS, latency_bucket};
+use parking_lot::Mutex;
+use quire_request::command::{CommandProperties, LatencyClass, OperationClass};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The namespaces that are counted at once.
+const NAMESPACES_MAX: usize = 10_000;
+
+/// Time spent and operations done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OperationUsage {
+    pub micros: u64,
+    pub count: u64,
+}
+
+impl OperationUsage {
+    fn add(&mut self, micros: u64) {
+        self.micros = self.micros.saturating_add(micros);
+        self.count = self.count.saturating_add(1);
+    }
+}
+
+/// The same, and how many of the operations took about how long.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SpreadUsage {
+    pub all: OperationUsage,
+    pub buckets: [u64; LATENCY_BUCKETS],
+}
+
+impl SpreadUsage {
+    fn add(&mut self, micros: u64) {
+        self.all.add(micros);
+        if let Some(bucket) = self.buckets.get_mut(latency_bucket(micros)) {
+            *bucket = bucket.saturating_add(1);
+        }
+    }
+}
+
+/// What was done with one collection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CollectionUsage {
+    pub total: OperationUsage,
+    /// By what operations do: read, write, or neither.
+    pub reads: SpreadUsage,
+    pub writes: SpreadUsage,
+    pub others: SpreadUsage,
+    /// By their commands.
+    pub queries: OperationUsage,
+    pub get_more: OperationUsage,
+    pub insert: OperationUsage,
+    pub update: OperationUsage,
+    pub remove: OperationUsage,
+    pub commands: OperationUsage,
+    /// Queries that looked at every document, and those of them that did not tail the collection.
+    pub collection_scans: u64,
+    pub scans_not_tailing: u64,
+}
+
+/// How a command read every document of a collection, if it did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CollectionScan {
+    None,
+    Once,
+    Tailing,
+}
+
+/// The counters of all collections.
+#[derive(Debug, Default)]
+pub struct Top {
+    collections: Mutex<BTreeMap<String, CollectionUsage>>,
+}
+
+impl Top {
+    /// Counts one finished command on a collection.
+    pub fn add(
+        &self,
+        namespace: &str,
+        command: &CommandProperties,
+        took: Duration,
+        scan: CollectionScan,
+    ) {
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        let mut collections = self.collections.lock();
+        if !collections.contains_key(namespace) {
+            if collections.len() >= NAMESPACES_MAX {
+                return;
+            }
+            collections.insert(namespace.to_owned(), CollectionUsage::default());
+        }
+        let Some(usage) = collections.get_mut(namespace) else { return };
+        usage.total.add(micros);
+        match command.data_use.latency() {
+            LatencyClass::Reads => usage.reads.add(micros),
+            LatencyClass::Writes => usage.writes.add(micros),
+            LatencyClass::Commands => usage.others.add(micros),
+        }
+        let class = match command.class {
+            OperationClass::Insert => &mut usage.insert,
+            OperationClass::Query => &mut usage.queries,
+            OperationClass::Update => &mut usage.update,
+            OperationClass::Delete => &mut usage.remove,
+            OperationClass::GetMore => &mut usage.get_more,
+            OperationClass::BulkWrite | OperationClass::Command => &mut usage.commands,
+        };
+        class.add(micros);
+        usage.collection_scans += u64::from(scan != CollectionScan::None);
+        usage.scans_not_tailing += u64::from(scan == CollectionScan::Once);
+    }
+
+    /// A collection or view is gone: another one of its name begins anew.
+    pub fn forget(&self, namespace: &str) {
+        self.collections.lock().remove(namespace);
+    }
+
+    /// The same for all of a database.
+    pub fn forget_database(&self, database: &str) {
+        let is_of = |namespace: &str| namespace.split('.').next() == Some(database);
+        self.collections.lock().retain(|namespace, _| !is_of(namespace));
+    }
+
+    /// The counters of one collection or view.
+    pub fn of(&self, namespace: &str) -> CollectionUsage {
+        self.collections.lock().get(namespace).copied().unwrap_or_default()
+    }
+
+    /// All counters, after those were forgotten whose collection `exists` no longer.
+    pub fn list(&self, exists: impl Fn(&str) -> bool) -> Vec<(String, CollectionUsage)> {
+        let mut collections = self.collections.lock();
+        collections.retain(|namespace, _| exists(namespace));
+        collections.iter().map(|(namespace, usage)| (namespace.clone(), *usage)).collect()
+    }
+}

@@ -1,0 +1,208 @@
+//! Read concerns on a member of a set.
+//!
+//! What is applied is committed, and nothing committed is ever undone: so `local`, `available` and
+//! `majority` read the same state. `linearizable` and `afterClusterTime` wait before they read it.
+//! `snapshot` reads the state of one moment ([`super::snapshot`]).
+
+use super::defaults;
+use crate::TransactionManager;
+use quire_bson::fields::is_absent;
+use quire_bson::{RawDoc, RawValue, Timestamp, fields};
+use quire_compat::persona::Behaviour;
+use quire_errors::{Code, CommandError, Result};
+use quire_replset::ReplicaSet;
+use quire_replset::write_concern::check_provenance;
+use quire_request::command::{CommandProperties, DataUse, ReadConcernLevel};
+
+/// What a reader asks for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadConcern {
+    /// `None` leaves it to the default.
+    pub level: Option<ReadConcernLevel>,
+    after: Option<Timestamp>,
+    /// The moment to read, where the client names it.
+    at: Option<Timestamp>,
+}
+
+impl ReadConcern {
+    /// The concern of a request, as its command may have it.
+    pub(super) fn read(
+        command: &CommandProperties,
+        body: RawDoc<'_>,
+        concern: Option<RawDoc<'_>>,
+    ) -> Result<ReadConcern> {
+        let read = concern.map(ReadConcern::parse).transpose()?.unwrap_or_default();
+        if let (Some(check), Some(level)) = (command.check_read_level, read.level) {
+            check(body, level)?;
+        }
+        if !reads_on(command) {
+            read.check(command)?;
+        }
+        Ok(read)
+    }
+
+    /// The same on a member of a set, whose default it takes where the client leaves the level open.
+    pub(super) fn or_default(
+        self,
+        manager: &TransactionManager,
+        command: &CommandProperties,
+    ) -> Result<ReadConcern> {
+        let mut read = self;
+        if reads_on(command) && read.after.is_some() {
+            return Err(invalid("afterClusterTime is not allowed for this command"));
+        }
+        if read.is_of_snapshot() && !manager.parameters.persona().has(Behaviour::SnapshotReads) {
+            return Err(invalid("readConcern level snapshot is only valid in a transaction"));
+        }
+        if reads_on(command) {
+            // Drivers send a snapshot session's concern with every command; the cursor has its own.
+            return Ok(ReadConcern::default());
+        }
+        if command.data_use.takes_read_concern() && read.level.is_none() && read.after.is_none() {
+            read.level = defaults::read_level(manager)?;
+        }
+        Ok(read)
+    }
+
+    pub fn parse(concern: RawDoc<'_>) -> Result<ReadConcern> {
+        let mut read = ReadConcern::default();
+        for element in concern {
+            let value = element.value();
+            match element.key() {
+                "level" if is_absent(value) => {}
+                "level" => read.level = Some(ReadConcernLevel::parse(value)?),
+                "afterClusterTime" => read.after = Some(time("afterClusterTime", value)?),
+                "atClusterTime" => read.at = Some(time("atClusterTime", value)?),
+                "provenance" => check_provenance("readConcern", value)?,
+                other => {
+                    return Err(fields::unknown(&format!("readConcern.{other}")));
+                }
+            }
+        }
+        if read.at.is_some() && read.after.is_some() {
+            return Err(invalid(
+                "Specifying a timestamp for readConcern snapshot in a causally consistent session \
+                 is not allowed. See \
+                 https://docs.mongodb.com/manual/core/read-isolation-consistency-recency/\
+                 #causal-consistency",
+            ));
+        }
+        if read.at.is_some() && read.level != Some(ReadConcernLevel::Snapshot) {
+            return Err(invalid(
+                "readConcern.atClusterTime is only valid when the level is equal to 'snapshot'",
+            ));
+        }
+        Ok(read)
+    }
+
+    fn check(self, command: &CommandProperties) -> Result<()> {
+        let is_read = command.data_use.takes_read_concern();
+        let level = self.level.unwrap_or_default();
+        if self.after.is_some()
+            && matches!(level, ReadConcernLevel::Available | ReadConcernLevel::Linearizable)
+        {
+            return Err(invalid(
+                "afterClusterTime field can be set only if level is equal to majority, local, or \
+                 snapshot",
+            ));
+        }
+        let is_given = match level {
+            ReadConcernLevel::Local => true,
+            ReadConcernLevel::Available
+            | ReadConcernLevel::Majority
+            | ReadConcernLevel::Linearizable => is_read,
+            ReadConcernLevel::Snapshot => command.data_use.reads_at_snapshot(),
+        };
+        if is_given {
+            return Ok(());
+        }
+        let why = match level {
+            ReadConcernLevel::Snapshot if is_read => "read concern snapshot not supported",
+            _ => "read concern not supported",
+        };
+        Err(invalid(format!(
+            "Command {} does not support {{ readConcern: {{ level: \"{}\", provenance: \
+             \"clientSupplied\" }} }} :: caused by :: {why}",
+            command.name,
+            level.name()
+        )))
+    }
+
+    pub fn needs_waiting(self) -> bool {
+        self.after.is_some()
+            || matches!(
+                self.level,
+                Some(ReadConcernLevel::Linearizable | ReadConcernLevel::Snapshot)
+            )
+    }
+
+    /// The same for a transaction, which reads one moment whatever its level is.
+    pub(super) fn of_transaction(self) -> Result<ReadConcern> {
+        if matches!(self.level, Some(ReadConcernLevel::Available | ReadConcernLevel::Linearizable))
+        {
+            return Err(invalid(
+                "The readConcern level must be either 'local' (default), 'majority' or 'snapshot' in order \
+                 to run in a transaction",
+            ));
+        }
+        // The moment is that in which it begins, unless the client names another one.
+        Ok(ReadConcern { level: self.at.and(self.level), ..self })
+    }
+
+    /// Whether it asks for the state of one moment.
+    pub(super) fn is_of_snapshot(self) -> bool {
+        self.level == Some(ReadConcernLevel::Snapshot)
+    }
+
+    /// The moment that the client names.
+    pub(super) fn at(self) -> Option<Timestamp> {
+        self.at
+    }
+
+    /// The field by which the client names a time, if it does.
+    pub(super) fn names_time(self) -> Option<&'static str> {
+        let after = self.after.map(|_| "afterClusterTime");
+        after.or(self.at.map(|_| "atClusterTime"))
+    }
+
+    /// Waits until this member may answer.
+    pub(super) async fn wait(self, set: &ReplicaSet) -> Result<()> {
+        if self.level == Some(ReadConcernLevel::Linearizable) {
+            if !set.local_status().is_writable {
+                return Err(CommandError::new(
+                    Code::NotWritablePrimary,
+                    "cannot satisfy linearizable read concern on non-primary node",
+                ));
+            }
+            set.read_barrier().await?;
+        }
+        match self.after {
+            Some(after) => set.await_time("afterClusterTime", after).await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// The cursor that it reads from has a read concern of its own.
+fn reads_on(command: &CommandProperties) -> bool {
+    matches!(command.data_use, DataUse::ReadsOn)
+}
+
+fn time(name: &str, value: RawValue<'_>) -> Result<Timestamp> {
+    match value {
+        RawValue::Timestamp { time: 0, increment: 0 } => {
+            Err(invalid(format!("{name} cannot be a null timestamp")))
+        }
+        RawValue::Timestamp { time, increment } => Ok(Timestamp { time, increment }),
+        other => Err(wrong_type(name, other, "timestamp")),
+    }
+}
+
+fn invalid(message: impl Into<String>) -> CommandError {
+    CommandError::new(Code::InvalidOptions, message)
+}
+
+/// The error for a field of a read concern that has another type.
+fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
+    fields::wrong_type(&format!("readConcern.{name}"), value, expected)
+}

@@ -1,0 +1,42 @@
+//! Write and read concerns on a standalone.
+//!
+//! Owns which of them one node can satisfy. Every acknowledged write is synced and committed, so `j`
+//! adds nothing; more copies than one there are not.
+
+use super::read::ReadConcern;
+use quire_errors::{Code, CommandError, Result};
+use quire_replset::write_concern::{W, WriteConcern};
+use quire_request::command::ReadConcernLevel;
+
+pub(super) fn check_write_concern(concern: &WriteConcern) -> Result<()> {
+    match &concern.w {
+        None | Some(W::Count(0 | 1) | W::Majority | W::Tags(_)) => Ok(()),
+        Some(W::Count(_)) => {
+            Err(CommandError::bad_value("cannot use 'w' > 1 when a host is not replicated"))
+        }
+        Some(W::Mode(mode)) => Err(CommandError::bad_value(format!(
+            "cannot use non-majority 'w' mode \"{mode}\" when a host is not a member of a replica set"
+        ))),
+    }
+}
+
+pub(super) fn check_read_concern(concern: ReadConcern) -> Result<()> {
+    if let Some(name) = concern.names_time() {
+        return Err(CommandError::new(
+            Code::IllegalOperation,
+            format!("Cannot specify {name} readConcern without replication enabled"),
+        ));
+    }
+    let what = match concern.level {
+        Some(ReadConcernLevel::Linearizable) => "read concern",
+        Some(ReadConcernLevel::Snapshot) => "readConcern: snapshot",
+        None
+        | Some(
+            ReadConcernLevel::Local | ReadConcernLevel::Available | ReadConcernLevel::Majority,
+        ) => return Ok(()),
+    };
+    Err(CommandError::new(
+        Code::NotAReplicaSet,
+        format!("node needs to be a replica set member to use {what}"),
+    ))
+}

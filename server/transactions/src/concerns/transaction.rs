@@ -1,0 +1,35 @@
+//! Concerns in a transaction: its first statement says how it reads, its commit how it writes.
+
+use super::Concerns;
+use super::read::ReadConcern;
+use crate::TransactionManager;
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::CommitDeadline;
+use quire_request::generic::GenericArguments;
+
+/// Reads those of one statement.
+pub(super) fn read(manager: &TransactionManager, generic: &GenericArguments) -> Result<Concerns> {
+    let refuse = |why: &str| Err(CommandError::new(Code::InvalidOptions, why));
+    if generic.write_concern.as_ref().is_some_and(|concern| !concern.as_raw().is_empty()) {
+        return refuse("writeConcern is not allowed within a multi-statement transaction");
+    }
+    let deadline = lock_deadline(manager);
+    let concern = generic.read_concern.as_ref().map(|concern| concern.as_raw());
+    let Some(concern) = concern.filter(|concern| !concern.is_empty()) else {
+        return Ok(Concerns { deadline, ..Concerns::default() });
+    };
+    if !generic.starts_transaction {
+        return refuse("Only the first command in a transaction may specify a readConcern");
+    }
+    let read = ReadConcern::parse(concern)?.of_transaction()?;
+    Ok(Concerns { deadline, read, ..Concerns::default() })
+}
+
+/// How long a statement waits for those who alter a collection.
+fn lock_deadline(manager: &TransactionManager) -> CommitDeadline {
+    let Some(patience) = manager.parameters.transaction_lock_patience() else {
+        return CommitDeadline::endless();
+    };
+    let host = manager.host.clone();
+    CommitDeadline::of(patience, Box::new(move |limit| host.sleep(limit)))
+}

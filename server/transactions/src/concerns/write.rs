@@ -1,0 +1,95 @@
+//! Write concerns on a member of a set.
+//!
+//! Owns which concern holds for a write, chosen before it begins, and waiting for what it asks for
+//! beyond the commit. The time it gives runs from the first wait for a commit on, so a write that is
+//! not even committed by then is told in the same words.
+
+use super::Left;
+use super::defaults::{self, Provenance};
+use crate::TransactionManager;
+use quire_bson::{DocBuf, doc};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::CommitDeadline;
+use quire_replset::ReplicaSet;
+use quire_replset::write_concern::{WriteConcern, timed_out};
+use std::time::Duration;
+
+/// How long a write waits at least until it can be carried out, as when its collection has to be created first.
+const BEGINNING_MIN: Duration = Duration::from_secs(1);
+
+/// What a write waits for, and who asked for it.
+pub(super) struct Chosen {
+    concern: WriteConcern,
+    origin: Provenance,
+}
+
+/// Chooses between what the client has given and the default. `None` while there is no set.
+pub(super) fn choose(
+    manager: &TransactionManager,
+    set: &ReplicaSet,
+    given: Option<WriteConcern>,
+) -> Result<Option<Chosen>> {
+    let partial = match given {
+        Some(concern) if concern.w.is_some() => {
+            return Ok(Some(Chosen { concern, origin: Provenance::Client }));
+        }
+        partial => partial,
+    };
+    let Some(detail) = set.detail() else { return Ok(None) };
+    let (mut concern, origin) = defaults::write_concern(manager, &detail.config)?;
+    if let Some(partial) = partial {
+        concern.journal = partial.journal;
+        concern.timeout_millis = partial.timeout_millis;
+    }
+    Ok(Some(Chosen { concern, origin }))
+}
+
+impl Chosen {
+    /// How long the command waits for what it writes.
+    pub(super) fn deadline(&self, manager: &TransactionManager) -> CommitDeadline {
+        let millis = u64::from(self.concern.timeout_millis);
+        if millis == 0 {
+            return CommitDeadline::endless();
+        }
+        let host = manager.host.clone();
+        let timer = Box::new(move |limit| host.sleep(limit));
+        CommitDeadline::of(Duration::from_millis(millis), timer).patient(BEGINNING_MIN)
+    }
+
+    /// Whether something may be left to wait for, or to tell, once what was written is committed.
+    pub(super) fn asks_for_more_than_commit(&self, set: &ReplicaSet) -> bool {
+        self.concern.timeout_millis > 0 || !set.gives_by_commit(&self.concern)
+    }
+
+    /// Waits until what was written has reached all that is asked for.
+    pub(super) async fn wait(
+        &self,
+        set: &ReplicaSet,
+        deadline: &CommitDeadline,
+        left: Left,
+    ) -> Result<()> {
+        if set.gives_by_commit(&self.concern) && !deadline.is_over() {
+            return Ok(());
+        }
+        let Some(detail) = set.detail() else { return Ok(()) };
+        let waited = match self.concern.check_satisfiable(&detail.config) {
+            Ok(()) if deadline.is_over() => Err(timed_out()),
+            Ok(()) if left == Left::Nothing => Ok(()),
+            Ok(()) => set.await_replication(&self.concern, deadline.left()).await,
+            Err(error) => Err(error),
+        };
+        waited.map_err(|error| self.shown_with(error))
+    }
+
+    /// Shows with an error what was waited for, and who asked for it.
+    fn shown_with(&self, error: CommandError) -> CommandError {
+        let mut shown = self.concern.to_document();
+        shown.insert("provenance", self.origin.provenance());
+        let timed_out = error.code() == Code::WriteConcernFailed;
+        let info = match timed_out {
+            true => doc! { "wtimeout": true, "writeConcern": shown },
+            false => doc! { "writeConcern": shown },
+        };
+        error.with_extra(DocBuf::from(&doc! { "errInfo": info }).into_bytes())
+    }
+}

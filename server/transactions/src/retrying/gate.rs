@@ -1,0 +1,37 @@
+//! What stands between a numbered write and its commit: the fail point that tests switch on there, and a count.
+
+use crate::TransactionManager;
+use quire_errors::Result;
+use quire_execution::CommitGate;
+use quire_request::operations::Operation;
+use std::sync::atomic::Ordering;
+
+/// The gate of one command.
+pub struct Gate<'a> {
+    manager: &'a TransactionManager,
+    operation: &'a Operation,
+    number: i64,
+}
+
+impl<'a> Gate<'a> {
+    pub fn new(manager: &'a TransactionManager, operation: &'a Operation, number: i64) -> Gate<'a> {
+        Gate { manager, operation, number }
+    }
+}
+
+impl CommitGate for Gate<'_> {
+    fn pass(&self) -> Result<()> {
+        let point = &self.manager.parameters.failpoints().on_primary_transactional_write;
+        let app_name = || self.operation.client.app_name();
+        if let Some(fault) = point.enter_if(|fault| fault.concerns(app_name())) {
+            if fault.close_connection {
+                self.operation.hang_up();
+            }
+            if let Some(error) = fault.error(self.number) {
+                return Err(error);
+            }
+        }
+        self.manager.counters.session_records.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+}

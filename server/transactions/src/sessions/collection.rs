@@ -1,0 +1,193 @@
+//! `config.system.sessions`: the sessions of all members.
+//!
+//! Owns the collection: that it is there with the index by which sessions expire, and how sessions
+//! are written to it. Only a primary writes it, when there is something to write.
+
+use super::SessionUpkeep;
+use super::{Changes, SessionEntry};
+use quire_bson::{DocBuf, RawValue, doc};
+use quire_documents::{Catalog, Collection, Effect, Layout, Namespace, SessionKey, id_row_key};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::index_build::{self, Build};
+use quire_execution::{BatchRefusal, NewCollection, RowChange, create_collection, local_failure};
+use quire_request::lsid::whole_of;
+use std::sync::Arc;
+
+const DATABASE: &str = "config";
+const COLLECTION: &str = "system.sessions";
+
+/// The index by which sessions expire.
+const INDEX: &str = "lsidTTLIndex";
+
+/// Sessions that one entry of the log writes.
+const BATCH: usize = 1000;
+
+pub fn namespace() -> Result<Namespace> {
+    quire_request::namespaces::namespace(DATABASE, COLLECTION)
+}
+
+/// Writes what has changed.
+pub(super) async fn write(upkeep: &SessionUpkeep<'_>, changes: &Changes) -> Result<()> {
+    for used in changes.used.chunks(BATCH) {
+        let put = |collection: &Collection| puts(upkeep, collection, used);
+        write_batch(upkeep, &put).await?;
+    }
+    for ended in changes.ended.chunks(BATCH) {
+        let delete = |collection: &Collection| deletes(upkeep, collection, ended);
+        write_batch(upkeep, &delete).await?;
+    }
+    Ok(())
+}
+
+/// When a session was used last according to the collection.
+pub(super) fn last_use(upkeep: &SessionUpkeep<'_>, key: &SessionKey) -> Result<Option<i64>> {
+    let view = upkeep.groups.metadata().documents.live();
+    let Some(collection) = view.catalog().find_by_name(DATABASE, COLLECTION) else {
+        return Ok(None);
+    };
+    let mut found = None;
+    view.get_row(collection.id, &row_key(key), &mut |row| {
+        if let Some(RawValue::DateTime(millis)) = row.doc.get("lastUse") {
+            found = Some(millis);
+        }
+    })
+    .map_err(local_failure)?;
+    Ok(found)
+}
+
+fn row_key(key: &SessionKey) -> Vec<u8> {
+    let id = DocBuf::from(&whole_of(key));
+    id_row_key(RawValue::Document(id.as_raw()))
+}
+
+/// Those that the collection does not show as used so lately.
+fn puts(
+    upkeep: &SessionUpkeep<'_>,
+    collection: &Collection,
+    used: &[SessionEntry],
+) -> Result<Vec<RowChange>> {
+    let mut changes = Vec::with_capacity(used.len());
+    for session in used {
+        let (row_key, doc) = (row_key(&session.key), Arc::new(session.document()));
+        let partial = Vec::new();
+        match upkeep.groups.metadata().sequencer.current(collection, &row_key)? {
+            Some(seen) if last_use_in(&seen.doc) >= Some(session.last_use_millis) => {}
+            Some(seen) => changes.push(RowChange::Replace { row_key, seen, doc, partial }),
+            None => changes.push(RowChange::Insert { doc, partial }),
+        }
+    }
+    Ok(changes)
+}
+
+fn last_use_in(doc: &DocBuf) -> Option<i64> {
+    match doc.as_raw().get("lastUse") {
+        Some(RawValue::DateTime(millis)) => Some(millis),
+        _ => None,
+    }
+}
+
+fn deletes(
+    upkeep: &SessionUpkeep<'_>,
+    collection: &Collection,
+    ended: &[SessionKey],
+) -> Result<Vec<RowChange>> {
+    let mut changes = Vec::new();
+    for key in ended {
+        let row_key = row_key(key);
+        if let Some(seen) = upkeep.groups.metadata().sequencer.current(collection, &row_key)? {
+            changes.push(RowChange::Delete { row_key, seen });
+        }
+    }
+    Ok(changes)
+}
+
+/// Writes one batch. A row that changed meanwhile was written by somebody who knew no less.
+async fn write_batch(
+    upkeep: &SessionUpkeep<'_>,
+    plan: &(dyn Fn(&Collection) -> Result<Vec<RowChange>> + Sync),
+) -> Result<()> {
+    let sequencer = &upkeep.groups.metadata().sequencer;
+    loop {
+        let collection = set_up(upkeep).await?;
+        let changes = plan(&collection)?;
+        if changes.is_empty() {
+            return Ok(());
+        }
+        match sequencer.sequence_all(&collection, changes).await {
+            Ok(_) => return Ok(()),
+            Err(BatchRefusal::CatalogChanged) => {}
+            Err(BatchRefusal::CatalogBusy { generation }) => {
+                sequencer.applied_signal().changed_since(generation).await;
+            }
+            Err(BatchRefusal::Claimed { by, .. }) => sequencer.transaction_over(by).await,
+            Err(BatchRefusal::Error(error)) => return Err(error),
+        }
+    }
+}
+
+/// The collection, made if it is not there, with its index as the parameters of today want it.
+async fn set_up(upkeep: &SessionUpkeep<'_>) -> Result<Arc<Collection>> {
+    let namespace = namespace()?;
+    loop {
+        let catalog = upkeep.groups.metadata().documents.catalog();
+        let Some(collection) = catalog.find(&namespace) else {
+            let new = NewCollection {
+                namespace: namespace.clone(),
+                options: DocBuf::new(),
+                layout: Layout::ById,
+            };
+            create_collection(&upkeep.groups.metadata().sequencer, upkeep.identities, &new).await?;
+            continue;
+        };
+        if collection.layout != Layout::ById {
+            return Err(CommandError::new(
+                Code::InvalidOptions,
+                format!("{namespace} has options with which sessions cannot be kept in it"),
+            ));
+        }
+        if expires_after(collection) == Some(wanted_seconds(upkeep)) {
+            return Ok(collection.clone());
+        }
+        let plan = |catalog: &Catalog| plan_index(upkeep, catalog, &namespace);
+        if let Some(build) = upkeep.groups.metadata().sequencer.change_catalog(plan).await? {
+            index_build::build(&upkeep.groups.metadata().sequencer, build).await?;
+        }
+    }
+}
+
+fn wanted_seconds(upkeep: &SessionUpkeep<'_>) -> i64 {
+    i64::from(upkeep.parameters.session_timeout_minutes()).saturating_mul(60)
+}
+
+fn expires_after(collection: &Collection) -> Option<i64> {
+    collection.index_by_name(INDEX)?.spec.expire_after_seconds
+}
+
+/// Makes or changes the index, unless it is as it should be by now.
+fn plan_index<'a>(
+    upkeep: &'a SessionUpkeep<'_>,
+    catalog: &Catalog,
+    namespace: &Namespace,
+) -> Result<(Vec<Effect>, Option<Build<'a>>)> {
+    let Some(collection) = catalog.find(namespace) else { return Ok((Vec::new(), None)) };
+    let seconds = wanted_seconds(upkeep);
+    if expires_after(collection) == Some(seconds) {
+        return Ok((Vec::new(), None));
+    }
+    let spec = DocBuf::from(&doc! {
+        "v": 2,
+        "key": { "lastUse": 1 },
+        "name": INDEX,
+        "expireAfterSeconds": i32::try_from(seconds).unwrap_or(i32::MAX),
+    });
+    let id = collection.id;
+    if let Some(index) = collection.index_by_name(INDEX) {
+        let modify = Effect::ModifyIndex { collection: id, index: index.id, spec };
+        return Ok((vec![modify], None));
+    }
+    let index = catalog.next_ids().index;
+    let Some(build) = upkeep.index_builds.claim(id, vec![index], upkeep.watch.as_ref()) else {
+        return Err(CommandError::internal("an index that is not there yet is being built"));
+    };
+    Ok((vec![Effect::CreateIndex { collection: id, id: index, spec }], Some(build)))
+}

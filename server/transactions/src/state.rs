@@ -1,0 +1,93 @@
+//! The state that transactions, retryable writes and concerns share.
+
+use crate::checkouts::{Checkouts, SessionTransaction};
+use crate::concerns::Concerns;
+use quire_compat::parameters::Parameters;
+use quire_documents::SessionKey;
+use quire_groups::{GroupRouter, RaftGroup};
+use quire_memory::MemoryBudget;
+use quire_protocol::Request;
+use quire_request::client::Client;
+use quire_request::generic::GenericArguments;
+use quire_request::host::Host;
+use quire_request::operations::Operation;
+use quire_telemetry::counters::Counters;
+use std::sync::Arc;
+
+/// The sessions that are checked out, their open transactions, and the services that they use.
+pub struct TransactionManager {
+    pub(crate) checkouts: Checkouts,
+    pub(crate) groups: Arc<GroupRouter>,
+    pub(crate) parameters: Arc<Parameters>,
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) counters: Arc<Counters>,
+    /// The budget to which open transactions are charged.
+    pub(crate) memory: Arc<MemoryBudget>,
+}
+
+impl TransactionManager {
+    pub fn new(
+        groups: Arc<GroupRouter>,
+        parameters: Arc<Parameters>,
+        host: Arc<dyn Host>,
+        counters: Arc<Counters>,
+        memory: Arc<MemoryBudget>,
+    ) -> TransactionManager {
+        TransactionManager {
+            checkouts: Checkouts::default(),
+            groups,
+            parameters,
+            host,
+            counters,
+            memory,
+        }
+    }
+
+    pub fn checkouts(&self) -> &Checkouts {
+        &self.checkouts
+    }
+
+    /// Ends those open transactions that `matches` picks, of which no command runs. Gives how many. Not for those
+    /// who hear of the set's changes: the sequencer may be waiting for them.
+    pub fn end_transactions(
+        &self,
+        matches: impl Fn(&SessionKey, &SessionTransaction) -> bool,
+    ) -> usize {
+        self.checkouts.take_transactions(matches).len()
+    }
+
+    /// Ends transactions whose time is up, for others may be waiting for what they have written; all of them
+    /// where no writes are taken any more.
+    pub fn expire_transactions(&self) {
+        let (now, takes_writes) = (self.host.now_millis(), self.groups.takes_writes());
+        let ended =
+            self.end_transactions(|_, transaction| !takes_writes || transaction.is_over(now));
+        if ended > 0 {
+            tracing::info!(
+                target: "COMMAND",
+                id = 7_100_110,
+                ended,
+                "Transactions were ended: this member is primary no more, or they took longer than \
+                 transactionLifetimeLimitSeconds"
+            );
+        }
+    }
+}
+
+/// The parts of a running command that its transaction, its retry or its concerns depend on.
+#[derive(Clone, Copy)]
+pub struct SessionContext<'a> {
+    pub manager: &'a TransactionManager,
+    pub client: &'a Arc<Client>,
+    pub request: &'a Request,
+    pub generic: &'a GenericArguments,
+    pub concerns: &'a Concerns,
+    pub operation: &'a Operation,
+}
+
+impl<'a> SessionContext<'a> {
+    /// The Raft group of the command's database.
+    pub(crate) fn group(&self) -> &'a RaftGroup {
+        self.manager.groups.of(self.request.database())
+    }
+}
