@@ -197,7 +197,6 @@ fn mutated_messages_are_answered_or_end_their_connection() {
     assert!(after < before + GROWTH_MAX, "from {before} to {after} bytes");
 }
 
-/// A document passes all stages of a pipeline, and of those within it, on one stack.
 #[test]
 fn the_longest_pipelines_have_room_on_the_stack() {
     let mut fresh = Fresh::start();

@@ -4,48 +4,46 @@
 //! and choosing an index from a filter and index descriptions. What depends on the world (the time,
 //! `let` variables, a random seed) comes in through [`Constants`], fixed when the command began.
 //! An operator is added in one file of its family's folder and one line of that family's table.
+//!
+//! Each module imports only from the rows below it, and from those to its right:
+//!
+//! ```text
+//! update, query_shape, pipeline
+//! plan, projection, filter, expression, sort
+//! regex_pattern, collation, context, spill
+//! document, limits
+//! ```
 
-mod clock;
 mod collation;
-mod constants;
-mod details;
+mod context;
+mod document;
 pub mod expression;
-mod field_path;
-mod field_set;
 pub mod filter;
-pub mod interruption;
-mod merge_sort;
-mod name_map;
-mod needed;
-pub mod path;
+mod limits;
 pub mod pipeline;
 pub mod plan;
 pub mod projection;
 mod query_shape;
-mod render;
-mod row;
-pub mod scripts;
+mod regex_pattern;
 pub mod sort;
 pub mod spill;
 pub mod update;
-mod value_key;
-mod variable_scope;
-mod vocabulary;
-mod working_memory;
-mod workspace;
 
-pub use clock::TickingClock;
 pub use collation::collation;
-pub use constants::{Constants, StageOrigin};
-pub use details::{AskedDetails, RowDetail};
-pub use expression::RandomStream;
-pub use field_path::{check_field_path, depth_below};
-pub use needed::NeededFields;
+pub use context::clock::TickingClock;
+pub use context::constants::{Constants, StageOrigin};
+pub use context::details::{AskedDetails, RowDetail};
+pub use context::random::RandomStream;
+pub use context::scripts;
+pub use context::variable_scope::VariableScope;
+pub use context::vocabulary::Vocabulary;
+pub use context::workspace::{DiskUse, Workspace};
+pub use document::field_path::{check_field_path, depth_below};
+pub use document::path;
+pub use document::row::PipelineRow;
+pub use limits::interruption;
+pub use plan::NeededFields;
 pub use query_shape::QueryShape;
 pub use quire_collation::{Collation, ValueOrder};
 pub use quire_geometry::PlaneGrid;
 pub use quire_text::{TextLanguage, TextSearch};
-pub use row::PipelineRow;
-pub use variable_scope::VariableScope;
-pub use vocabulary::Vocabulary;
-pub use workspace::{DiskUse, Workspace};

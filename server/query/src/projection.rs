@@ -9,11 +9,11 @@
 //! caller hands it in.
 
 use crate::Constants;
+use crate::document::field_set::FieldSet;
+use crate::document::name_map::NameMap;
 use crate::expression::{Env, Expression};
-use crate::field_set::FieldSet;
 use crate::filter::Filter;
-use crate::name_map::NameMap;
-use crate::working_memory::WorkingMemory;
+use crate::limits::working_memory::WorkingMemory;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_errors::Result;
 use std::sync::Arc;

@@ -9,10 +9,10 @@
 //! Never looks at an index and never decodes a document.
 
 use crate::Constants;
-use crate::details::{AskedDetails, DISTANCE, RANDOM_VALUE, RowDetail, TEXT_SCORE};
-use crate::field_set::FieldSet;
-use crate::path::FieldPath;
-use crate::row::PipelineRow;
+use crate::context::details::{AskedDetails, DISTANCE, RANDOM_VALUE, RowDetail, TEXT_SCORE};
+use crate::document::field_set::FieldSet;
+use crate::document::path::FieldPath;
+use crate::document::row::PipelineRow;
 use quire_bson::{RawDoc, RawValue};
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
@@ -99,7 +99,7 @@ impl SortPattern {
         if sort.natural.is_some() && !sort.fields.is_empty() {
             return Err(CommandError::bad_value(format!(
                 "Cannot include '$natural' in compound sort: {}",
-                crate::render::document(pattern)
+                crate::document::render::document(pattern)
             )));
         }
         if sort.fields.len() > FIELDS_MAX {
@@ -211,7 +211,7 @@ fn direction(path: &str, value: RawValue<'_>) -> Result<i32> {
                 15974,
                 format!(
                     "Illegal key in $sort specification: {}",
-                    crate::render::element(path, value)
+                    crate::document::render::element(path, value)
                 ),
             ));
         }
@@ -265,7 +265,10 @@ fn meta_error(spec: RawDoc<'_>) -> CommandError {
         ),
         _ => CommandError::location(
             31138,
-            format!("Illegal $meta sort: {}", crate::render::element("$meta", first.value())),
+            format!(
+                "Illegal $meta sort: {}",
+                crate::document::render::element("$meta", first.value())
+            ),
         ),
     }
 }
@@ -276,7 +279,7 @@ fn only_meta() -> CommandError {
 
 /// The components of a field path, with the refusals that every field path shares.
 fn split_path(path: &str) -> Result<Vec<String>> {
-    crate::field_path::components(path).map(|parts| parts.map(str::to_owned).collect())
+    crate::document::field_path::components(path).map(|parts| parts.map(str::to_owned).collect())
 }
 
 #[cfg(test)]

@@ -172,6 +172,18 @@ impl<'a> Elements<'a> {
         self.rest.get(..length).unwrap_or_default()
     }
 
+    /// Returns the size of the remaining elements, which identifies a position without borrowing.
+    pub fn bytes_left(&self) -> usize {
+        self.rest.len()
+    }
+
+    /// Skips, in constant time, to where [`Elements::bytes_left`] returned `bytes_left` for the same
+    /// document.
+    #[must_use]
+    pub fn resumed_at(self, bytes_left: usize) -> Elements<'a> {
+        Elements { rest: self.rest.split_at(self.rest.len().saturating_sub(bytes_left)).1 }
+    }
+
     /// The bytes of the elements that are yet to come.
     pub(crate) fn rest(&self) -> &'a [u8] {
         self.rest

@@ -23,8 +23,8 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::block_in_place;
 
-/// The stack of a thread that runs requests. One document may pass 2,000 stages on it, and what each takes is the
-/// compiler's choice, so this is several times what they need. Only what is used takes memory.
+/// The stack of a thread that runs requests. Nested sub-pipelines, expressions and documents recurse on it, each
+/// to a bounded depth. Only the pages that are touched take memory.
 pub(crate) const STACK_BYTES: usize = 32 << 20;
 
 /// How often computations are asked whether they go on.

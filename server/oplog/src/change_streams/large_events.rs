@@ -9,7 +9,7 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement};
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::PipelineRow;
-use quire_query::pipeline::{Flow, ForeignCollections, Output, Stage};
+use quire_query::pipeline::{Flow, Stage, StageStep};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -28,6 +28,8 @@ pub struct LargeEvents {
     waiting: VecDeque<DocBuf>,
     /// What they take.
     memory: MemoryCharge,
+    /// The part that was returned last.
+    current: Option<DocBuf>,
 }
 
 impl LargeEvents {
@@ -37,7 +39,7 @@ impl LargeEvents {
             StreamStart::Now | StreamStart::At(_) => None,
         };
         let memory = MemoryCharge::new(memory, MemoryUser::Stages);
-        LargeEvents { are_split, start, waiting: VecDeque::new(), memory }
+        LargeEvents { are_split, start, waiting: VecDeque::new(), memory, current: None }
     }
 
     /// How many parts of an event the client has already.
@@ -57,39 +59,34 @@ impl LargeEvents {
         ))
     }
 
-    fn give(&mut self, output: &mut dyn Output) -> Result<Flow> {
-        let mut flow = Flow::More;
-        while flow == Flow::More
-            && let Some(part) = self.waiting.pop_front()
-        {
-            flow = output.take(part.as_raw().into())?;
-        }
-        self.memory.hold(self.bytes())?;
-        Ok(flow)
-    }
-
     fn bytes(&self) -> usize {
         self.waiting.iter().map(|part| part.as_bytes().len()).fold(0, usize::saturating_add)
     }
 }
 
 impl Stage for LargeEvents {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let is_large = row.doc.as_bytes().len() > EVENT_BYTES_MAX;
         let known = self.known_parts(row.meta, is_large)?;
         if !is_large || !self.are_split {
-            return output.take(row);
+            return Ok(StageStep::Row(row));
         }
         self.waiting = split(row.doc, &ResumeToken::parse(row.meta)?, EVENT_BYTES_MAX)?;
         self.waiting.drain(..known.min(self.waiting.len()));
-        self.give(output)
+        self.resume()
     }
 
-    fn go_on(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
-        self.give(output)
+    fn resume(&mut self) -> Result<StageStep<'_>> {
+        self.current = self.waiting.pop_front();
+        self.memory.hold(self.bytes())?;
+        Ok(match &self.current {
+            Some(part) => StageStep::RowThenResume(part.as_raw().into()),
+            None => StageStep::NoRow(Flow::More),
+        })
     }
 
     fn rest(&mut self) -> usize {
+        self.current = None;
         self.bytes()
     }
 
@@ -150,7 +147,7 @@ mod tests {
     use quire_log::Timestamp;
     use quire_memory::MemoryBudget;
     use quire_query::PipelineRow;
-    use quire_query::pipeline::{Flow, NoCollections, Stage};
+    use quire_query::pipeline::{Flow, NoCollections, Stage, StageStep};
     use std::sync::Arc;
 
     fn token() -> ResumeToken {
@@ -198,7 +195,10 @@ mod tests {
         };
         let token = token().to_doc();
         let row = PipelineRow { doc: event.as_raw(), meta: token.as_raw() };
-        let mut flow = stage.take(row, &mut full)?;
+        let mut flow = match stage.take(row)? {
+            StageStep::Row(row) | StageStep::RowThenResume(row) => full(row)?,
+            StageStep::NoRow(flow) => flow,
+        };
         while flow == Flow::Full {
             flow = stage.go_on(&mut full, &mut NoCollections)?;
         }
@@ -243,10 +243,10 @@ mod tests {
         let mut full = |_: PipelineRow<'_>| Ok(Flow::Full);
         let budget = Arc::new(MemoryBudget::new(EVENT_BYTES_MAX));
         let mut stage = LargeEvents::new(true, &StreamStart::Now, &budget);
-        assert_eq!(stage.take(row, &mut full).unwrap(), Flow::Full);
+        assert!(matches!(stage.take(row).unwrap(), StageStep::RowThenResume(_)));
         assert!(budget.used() > EVENT_BYTES_MAX / 2);
         let mut other = LargeEvents::new(true, &StreamStart::Now, &budget);
-        assert_eq!(other.take(row, &mut full).unwrap_err().code().number(), 462);
+        assert_eq!(other.take(row).unwrap_err().code().number(), 462);
         assert_eq!(stage.go_on(&mut full, &mut NoCollections).unwrap(), Flow::Full);
         assert_eq!(budget.used(), 0);
     }

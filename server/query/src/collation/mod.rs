@@ -105,7 +105,7 @@ fn strength(element: RawElement<'_>) -> Result<u8> {
     whole.filter(|n| (1..=5).contains(n)).ok_or_else(|| {
         CommandError::bad_value(format!(
             "Enumeration value '{}' for field 'collation.strength' is not a valid value.",
-            crate::render::value(value)
+            crate::document::render::value(value)
         ))
     })
 }
@@ -126,7 +126,7 @@ fn check_version(version: &str) -> Result<()> {
 fn invalid_locale(spec: RawDoc<'_>) -> CommandError {
     CommandError::bad_value(format!(
         "Field 'locale' is invalid in: {}",
-        crate::render::document(spec)
+        crate::document::render::document(spec)
     ))
 }
 
@@ -156,7 +156,10 @@ fn complete(given: &Given<'_>, name: &str, spec: RawDoc<'_>) -> Result<Collation
 /// Refuses settings that cannot be meant together.
 fn check(settings: &CollationSettings, spec: RawDoc<'_>) -> Result<()> {
     let refused = |why: &str| {
-        Err(CommandError::bad_value(format!("{why} in: {}", crate::render::document(spec))))
+        Err(CommandError::bad_value(format!(
+            "{why} in: {}",
+            crate::document::render::document(spec)
+        )))
     };
     if settings.backwards && settings.strength == 1 {
         return refused("'backwards' is invalid with 'strength' of 1");

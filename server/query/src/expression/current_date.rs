@@ -3,7 +3,7 @@
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use super::syntax::{Family, Syntax};
 use super::value::{Value, date};
-use crate::clock::TickingClock;
+use crate::context::clock::TickingClock;
 use quire_bson::RawDoc;
 use quire_errors::{CommandError, Result};
 

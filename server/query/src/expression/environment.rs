@@ -7,7 +7,7 @@
 //! each document of another pipeline is parsed once.
 
 use super::value::Value;
-use crate::row::PipelineRow;
+use crate::document::row::PipelineRow;
 use quire_bson::{Bson, RawDoc, RawValue};
 use std::sync::Arc;
 

@@ -4,14 +4,14 @@
 //! a number is a field name here, never an array position, and an array in the middle gives the array
 //! of what its documents hold.
 
-use crate::working_memory::WorkingMemory;
+use crate::limits::working_memory::WorkingMemory;
 use quire_bson::validate::BYTES_MAX;
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue};
 use quire_errors::Result;
 
 use super::Value;
 use super::environment::Env;
-use crate::field_path;
+use crate::document::field_path;
 
 /// The components of a path; none means the whole value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

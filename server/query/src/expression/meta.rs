@@ -5,8 +5,8 @@ use super::parser::Parser;
 use super::syntax::{Family, Syntax};
 use super::value::Value;
 use crate::Constants;
-use crate::details::{DISTANCE, NEAREST_PLACE, RowDetail, TEXT_SCORE};
-use crate::vocabulary::Vocabulary;
+use crate::context::details::{DISTANCE, NEAREST_PLACE, RowDetail, TEXT_SCORE};
+use crate::context::vocabulary::Vocabulary;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 

@@ -49,14 +49,15 @@ mod table;
 mod timestamp;
 mod trigonometry;
 mod value;
+pub(crate) mod value_key;
 mod variables;
 
 #[cfg(test)]
 mod tests;
 
 use crate::Constants;
-use crate::field_set::FieldSet;
-use crate::working_memory::WorkingMemory;
+use crate::document::field_set::FieldSet;
+use crate::limits::working_memory::WorkingMemory;
 use node::{EvaluationScope, ExpressionNode};
 use parser::Parser;
 use quire_bson::{Bson, Number, RawDoc, RawElement, RawValue};
@@ -75,7 +76,6 @@ pub use memory::collect_values;
 pub(crate) use memory::size_of_value;
 pub(crate) use object::merge_into;
 pub(crate) use percentile::PercentileOperands as WrittenPercentile;
-pub use random::RandomStream;
 pub(crate) use script::scripts;
 pub use table::operator_names;
 pub use value::{Value, compare_values, is_true, show, type_name};

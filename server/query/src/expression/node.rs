@@ -4,7 +4,7 @@ use super::environment::Env;
 use super::field_path::ExpressionPath;
 use super::memory;
 use super::value::Value;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{Bson, RawDoc};
 use quire_collation::ValueOrder;
 use quire_errors::Result;

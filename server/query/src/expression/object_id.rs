@@ -1,9 +1,9 @@
 //! `$createObjectId`: an id that no other document has.
 
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
-use super::random::RandomStream;
 use super::syntax::{Family, Syntax};
 use super::value::Value;
+use crate::RandomStream;
 use quire_bson::{Bson, ObjectId, RawDoc};
 use quire_errors::{CommandError, Result};
 

@@ -1,7 +1,7 @@
 //! Which fields of a document an expression looks at.
 
 use super::field_path::ExpressionPath;
-use crate::field_set::FieldSet;
+use crate::document::field_set::FieldSet;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug)]

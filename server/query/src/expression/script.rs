@@ -5,7 +5,7 @@ use super::parser::Parser;
 use super::syntax::{Family, Syntax};
 use super::value::{Value, type_name};
 use crate::Constants;
-use crate::scripts::{HOW_TO_ENABLE, Script, Scripting, Scripts};
+use crate::context::scripts::{HOW_TO_ENABLE, Script, Scripting, Scripts};
 use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The table of all operators: the families' tables, searched by name.
 
 use super::syntax::{Family, OperatorEntry};
-use crate::vocabulary::Vocabulary;
+use crate::context::vocabulary::Vocabulary;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -77,7 +77,7 @@ pub(crate) fn find(name: &str, vocabulary: Vocabulary) -> Option<&'static Operat
 #[cfg(test)]
 mod tests {
     use super::{OPERATORS, all, find};
-    use crate::vocabulary::Vocabulary;
+    use crate::context::vocabulary::Vocabulary;
 
     #[test]
     fn no_operator_stands_in_two_tables() {

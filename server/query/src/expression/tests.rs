@@ -30,7 +30,7 @@ fn constants_of(vocabulary: Vocabulary) -> Arc<Constants> {
         inner_stages: 0,
         random: crate::RandomStream::new(1),
         vocabulary,
-        scripting: crate::scripts::Scripting::Off,
+        scripting: crate::context::scripts::Scripting::Off,
         order: crate::ValueOrder::BYTES,
         ..Constants::default()
     })

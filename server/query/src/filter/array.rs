@@ -5,11 +5,11 @@ use super::context::{FieldOperator, FilterContext};
 use super::db_ref::{is_operators, names_db_ref};
 use super::node::FilterNode;
 use super::parse::{self, Parsed};
-use super::pattern::RegexPattern;
 use super::predicate::Predicate;
 use super::whole::non_negative;
 use crate::expression::Env;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
+use crate::regex_pattern::RegexPattern;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 

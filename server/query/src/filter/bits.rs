@@ -5,7 +5,7 @@
 
 use super::context::FieldOperator;
 use super::whole::{exact, non_negative};
-use crate::render;
+use crate::document::render;
 use quire_bson::{ArrayBuilder, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 

@@ -6,9 +6,9 @@
 use super::context::FieldOperator;
 use super::db_ref::is_operators;
 use super::operand::Operand;
-use super::pattern::RegexPattern;
-use crate::interruption::checkpoint;
-use crate::merge_sort::sorted;
+use crate::limits::interruption::checkpoint;
+use crate::limits::merge_sort::sorted;
+use crate::regex_pattern::RegexPattern;
 use quire_bson::compare::canonical_type_of_tag;
 use quire_bson::{ArrayBuilder, Number, RawElement, RawValue, canonical_type};
 use quire_collation::{Collation, ValueOrder};

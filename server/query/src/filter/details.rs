@@ -8,8 +8,8 @@ use super::detail_budget::DetailBudget;
 use super::node::{Conjunction, FieldPredicate, FilterNode};
 use super::predicate::{Predicate, PredicatePlace};
 use super::show;
+use crate::document::path::LeafArrays;
 use crate::expression::Env;
-use crate::path::LeafArrays;
 use quire_bson::{Bson, DocBuilder, Document, RawDoc, RawValue, doc};
 use quire_errors::Result;
 

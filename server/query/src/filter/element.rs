@@ -1,7 +1,7 @@
 //! `$exists` and `$type`.
 
 use super::context::FieldOperator;
-use crate::render;
+use crate::document::render;
 use quire_bson::{ArrayBuilder, Number, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 

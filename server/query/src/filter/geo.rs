@@ -2,7 +2,7 @@
 
 use super::context::FieldOperator;
 use super::operand::Operand;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_geometry::{GeoQuestion, GeoRelation, GeometryError};

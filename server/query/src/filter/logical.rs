@@ -3,8 +3,8 @@
 use super::context::{FieldOperator, FilterContext};
 use super::node::{Conjunction, FilterNode};
 use super::parse::{self, Parsed};
-use super::pattern::RegexPattern;
 use super::predicate::Predicate;
+use crate::regex_pattern::RegexPattern;
 use quire_bson::{RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 

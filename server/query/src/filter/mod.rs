@@ -42,7 +42,6 @@ pub(crate) use near::{NearCondition, PointInVariables, question_about};
 pub(crate) use node::{Conjunction, FieldPredicate, FilterNode};
 pub(crate) use operand::Operand;
 pub use parse::{field_operator_names, tree_operator_names};
-pub(crate) use pattern::RegexPattern;
 pub(crate) use predicate::Predicate;
 pub use searches::NearRings;
 pub(crate) use searches::text_in;
@@ -50,7 +49,7 @@ pub(crate) use text::TextCondition;
 
 use crate::Constants;
 use crate::expression::Env;
-use crate::working_memory::WorkingMemory;
+use crate::limits::working_memory::WorkingMemory;
 use context::FilterContext;
 use predicate::PredicatePlace;
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, doc};

@@ -6,9 +6,9 @@
 use super::context::{FieldOperator, FilterContext};
 use super::geo::refusal;
 use crate::RowDetail;
+use crate::document::path::{FieldPath, LeafArrays};
+use crate::document::render;
 use crate::expression::{Env, Expression, Variables};
-use crate::path::{FieldPath, LeafArrays};
-use crate::render;
 use quire_bson::{Bson, DocBuf, DocBuilder, Number, RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_geometry::NearQuestion;

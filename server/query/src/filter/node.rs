@@ -10,10 +10,11 @@ use super::predicate::{Predicate, PredicatePlace};
 use super::schema::Schema;
 use super::script::WhereClause;
 use super::text::TextCondition;
-use crate::expression::{Env, Expression, RandomStream, is_true};
-use crate::interruption::checkpoint;
-use crate::merge_sort::sorted;
-use crate::path::FieldPath;
+use crate::RandomStream;
+use crate::document::path::FieldPath;
+use crate::expression::{Env, Expression, is_true};
+use crate::limits::interruption::checkpoint;
+use crate::limits::merge_sort::sorted;
 use quire_bson::{RawDoc, RawElement, key_word};
 use quire_errors::Result;
 

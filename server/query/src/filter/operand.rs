@@ -54,6 +54,6 @@ impl From<RawValue<'_>> for Operand {
 
 impl std::fmt::Debug for Operand {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&crate::render::value(self.value()))
+        f.write_str(&crate::document::render::value(self.value()))
     }
 }

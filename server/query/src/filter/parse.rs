@@ -9,16 +9,16 @@ use super::context::{FieldOperator, FilterContext};
 use super::db_ref::{is_db_ref_name, is_operators};
 use super::node::{Conjunction, FieldPredicate, FilterNode};
 use super::operand::Operand;
-use super::pattern::RegexPattern;
 use super::predicate::Predicate;
 use super::text::TextCondition;
 use super::{
     array, bits, comparison, element, evaluation, geo, logical, modulo, near, pattern, script, text,
 };
-use crate::field_path::{COMPONENTS_MAX, depth_below};
-use crate::interruption::checkpoint;
-use crate::path::FieldPath;
-use crate::vocabulary::Vocabulary;
+use crate::context::vocabulary::Vocabulary;
+use crate::document::field_path::{COMPONENTS_MAX, depth_below};
+use crate::document::path::FieldPath;
+use crate::limits::interruption::checkpoint;
+use crate::regex_pattern::RegexPattern;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
 

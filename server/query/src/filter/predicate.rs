@@ -11,9 +11,9 @@ use super::comparison::{Compare, In};
 use super::element::TypeSet;
 use super::geo::GeoCondition;
 use super::modulo::Modulo;
-use super::pattern::RegexPattern;
-use crate::interruption::checkpoint;
-use crate::path::{FieldPath, LeafArrays, any_of_value};
+use crate::document::path::{FieldPath, LeafArrays, any_of_value};
+use crate::limits::interruption::checkpoint;
+use crate::regex_pattern::RegexPattern;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::Result;
 

@@ -2,8 +2,8 @@
 
 use super::Filter;
 use super::node::FilterNode;
-use crate::details::{AskedDetails, RowDetail};
-use crate::field_set::FieldSet;
+use crate::context::details::{AskedDetails, RowDetail};
+use crate::document::field_set::FieldSet;
 
 impl Filter {
     pub(crate) fn reads(&self) -> FieldSet {

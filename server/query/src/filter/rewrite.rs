@@ -6,8 +6,8 @@
 use super::Filter;
 use super::node::{Conjunction, FieldPredicate, FilterNode};
 use super::predicate::Predicate;
-use crate::interruption::checkpoint;
-use crate::path::FieldPath;
+use crate::document::path::FieldPath;
+use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
 impl Filter {

@@ -6,7 +6,7 @@
 
 use super::context::FilterContext;
 use super::node::FilterNode;
-use crate::scripts::{HOW_TO_ENABLE, Script, Scripting};
+use crate::context::scripts::{HOW_TO_ENABLE, Script, Scripting};
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use super::near::{self, NearCondition};
 use super::node::FilterNode;
 use super::text::TextCondition;
 use crate::Constants;
-use crate::details::{DISTANCE, NEAREST_PLACE, TEXT_SCORE};
+use crate::context::details::{DISTANCE, NEAREST_PLACE, TEXT_SCORE};
 use crate::expression::Variables;
 use quire_bson::{DocBuilder, RawDoc};
 use quire_errors::{CommandError, Result};

@@ -5,7 +5,7 @@
 
 use super::context::FilterContext;
 use crate::RowDetail;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_text::{TextLanguage, TextQuestion, TextRules, TextSearch, WordForm};

@@ -3,7 +3,7 @@
 //! Owns the two readings that operators need: only numbers without a fraction (`$size`, bit
 //! positions), or the fraction cut off (`$mod`).
 
-use crate::render;
+use crate::document::render;
 use quire_bson::{Number, RawElement, RawValue};
 
 /// Why a number has no whole part as an int64.

@@ -1,14 +1,14 @@
 //! `$addFields` and `$set`: fields computed from the document and laid over it, also below arrays.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
 use crate::Constants;
+use crate::document::field_path;
+use crate::document::field_set::FieldSet;
+use crate::document::name_map::NameMap;
+use crate::document::row::{PipelineRow, check_row_size};
 use crate::expression::{Env, Expression, Variables, invalid_stage};
-use crate::field_path;
-use crate::field_set::FieldSet;
-use crate::interruption::checkpoint;
-use crate::name_map::NameMap;
-use crate::row::{PipelineRow, check_row_size};
+use crate::limits::interruption::checkpoint;
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use smallvec::{SmallVec, smallvec};
@@ -71,10 +71,10 @@ impl Definition for AddFields {
 }
 
 impl Stage for AddFields {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let (fields, env) = (&self.fields, Env::new(row, &self.variables));
         let shown = self.shown.try_make(|shown| fields.write(&env, row.doc, shown))?;
-        output.take(row.with(shown))
+        Ok(StageStep::Row(row.with(shown)))
     }
 
     fn needs(&self, wanted: u64) -> u64 {

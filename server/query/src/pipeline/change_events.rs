@@ -5,11 +5,11 @@
 //! the row besides its fields.
 
 use super::endpoint::Endpoint;
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::parsed::Pipeline;
 use super::run::Chain;
 use super::stage::StageSpec;
-use crate::row::PipelineRow;
+use crate::document::row::PipelineRow;
 use quire_bson::{RawDoc, RawValue, shell_text};
 use quire_errors::{Code, CommandError, Result};
 
@@ -79,10 +79,10 @@ pub(super) fn check_splitter(before: &Pipeline, spec: RawValue<'_>, is_last: boo
 struct KeptToken;
 
 impl Stage for KeptToken {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let found = row.doc.get("_id").and_then(RawValue::as_document);
         if found == Some(row.meta) {
-            return output.take(row);
+            return Ok(StageStep::Row(row));
         }
         let found = found.unwrap_or(RawDoc::EMPTY);
         Err(CommandError::new(

@@ -1,13 +1,13 @@
 //! `$count`.
 
-use super::flow::{EVERYTHING, Flow, Output, Stage};
+use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
 use super::stage::{Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Variables;
-use crate::field_set::FieldSet;
-use crate::row::PipelineRow;
 use quire_bson::{DocBuilder, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -28,10 +28,6 @@ impl Definition for Count {
         Rows::OfSeveral
     }
 
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
     fn reads(&self) -> FieldSet {
         FieldSet::NONE
     }
@@ -42,13 +38,13 @@ impl Definition for Count {
 }
 
 impl Stage for Count {
-    fn take(&mut self, _: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, _: PipelineRow<'a>) -> Result<StageStep<'a>> {
         self.seen = self.seen.saturating_add(1);
-        Ok(Flow::More)
+        Ok(StageStep::NoRow(Flow::More))
     }
 
-    fn take_joined(&mut self, joined: JoinedRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        self.take(joined.row, output)
+    fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
+        self.take(joined.row)
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {

@@ -9,7 +9,7 @@
 //!              └─► $lookup (Pause) ─► $project ─► […] ──────┘
 //! ```
 
-use super::flow::{EVERYTHING, Flow, NoMoreRows, Output, Stage, Stopped};
+use super::flow::{EVERYTHING, NoMoreRows, Output, Stage, StageStep, Stopped};
 use super::foreign::ForeignCollections;
 use super::inner::{inner_pipelines, not_on_collection, within};
 use super::memory::{Full, STAGE_BYTES_MAX, StageMemory};
@@ -19,14 +19,14 @@ use super::run::Chain;
 use super::stage::{Definition, Rows, StageKind, StageSpec};
 use super::table::{self, StagePosition};
 use crate::Constants;
+use crate::context::vocabulary::Vocabulary;
+use crate::context::workspace::Workspace;
+use crate::document::field_path;
+use crate::document::field_set::FieldSet;
+use crate::document::render;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Variables;
-use crate::field_path;
-use crate::field_set::FieldSet;
-use crate::interruption::checkpoint;
-use crate::render;
-use crate::row::PipelineRow;
-use crate::vocabulary::Vocabulary;
-use crate::workspace::Workspace;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -57,10 +57,6 @@ impl Definition for Facet {
         Rows::OfSeveral
     }
 
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
     fn reads(&self) -> FieldSet {
         let mut reads = FieldSet::NONE;
         self.pipelines.iter().for_each(|(_, pipeline)| reads.extend(&needed(pipeline.stages())));
@@ -84,7 +80,7 @@ struct Branch {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let mut flow = Flow::End;
         for branch in self.branches.iter_mut().filter(|branch| !branch.chain.has_all()) {
             let taken = branch.run(&mut self.memory, |chain, keep| chain.take(row, keep))?;
@@ -95,7 +91,7 @@ impl Stage for Running {
                 _ => Flow::More,
             };
         }
-        Ok(flow)
+        Ok(StageStep::NoRow(flow))
     }
 
     fn go_on(&mut self, _: &mut dyn Output, foreign: &mut dyn ForeignCollections) -> Result<Flow> {

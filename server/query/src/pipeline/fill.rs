@@ -4,8 +4,8 @@
 use super::stage::StageSpec;
 use super::{add_fields, set_window_fields};
 use crate::Constants;
+use crate::document::field_path;
 use crate::expression::Expression;
-use crate::field_path;
 use crate::pipeline::parse::stage_options;
 use crate::sort::SortPattern;
 use quire_bson::{DocBuilder, FieldReader, RawDoc, RawElement, RawValue, fields};

@@ -2,21 +2,8 @@
 
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
-use crate::row::PipelineRow;
+use crate::document::row::{Flow, PipelineRow};
 use quire_errors::Result;
-
-/// What whoever takes documents says after each of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flow {
-    /// The next one, please.
-    More,
-    /// Enough for now. This document was taken, and the next one follows when the pipeline goes on.
-    Full,
-    /// The same, but nobody has to ask for more: a stage has to read something else before it goes on.
-    Pause,
-    /// No further document would be looked at.
-    End,
-}
 
 /// Why documents stopped coming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,24 +38,49 @@ pub trait Input {
     fn give(&mut self, output: &mut dyn Output) -> Result<Stopped>;
 }
 
-/// One running stage.
+/// The result of one call to a stage.
+#[derive(Clone, Copy, Debug)]
+pub enum StageStep<'a> {
+    /// A row for the next stage.
+    Row(PipelineRow<'a>),
+    /// The same, and [`Stage::resume`] must be called before the stage takes another row.
+    RowThenResume(PipelineRow<'a>),
+    /// The stage has no row to pass on. The flow goes to the source of the rows.
+    NoRow(Flow),
+}
+
+/// One running stage. It returns rows to the loop in [`Chain`](super::Chain) and never calls the next stage, so the
+/// depth of the stack does not depend on the length of the pipeline.
 pub trait Stage: Send {
-    /// Takes in a document and gives what becomes of it, with what is known of it besides.
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow>;
+    /// Processes one row. A row that is returned borrows from the input or from a buffer of the stage.
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>>;
 
     /// The same with another document in a field, where nobody has put that yet.
-    fn take_joined(&mut self, joined: JoinedRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        self.take(joined.made(), output)
+    fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
+        self.take(joined.made())
+    }
+
+    /// Returns the next row that the input so far yields. It may also be called when none is pending.
+    fn resume(&mut self) -> Result<StageStep<'_>> {
+        Ok(StageStep::NoRow(Flow::More))
     }
 
     /// Called before further documents come: gives what it could not give when the output was full, or
     /// before it had read something else.
     fn go_on(
         &mut self,
-        _output: &mut dyn Output,
+        output: &mut dyn Output,
         _foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
-        Ok(Flow::More)
+        loop {
+            let flow = match self.resume()? {
+                StageStep::Row(row) | StageStep::RowThenResume(row) => output.take(row)?,
+                StageStep::NoRow(flow) => return Ok(flow),
+            };
+            if flow != Flow::More {
+                return Ok(flow);
+            }
+        }
     }
 
     /// No documents follow: gives what it kept until now, until the output is full. Then it is called

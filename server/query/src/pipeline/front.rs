@@ -3,9 +3,9 @@
 use super::optimise::{needed_below, needed_for};
 use super::parsed::Pipeline;
 use super::stage::{StageKind, StageSpec};
-use crate::field_set::FieldSet;
+use crate::document::field_set::FieldSet;
 use crate::filter::Filter;
-use crate::needed::NeededFields;
+use crate::plan::NeededFields;
 use crate::sort::SortPattern;
 use quire_errors::Result;
 use std::sync::Arc;

@@ -3,9 +3,8 @@
 //! Owns how many come together. One search serves all of them; but who wants few should not wait for many, so it is
 //! more each time. They lie one behind the other in one buffer, which is free again when all of them were given.
 
-use super::flow::Flow;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Variables;
-use crate::row::PipelineRow;
 
 /// Rows that are gathered at first, and later.
 const ROWS_FIRST: usize = 100;

@@ -3,16 +3,16 @@
 //! It stands for three stages, of which a plan takes over the first: the filter, the sort by the distance
 //! that is known of each document, and the fields that show it.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::nested_field::set;
 use super::sort::SortSpec;
 use super::stage::{Definition, Rows, StageKind, StageSpec};
-use crate::details::{DISTANCE, NEAREST_PLACE};
+use crate::context::details::{DISTANCE, NEAREST_PLACE};
+use crate::document::field_path;
+use crate::document::field_set::FieldSet;
+use crate::document::row::PipelineRow;
 use crate::expression::{Expression, Variables, is_true};
-use crate::field_path;
-use crate::field_set::FieldSet;
 use crate::filter::{Filter, NearCondition, PointInVariables, question_about};
-use crate::row::PipelineRow;
 use crate::sort::SortPattern;
 use crate::{Constants, RowDetail};
 use quire_bson::{Bson, DocBuf, DocBuilder, Number, RawDoc, RawValue, ScratchBuffer, bson};
@@ -81,7 +81,7 @@ impl Definition for ShownDistance {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let Running { shown, with_distance, with_place } = self;
         let mut doc = row.doc;
         if let Some(path) = &shown.distance
@@ -95,7 +95,7 @@ impl Stage for Running {
         {
             doc = set(with_place, doc, path, Some((place.tag(), place.value_bytes())));
         }
-        output.take(row.with(doc))
+        Ok(StageStep::Row(row.with(doc)))
     }
 
     fn needs(&self, wanted: u64) -> u64 {

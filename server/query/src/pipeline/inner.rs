@@ -77,7 +77,7 @@ pub(super) fn parse(
     Ok(Inner { source, stages, constants })
 }
 
-/// What is parsed within so many stages more. One document may pass all of them on one stack.
+/// What is parsed within so many stages more.
 pub fn within(constants: &Constants, stages: usize) -> Result<Constants> {
     let inner_stages = constants.inner_stages.saturating_add(stages);
     if inner_stages > STAGES_MAX {

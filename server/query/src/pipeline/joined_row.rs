@@ -4,9 +4,9 @@
 //! none of them made: expressions find the other document in its field. For all others they are made on the way.
 
 use super::nested_field::set_with;
+use crate::document::field_set::FieldPicker;
+use crate::document::row::PipelineRow;
 use crate::expression::FieldBeside;
-use crate::field_set::FieldPicker;
-use crate::row::PipelineRow;
 use quire_bson::{DocBuilder, RawDoc, ScratchBuffer};
 
 /// There for one call only.

@@ -1,10 +1,9 @@
 //! `$limit` and `$skip`.
 
-use super::flow::{Flow, Output, Stage};
-use super::foreign::ForeignCollections;
+use super::flow::{Stage, StageStep};
 use super::stage::{StageKind, StageSpec};
 use crate::Constants;
-use crate::row::PipelineRow;
+use crate::document::row::{Flow, PipelineRow};
 use quire_bson::{Number, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -17,26 +16,20 @@ impl Limit {
     pub(super) fn new(limit: u64) -> Limit {
         Limit { left: limit }
     }
-
-    fn flow(&self) -> Flow {
-        if self.left == 0 { Flow::End } else { Flow::More }
-    }
 }
 
 impl Stage for Limit {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         if self.left == 0 {
-            return Ok(Flow::End);
+            return Ok(StageStep::NoRow(Flow::End));
         }
         self.left = self.left.saturating_sub(1);
-        match output.take(row)? {
-            Flow::More => Ok(self.flow()),
-            flow => Ok(flow),
-        }
+        // After the last row, `resume` stops the scan before it reads another one.
+        Ok(if self.left == 0 { StageStep::RowThenResume(row) } else { StageStep::Row(row) })
     }
 
-    fn go_on(&mut self, _: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
-        Ok(self.flow())
+    fn resume(&mut self) -> Result<StageStep<'_>> {
+        Ok(StageStep::NoRow(if self.left == 0 { Flow::End } else { Flow::More }))
     }
 
     fn needs(&self, wanted: u64) -> u64 {
@@ -55,12 +48,12 @@ impl Skip {
 }
 
 impl Stage for Skip {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         if self.left == 0 {
-            return output.take(row);
+            return Ok(StageStep::Row(row));
         }
         self.left = self.left.saturating_sub(1);
-        Ok(Flow::More)
+        Ok(StageStep::NoRow(Flow::More))
     }
 
     fn needs(&self, wanted: u64) -> u64 {
@@ -95,7 +88,7 @@ fn non_negative(name: &str, number: i32, spec: RawValue<'_>) -> Result<u64> {
             number,
             format!(
                 "invalid argument to {name} stage: Expected {what} in: {}",
-                crate::render::element(name, spec)
+                crate::document::render::element(name, spec)
             ),
         )
     };

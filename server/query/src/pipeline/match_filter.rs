@@ -1,11 +1,11 @@
 //! `$match`.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::stage::{StageKind, StageSpec};
 use crate::Constants;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Variables};
 use crate::filter::Filter;
-use crate::row::PipelineRow;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -22,9 +22,13 @@ impl Match {
 }
 
 impl Stage for Match {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let env = Env::new(row, &self.variables);
-        if self.filter.matches_in(&env)? { output.take(row) } else { Ok(Flow::More) }
+        if self.filter.matches_in(&env)? {
+            Ok(StageStep::Row(row))
+        } else {
+            Ok(StageStep::NoRow(Flow::More))
+        }
     }
 
     fn needs(&self, wanted: u64) -> u64 {

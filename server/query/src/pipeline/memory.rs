@@ -3,8 +3,8 @@
 //! Owns both bounds: that of the stage itself, and what the server has left for all requests. Most
 //! documents are counted without a look at the latter.
 
-use crate::interruption::note_disk_use;
-use crate::workspace::{DiskUse, Workspace};
+use crate::context::workspace::{DiskUse, Workspace};
+use crate::limits::interruption::note_disk_use;
 use quire_errors::{Code, CommandError};
 use quire_memory::{MemoryCharge, MemoryUser, SpillingStage};
 
@@ -118,7 +118,7 @@ impl StageMemory {
 #[cfg(test)]
 mod tests {
     use super::{Full, StageMemory};
-    use crate::workspace::{DiskUse, Workspace};
+    use crate::context::workspace::{DiskUse, Workspace};
 
     #[test]
     fn whoever_could_not_use_a_disk_hears_something_else_than_whoever_may_not() {

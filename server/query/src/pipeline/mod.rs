@@ -67,9 +67,10 @@ mod value_search;
 #[cfg(test)]
 mod tests;
 
+pub use crate::document::row::Flow;
 pub use documents::documents;
 pub use endpoint::Endpoint;
-pub use flow::{Flow, Input, Output, Stage, Stopped};
+pub use flow::{Input, Output, Stage, StageStep, Stopped};
 pub use foreign::{
     ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, ForeignSource, NoCollections,
 };
@@ -84,8 +85,8 @@ pub use stage::StageSpec;
 pub use table::{fills_sink, is_in_stable_api, movable_stage_names, stage_names};
 pub use unavailable::no_search_service;
 
+use crate::document::field_set::FieldSet;
 use crate::expression::Variables;
-use crate::field_set::FieldSet;
 use crate::filter::Filter;
 use crate::{Constants, RowDetail};
 use quire_bson::{DocBuf, RawDoc, RawValue};

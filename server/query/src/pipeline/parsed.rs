@@ -2,8 +2,8 @@
 
 use super::endpoint::Endpoint;
 use super::stage::{StageKind, StageSpec};
+use crate::document::field_set::FieldSet;
 use crate::expression::Variables;
-use crate::field_set::FieldSet;
 use crate::filter::Filter;
 use quire_errors::Result;
 use std::sync::Arc;

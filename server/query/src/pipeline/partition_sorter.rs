@@ -3,13 +3,12 @@
 //! Owns the keys of both, which come out with the documents: whoever goes through a partition sees by them
 //! where the next one begins, and which documents the pattern does not tell apart.
 
-use super::flow::Flow;
 use super::sorter::Sorter;
+use crate::context::workspace::Workspace;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Evaluated;
-use crate::row::PipelineRow;
+use crate::expression::value_key::append_evaluated_key;
 use crate::sort::SortPattern;
-use crate::value_key::append_evaluated_key;
-use crate::workspace::Workspace;
 use quire_errors::Result;
 
 const LENGTH_BYTES: usize = 4;

@@ -1,12 +1,12 @@
 //! `$project` and `$unset`.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
 use crate::Constants;
+use crate::document::field_set::FieldSet;
+use crate::document::row::PipelineRow;
 use crate::expression::{Env, Variables, invalid_stage};
-use crate::field_set::FieldSet;
 use crate::projection::{Projection, ProjectionMode};
-use crate::row::PipelineRow;
 use quire_bson::{DocBuilder, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -46,10 +46,10 @@ impl Definition for Project {
 }
 
 impl Stage for Project {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let (projection, env) = (&self.projection, Env::new(row, &self.variables));
         let shown = self.shown.try_make(|shown| projection.apply_into(env, None, shown))?;
-        output.take(row.with(shown))
+        Ok(StageStep::Row(row.with(shown)))
     }
 
     fn needs(&self, wanted: u64) -> u64 {

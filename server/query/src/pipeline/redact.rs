@@ -1,12 +1,11 @@
 //! `$redact`: keeps, prunes or descends into each level of a document.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::stage::{Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Expression, Variables, show};
-use crate::field_set::FieldSet;
-use crate::row::PipelineRow;
-use crate::working_memory::WorkingMemory;
+use crate::limits::working_memory::WorkingMemory;
 use quire_bson::{Bson, DocBuf, Document, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -15,34 +14,28 @@ use std::sync::Arc;
 struct Redact {
     decision: Arc<Expression>,
     variables: Variables,
+    /// The row that was returned last.
+    output: Option<DocBuf>,
 }
 
 impl Definition for Redact {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
-        Box::new(Redact { decision: self.decision.clone(), variables: variables.clone() })
+        Box::new(Redact { variables: variables.clone(), ..self.clone() })
     }
 
     fn rows(&self) -> Rows {
         Rows::OfEach
     }
-
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
-    fn reads(&self) -> FieldSet {
-        FieldSet::ALL
-    }
 }
 
 impl Stage for Redact {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let _memory = WorkingMemory::for_decoding(row.doc)?;
         let kept = self.level(Env::new(row, &self.variables), row.doc.to_document())?;
         // The decoded document is much larger, and is dropped before later stages run.
         match kept.map(|kept| DocBuf::from(&kept)) {
-            Some(kept) => output.take(row.with(kept.as_raw())),
-            None => Ok(Flow::More),
+            Some(kept) => Ok(StageStep::Row(row.with(self.output.insert(kept).as_raw()))),
+            None => Ok(StageStep::NoRow(Flow::More)),
         }
     }
 
@@ -106,6 +99,6 @@ pub(super) fn parse(
     Ok(vec![StageSpec::new(
         name,
         spec,
-        StageKind::other(Redact { decision, variables: Variables::default() }),
+        StageKind::other(Redact { decision, variables: Variables::default(), output: None }),
     )])
 }

@@ -1,11 +1,11 @@
 //! `$replaceRoot` and `$replaceWith`.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::stage::{Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
+use crate::document::field_set::FieldSet;
+use crate::document::row::PipelineRow;
 use crate::expression::{Env, Expression, Variables, show, type_name};
-use crate::field_set::FieldSet;
-use crate::row::PipelineRow;
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -16,6 +16,8 @@ struct Replace {
     called: &'static str,
     root: Arc<Expression>,
     variables: Variables,
+    /// The row that was returned last.
+    output: Option<DocBuf>,
 }
 
 impl Definition for Replace {
@@ -27,23 +29,19 @@ impl Definition for Replace {
         Rows::OneToOne
     }
 
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
     fn reads(&self) -> FieldSet {
         self.root.reads().clone()
     }
 }
 
 impl Stage for Replace {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         // The decoded document is much larger, and is dropped before later stages run.
         let root = match self.root.evaluate(Env::new(row, &self.variables))? {
             Some(Bson::Document(root)) => DocBuf::from(&root),
             other => return Err(self.refuse(other.as_ref(), row.doc)),
         };
-        output.take(row.with(root.as_raw()))
+        Ok(StageStep::Row(row.with(self.output.insert(root).as_raw())))
     }
 
     fn needs(&self, wanted: u64) -> u64 {
@@ -54,7 +52,7 @@ impl Stage for Replace {
 impl Replace {
     fn by(called: &'static str, root: RawValue<'_>, constants: &Arc<Constants>) -> Result<Replace> {
         let root = Arc::new(Expression::parse_in_pipeline(root, constants)?);
-        Ok(Replace { called, root, variables: Variables::default() })
+        Ok(Replace { called, root, variables: Variables::default(), output: None })
     }
 
     fn refuse(&self, value: Option<&Bson>, input: RawDoc<'_>) -> CommandError {

@@ -3,11 +3,11 @@
 //! A stage can nest or duplicate its input, so a pipeline could grow a row without bound. Every stage
 //! that builds rows runs inside [`LimitedStage`]; code that receives a row may therefore recurse over it.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
-use crate::row::{PipelineRow, check_row_size};
-use crate::working_memory::WorkingMemory;
+use crate::document::row::{Flow, PipelineRow, check_row_size};
+use crate::limits::working_memory::WorkingMemory;
 use quire_bson::validate::{DEPTH_MAX, is_nested_deeper_than};
 use quire_errors::{Code, CommandError, Result};
 
@@ -29,6 +29,19 @@ impl LimitedStage {
     }
 
     #[inline]
+    fn step<'a>(
+        &'a mut self,
+        call: impl FnOnce(&'a mut dyn Stage) -> Result<StageStep<'a>>,
+    ) -> Result<StageStep<'a>> {
+        let Some(stage) = &mut self.stage else { return Ok(StageStep::NoRow(Flow::More)) };
+        let step = call(stage.as_mut())?;
+        if let StageStep::Row(row) | StageStep::RowThenResume(row) = step {
+            check_row(&mut self.buffer, row)?;
+        }
+        Ok(step)
+    }
+
+    #[inline]
     fn call(
         &mut self,
         output: &mut dyn Output,
@@ -40,12 +53,16 @@ impl LimitedStage {
 }
 
 impl Stage for LimitedStage {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        self.call(output, |stage, output| stage.take(row, output))
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+        self.step(|stage| stage.take(row))
     }
 
-    fn take_joined(&mut self, joined: JoinedRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        self.call(output, |stage, output| stage.take_joined(joined, output))
+    fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
+        self.step(|stage| stage.take_joined(joined))
+    }
+
+    fn resume(&mut self) -> Result<StageStep<'_>> {
+        self.step(|stage| stage.resume())
     }
 
     fn go_on(
@@ -82,28 +99,32 @@ struct CheckedOutput<'a> {
     buffer: &'a mut WorkingMemory,
 }
 
-impl CheckedOutput<'_> {
-    #[inline]
-    fn check_size(&mut self, bytes: usize) -> Result<()> {
-        if bytes <= SMALL_ROW_BYTES {
-            return Ok(());
-        }
-        check_row_size(bytes)?;
-        self.buffer.grow_to(bytes)
+#[inline]
+fn check_size(buffer: &mut WorkingMemory, bytes: usize) -> Result<()> {
+    if bytes <= SMALL_ROW_BYTES {
+        return Ok(());
     }
+    check_row_size(bytes)?;
+    buffer.grow_to(bytes)
+}
+
+#[inline]
+fn check_row(buffer: &mut WorkingMemory, row: PipelineRow<'_>) -> Result<()> {
+    check_size(buffer, row.doc.as_bytes().len())?;
+    if is_nested_deeper_than(row.doc, DEPTH_MAX) { Err(too_deep()) } else { Ok(()) }
 }
 
 impl Output for CheckedOutput<'_> {
     fn take(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
-        self.check_size(row.doc.as_bytes().len())?;
-        if is_nested_deeper_than(row.doc, DEPTH_MAX) {
-            return Err(too_deep());
-        }
+        check_row(self.buffer, row)?;
         self.output.take(row)
     }
 
     fn take_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
-        self.check_size(joined.row.doc.as_bytes().len() + joined.document.as_bytes().len())?;
+        check_size(
+            self.buffer,
+            joined.row.doc.as_bytes().len() + joined.document.as_bytes().len(),
+        )?;
         let levels_left = DEPTH_MAX.saturating_sub(joined.path.len());
         if is_nested_deeper_than(joined.document, levels_left) {
             return Err(too_deep());

@@ -1,6 +1,6 @@
 //! Rows that wait for their turn, first in first out: in memory, and in a file where there are too many.
 
-use crate::row::{KeptRow, PipelineRow};
+use crate::document::row::{KeptRow, PipelineRow};
 use crate::spill::{SpillStore, SpilledQueue};
 use quire_errors::Result;
 use std::collections::VecDeque;

@@ -1,12 +1,16 @@
-//! Running a pipeline: each stage hands documents to the one behind it.
+//! The driver loop of a pipeline.
+//!
+//! Execution is depth-first and iterative. A loop passes one borrowed row from stage to stage. A stage that makes
+//! several rows from one (`$unwind`) returns the first, and is resumed for the next once the later stages are done
+//! with it. Nothing is read ahead or buffered between stages.
 
-use super::flow::{Flow, Input, Output, Stage, Stopped};
+use super::flow::{Input, Output, Stage, StageStep, Stopped};
 use super::foreign::{ForeignCollections, NoCollections};
 use super::joined_row::JoinedRow;
 use super::parsed::Pipeline;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Variables;
-use crate::interruption::checkpoint;
-use crate::row::PipelineRow;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::Result;
 
@@ -96,7 +100,7 @@ impl Chain {
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
-        for at in (0..self.stages.len()).rev() {
+        for at in (self.finished..self.stages.len()).rev() {
             match self.at(at, output, |stage, output| stage.go_on(output, foreign))? {
                 Flow::More => {}
                 flow @ (Flow::Full | Flow::Pause) => return Ok(flow),
@@ -150,21 +154,66 @@ struct Behind<'a> {
 
 impl Output for Behind<'_> {
     fn take(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
-        checkpoint()?;
-        match self.stages.split_first_mut() {
-            None => self.output.take(row),
-            Some((first, stages)) => first.take(row, &mut Behind { stages, output: self.output }),
-        }
+        self.drive(|stages, output, pending| {
+            forward(StageStep::Row(row), stages, 0, output, pending)
+        })
     }
 
     fn take_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
         checkpoint()?;
-        match self.stages.split_first_mut() {
-            None => self.output.take_joined(joined),
-            Some((first, stages)) => {
-                first.take_joined(joined, &mut Behind { stages, output: self.output })
-            }
+        self.drive(|stages, output, pending| match stages.split_first_mut() {
+            None => output.take_joined(joined),
+            Some((first, later)) => forward(first.take_joined(joined)?, later, 1, output, pending),
+        })
+    }
+}
+
+impl Behind<'_> {
+    /// Sends one row with `send`, then backtracks: resumes the stages that have more rows, the last one first.
+    /// If the flow stops earlier, [`Chain::go_on`] resumes them in the same order.
+    #[inline]
+    fn drive(
+        &mut self,
+        send: impl FnOnce(&mut [Box<dyn Stage>], &mut dyn Output, &mut usize) -> Result<Flow>,
+    ) -> Result<Flow> {
+        // Only this many stages, counted from the first, may have more rows.
+        let mut pending = 0;
+        let mut flow = send(self.stages, self.output, &mut pending)?;
+        while flow == Flow::More
+            && let Some(at) = pending.checked_sub(1)
+            && let Some([stage, later @ ..]) = self.stages.get_mut(at..)
+        {
+            pending = at;
+            flow = forward(stage.resume()?, later, at + 1, self.output, &mut pending)?;
         }
+        Ok(flow)
+    }
+}
+
+/// Passes a row through `stages`, until one consumes it or it reaches `output`. `passed` stages precede them, the last
+/// of which returned `step`. Raises `pending` to include each stage that asks to be resumed.
+#[inline]
+fn forward<'a>(
+    mut step: StageStep<'a>,
+    stages: &'a mut [Box<dyn Stage>],
+    mut passed: usize,
+    output: &mut dyn Output,
+    pending: &mut usize,
+) -> Result<Flow> {
+    let mut stages = stages.iter_mut();
+    loop {
+        let row = match step {
+            StageStep::Row(row) => row,
+            StageStep::RowThenResume(row) => {
+                *pending = passed;
+                row
+            }
+            StageStep::NoRow(flow) => return Ok(flow),
+        };
+        checkpoint()?;
+        let Some(stage) = stages.next() else { return output.take(row) };
+        step = stage.take(row)?;
+        passed += 1;
     }
 }
 

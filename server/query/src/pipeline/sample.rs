@@ -1,15 +1,16 @@
 //! `$sample`: a random choice of documents, in random order, from the command's seed.
 
-use super::flow::{EVERYTHING, Flow, Output, Stage};
+use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::sorter::Sorter;
 use super::stage::{Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
-use crate::details::{RANDOM_VALUE, RowDetail};
-use crate::expression::{RandomStream, Variables};
-use crate::field_set::FieldSet;
-use crate::row::PipelineRow;
-use crate::vocabulary::Vocabulary;
+use crate::RandomStream;
+use crate::context::details::{RANDOM_VALUE, RowDetail};
+use crate::context::vocabulary::Vocabulary;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, PipelineRow};
+use crate::expression::Variables;
 use quire_bson::{Number, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -53,9 +54,9 @@ struct Running {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let key = self.random.next_u64().to_be_bytes();
-        self.sorter.add(&key, row).map(|()| Flow::More)
+        self.sorter.add(&key, row).map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {

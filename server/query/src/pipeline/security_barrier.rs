@@ -4,13 +4,12 @@
 //! quotes its input, so it must stay behind the view. Other conditions cannot fail on a document, and may still use
 //! indexes. PostgreSQL's `security_barrier` views and `LEAKPROOF` functions follow the same rule.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::parsed::Pipeline;
 use super::stage::{Definition, Rows, StageKind, StageSpec};
+use crate::document::row::PipelineRow;
 use crate::expression::Variables;
-use crate::field_set::FieldSet;
 use crate::filter::Filter;
-use crate::row::PipelineRow;
 use memchr::memmem;
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_errors::Result;
@@ -28,19 +27,11 @@ impl Definition for SecurityBarrier {
     fn rows(&self) -> Rows {
         Rows::OneToOne
     }
-
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
-    fn reads(&self) -> FieldSet {
-        FieldSet::ALL
-    }
 }
 
 impl Stage for SecurityBarrier {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        output.take(row)
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+        Ok(StageStep::Row(row))
     }
 
     fn needs(&self, wanted: u64) -> u64 {

@@ -1,16 +1,16 @@
 //! `$sort`: gathers all documents, or the first ones when a `$limit` follows, and gives them in
 //! order. Documents with equal keys keep the order in which they came.
 
-use super::flow::{EVERYTHING, Flow, Output, Stage};
+use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::sorter::Sorter;
 use super::stage::{StageKind, StageSpec};
 use crate::Constants;
-use crate::field_path;
-use crate::field_set::{FieldPicker, FieldSet};
-use crate::row::PipelineRow;
+use crate::context::workspace::Workspace;
+use crate::document::field_path;
+use crate::document::field_set::{FieldPicker, FieldSet};
+use crate::document::row::{Flow, PipelineRow};
 use crate::sort::{SortBound, SortPattern};
-use crate::workspace::Workspace;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -75,9 +75,9 @@ impl Stage for Sort {
         true
     }
 
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         if self.bound.is_some_and(|bound| self.pattern.is_behind(row.doc, bound)) {
-            return Ok(Flow::More);
+            return Ok(StageStep::NoRow(Flow::More));
         }
         self.key.clear();
         self.pattern.write_key(row, &mut self.key)?;
@@ -85,7 +85,7 @@ impl Stage for Sort {
             self.sorter.add(&self.key, row.with(self.kept.pick(row.doc)))?;
             self.bound = self.sorter.last_wanted().and_then(|last| self.pattern.bound(last));
         }
-        Ok(Flow::More)
+        Ok(StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {

@@ -1,18 +1,18 @@
 //! The values that documents were sorted by, for expressions behind a `$sort` that ask for them.
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Stage, StageStep};
 use super::parsed::Pipeline;
 use super::stage::{Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
-use crate::details::RowDetail;
+use crate::context::details::RowDetail;
+use crate::document::row::PipelineRow;
 use crate::expression::Variables;
-use crate::field_set::FieldSet;
-use crate::row::PipelineRow;
 use crate::sort::SortPattern;
 use quire_bson::{DocBuilder, RawValue, ScratchBuffer};
 use quire_errors::Result;
 
-/// A stage that nobody writes: it tells of each document by what it was sorted.
+/// A stage that nobody writes: it tells of each document by what it was sorted. It keeps the default
+/// [`Definition::writes`], so that no filter that reads the key moves in front of it.
 #[derive(Debug)]
 struct TellSortKey(SortPattern);
 
@@ -24,15 +24,6 @@ impl Definition for TellSortKey {
     fn rows(&self) -> Rows {
         Rows::OneToOne
     }
-
-    /// None, but what is known of documents: nothing that asks for that may go by.
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
-    fn reads(&self) -> FieldSet {
-        FieldSet::ALL
-    }
 }
 
 struct Running {
@@ -41,13 +32,13 @@ struct Running {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let values = self.pattern.values(row)?;
-        output.take(row.telling(&["sortKey"], &mut self.known, |known| {
+        Ok(StageStep::Row(row.telling(&["sortKey"], &mut self.known, |known| {
             known.append_array("sortKey", |key| {
                 values.iter().for_each(|value| _ = key.push(*value));
             });
-        }))
+        })))
     }
 
     fn needs(&self, wanted: u64) -> u64 {

@@ -6,13 +6,13 @@
 #[cfg(test)]
 mod tests;
 
-use super::flow::{Flow, Output};
+use super::flow::Output;
 use super::memory::{Full, STAGE_BYTES_MAX, StageMemory};
-use crate::interruption::checkpoint;
-use crate::merge_sort::sorted;
-use crate::row::{KeptRow, PipelineRow};
+use crate::context::workspace::{DiskUse, Workspace};
+use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::limits::interruption::checkpoint;
+use crate::limits::merge_sort::sorted;
 use crate::spill::{Merge, RunWriter, TakeKeyed};
-use crate::workspace::{DiskUse, Workspace};
 use quire_errors::{CommandError, Result};
 use quire_memory::SpillingStage;
 use std::collections::BinaryHeap;

@@ -5,8 +5,8 @@ use super::limit::{Limit, Skip};
 use super::match_filter::Match;
 use super::row_limits::LimitedStage;
 use super::sort::{Sort, SortSpec};
+use crate::document::field_set::FieldSet;
 use crate::expression::Variables;
-use crate::field_set::FieldSet;
 use crate::filter::Filter;
 use crate::sort::SortPattern;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
@@ -21,12 +21,16 @@ pub(super) trait Definition: std::fmt::Debug + Send + Sync {
     /// What comes out for the documents that come in.
     fn rows(&self) -> Rows;
 
-    /// The fields that may come out other than they came in.
-    fn writes(&self) -> FieldSet;
+    /// The fields that may come out other than they came in. By default all, so that no filter moves past the stage.
+    fn writes(&self) -> FieldSet {
+        FieldSet::ALL
+    }
 
     /// The fields that it looks at, not those that it only passes on. A field that is written in its place
     /// is looked at, because it has one.
-    fn reads(&self) -> FieldSet;
+    fn reads(&self) -> FieldSet {
+        FieldSet::ALL
+    }
 
     /// The fields that it looks at of documents in a field.
     fn reads_below(&self, field: &str) -> FieldSet {

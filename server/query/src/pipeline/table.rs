@@ -7,7 +7,7 @@ use super::{
     union_with, unwind,
 };
 use crate::Constants;
-use crate::vocabulary::Vocabulary;
+use crate::context::vocabulary::Vocabulary;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;

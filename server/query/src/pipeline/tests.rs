@@ -3,6 +3,7 @@
 mod buckets;
 mod change_events;
 mod densify;
+mod driver;
 mod facet;
 mod fill;
 mod foreign;
@@ -19,8 +20,8 @@ mod variables;
 mod windows;
 
 use super::{Chain, Flow, Input, NoCollections, Output, Pipeline, Stopped};
+use crate::document::row::PipelineRow;
 use crate::expression::Variables;
-use crate::row::PipelineRow;
 use crate::{Constants, RandomStream, Vocabulary};
 use quire_bson::{Bson, DocBuf, Document, doc};
 use quire_errors::{CommandError, Result};

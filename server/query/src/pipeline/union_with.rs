@@ -1,15 +1,15 @@
 //! `$unionWith`: behind the documents of a pipeline those of another one.
 
-use super::flow::{Flow, Output, Stage, Stopped};
+use super::flow::{Output, Stage, StageStep, Stopped};
 use super::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
 use super::inner::{self, Inner};
 use super::parsed::Pipeline;
 use super::stage::{AskingStage, Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Variables;
-use crate::field_set::FieldSet;
 use crate::filter::Filter;
-use crate::row::PipelineRow;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -96,8 +96,8 @@ enum Others {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        output.take(row)
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+        Ok(StageStep::Row(row))
     }
 
     fn finish(

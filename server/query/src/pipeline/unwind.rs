@@ -1,15 +1,14 @@
 //! `$unwind`: one document for each element of an array.
 
-use super::flow::{Flow, Output, Stage};
-use super::foreign::ForeignCollections;
+use super::flow::{Stage, StageStep};
 use super::nested_field::{find, set};
 use super::stage::{Definition, Rows, StageKind, StageSpec};
 use crate::Constants;
+use crate::document::field_path;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, KeptRow, PipelineRow};
 use crate::expression::Variables;
-use crate::field_path;
-use crate::field_set::FieldSet;
-use crate::row::{KeptRow, PipelineRow};
-use quire_bson::{RawDoc, RawValue, ScratchBuffer};
+use quire_bson::{Elements, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
@@ -28,7 +27,8 @@ impl Definition for Unwind {
             unwind: self.clone(),
             shown: ScratchBuffer::default(),
             with_index: ScratchBuffer::default(),
-            rest: None,
+            row: KeptRow::default(),
+            next: None,
         })
     }
 
@@ -50,43 +50,53 @@ struct Running {
     unwind: Unwind,
     shown: ScratchBuffer,
     with_index: ScratchBuffer,
-    rest: Option<Rest>,
+    /// A copy of the input row, while its array has more elements.
+    row: KeptRow,
+    next: Option<ArrayPosition>,
 }
 
-/// A document of whose array some elements are still to be shown.
-struct Rest {
-    row: KeptRow,
-    /// The first of them.
-    next: usize,
+/// The position of an element in the array that is being unwound.
+#[derive(Clone, Copy)]
+struct ArrayPosition {
+    index: usize,
+    bytes_left: usize,
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        match find(row.doc, &self.unwind.path) {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+        self.next = None;
+        let Running { unwind, shown, with_index, .. } = self;
+        match find(row.doc, &unwind.path) {
             Some(RawValue::Array(array)) if array.is_empty() => {
-                if !self.unwind.preserve {
-                    return Ok(Flow::More);
+                if !unwind.preserve {
+                    return Ok(StageStep::NoRow(Flow::More));
                 }
-                let path = &self.unwind.path;
-                let without = row.with(set(&mut self.shown, row.doc, path, None));
-                give(&self.unwind, &mut self.with_index, without, None, output)
+                let without = row.with(set(shown, row.doc, &unwind.path, None));
+                Ok(StageStep::Row(unwind.indexed(with_index, without, None)))
             }
-            Some(RawValue::Array(array)) => self.take_apart(row, array, 0, output),
-            None | Some(RawValue::Null | RawValue::Undefined) if !self.unwind.preserve => {
-                Ok(Flow::More)
+            Some(RawValue::Array(array)) => {
+                let step = unwind.element(row, array.iter(), 0, &mut self.next, shown, with_index);
+                if self.next.is_some() {
+                    self.row.replace(row);
+                }
+                Ok(step)
+            }
+            None | Some(RawValue::Null | RawValue::Undefined) if !unwind.preserve => {
+                Ok(StageStep::NoRow(Flow::More))
             }
             // What is no array counts as an array of itself.
-            _ => give(&self.unwind, &mut self.with_index, row, None, output),
+            _ => Ok(StageStep::Row(unwind.indexed(with_index, row, None))),
         }
     }
 
-    fn go_on(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
-        let Some(Rest { row, next }) = self.rest.take() else { return Ok(Flow::More) };
+    fn resume(&mut self) -> Result<StageStep<'_>> {
+        let Running { unwind, shown, with_index, row, next } = self;
+        let Some(at) = next.take() else { return Ok(StageStep::NoRow(Flow::More)) };
         let row = row.as_row();
-        match find(row.doc, &self.unwind.path) {
-            Some(RawValue::Array(array)) => self.take_apart(row, array, next, output),
-            _ => Ok(Flow::More),
-        }
+        let array = find(row.doc, &unwind.path).and_then(RawValue::as_array);
+        let array = array.ok_or_else(|| CommandError::internal("$unwind lost its array"))?;
+        let elements = array.iter().resumed_at(at.bytes_left);
+        Ok(unwind.element(row, elements, at.index, next, shown, with_index))
     }
 
     fn needs(&self, wanted: u64) -> u64 {
@@ -94,43 +104,38 @@ impl Stage for Running {
     }
 }
 
-impl Running {
-    /// Gives a document for each element of its array, from the one at `first` on.
-    fn take_apart(
-        &mut self,
-        row: PipelineRow<'_>,
-        array: RawDoc<'_>,
-        first: usize,
-        output: &mut dyn Output,
-    ) -> Result<Flow> {
-        for (at, element) in array.iter().enumerate().skip(first) {
-            let (path, value) = (&self.unwind.path, (element.tag(), element.value_bytes()));
-            let single = row.with(set(&mut self.shown, row.doc, path, Some(value)));
-            match give(&self.unwind, &mut self.with_index, single, Some(at), output)? {
-                Flow::More => {}
-                flow @ (Flow::Full | Flow::Pause) => {
-                    self.rest = Some(Rest { row: KeptRow::from(row), next: at + 1 });
-                    return Ok(flow);
-                }
-                Flow::End => return Ok(Flow::End),
-            }
-        }
-        Ok(Flow::More)
+impl Unwind {
+    /// Returns the row for the first of `elements`, and stores the position of the following one in `next`.
+    fn element<'a>(
+        &self,
+        row: PipelineRow<'a>,
+        mut elements: Elements<'_>,
+        index: usize,
+        next: &mut Option<ArrayPosition>,
+        shown: &'a mut ScratchBuffer,
+        with_index: &'a mut ScratchBuffer,
+    ) -> StageStep<'a> {
+        let Some(element) = elements.next() else { return StageStep::NoRow(Flow::More) };
+        let value = (element.tag(), element.value_bytes());
+        let single = row.with(set(shown, row.doc, &self.path, Some(value)));
+        let single = self.indexed(with_index, single, Some(index));
+        let bytes_left = elements.bytes_left();
+        *next = (bytes_left > 0).then_some(ArrayPosition { index: index + 1, bytes_left });
+        if next.is_some() { StageStep::RowThenResume(single) } else { StageStep::Row(single) }
     }
-}
 
-/// Gives a document, with the position of its element if that is asked for.
-pub(super) fn give(
-    unwind: &Unwind,
-    with_index: &mut ScratchBuffer,
-    row: PipelineRow<'_>,
-    index: Option<usize>,
-    output: &mut dyn Output,
-) -> Result<Flow> {
-    let Some(path) = &unwind.index else { return output.take(row) };
-    let index = index.map(|index| i64::try_from(index).unwrap_or(i64::MAX).to_le_bytes());
-    let value = index.as_ref().map_or((0x0A, &[][..]), |index| (0x12, &index[..]));
-    output.take(row.with(set(with_index, row.doc, path, Some(value))))
+    /// Adds the position of the element to a row, if `includeArrayIndex` asks for it.
+    pub(super) fn indexed<'a>(
+        &self,
+        with_index: &'a mut ScratchBuffer,
+        row: PipelineRow<'a>,
+        index: Option<usize>,
+    ) -> PipelineRow<'a> {
+        let Some(path) = &self.index else { return row };
+        let index = index.map(|index| i64::try_from(index).unwrap_or(i64::MAX).to_le_bytes());
+        let value = index.as_ref().map_or((0x0A, &[][..]), |index| (0x12, &index[..]));
+        row.with(set(with_index, row.doc, path, Some(value)))
+    }
 }
 
 pub(super) fn parse(

@@ -1,8 +1,8 @@
 //! Values that lead to documents of another collection, and one search for many of them.
 
-use crate::interruption::yield_point;
-use crate::path::{FieldPath, LeafArrays};
-use crate::value_key::append_key;
+use crate::document::path::{FieldPath, LeafArrays};
+use crate::expression::value_key::append_key;
+use crate::limits::interruption::yield_point;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_collation::ValueOrder;
 use smallvec::SmallVec;

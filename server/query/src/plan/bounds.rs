@@ -6,7 +6,8 @@
 //! checked again on the document.
 
 use super::interval::{Interval, Intervals};
-use crate::filter::{In, Op, Operand, Predicate, RegexPattern, TypeSet, is_nan};
+use crate::filter::{In, Op, Operand, Predicate, TypeSet, is_nan};
+use crate::regex_pattern::RegexPattern;
 use quire_bson::{ObjectId, RawDoc, RawValue};
 use quire_collation::{Collation, ValueOrder};
 

@@ -5,7 +5,7 @@
 //! never wrong, only sometimes in vain.
 
 use super::description::IndexDescription;
-use crate::needed::NeededFields;
+use crate::plan::NeededFields;
 use quire_keys::{FieldOrder, IndexKind, is_within};
 
 /// The name of the field by which rows are keyed.
@@ -94,7 +94,7 @@ mod tests {
     use super::{IndexDescription, ToldFields, lie_together, told};
     use crate::Constants;
     use crate::filter::Filter;
-    use crate::needed::NeededFields;
+    use crate::plan::NeededFields;
     use crate::projection::{Projection, ProjectionMode};
     use crate::sort::SortPattern;
     use quire_bson::{DocBuf, Document, doc};

@@ -1,8 +1,8 @@
 //! `hint`, `min` and `max`: what the client says about the index to use.
 
 use super::description::IndexDescription;
+use crate::document::render;
 use crate::filter::Filter;
-use crate::render;
 use quire_bson::{DocBuf, Number, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_keys::{IndexSpec, Range, encode_field};

@@ -8,7 +8,7 @@ use super::covered::{self, ToldFields};
 use super::description::IndexDescription;
 use super::{AccessPath, QueryPlan};
 use crate::filter::{FieldPredicate, Filter, FilterNode, Predicate};
-use crate::needed::NeededFields;
+use crate::plan::NeededFields;
 use quire_errors::Result;
 use std::sync::Arc;
 

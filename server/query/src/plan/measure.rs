@@ -11,7 +11,7 @@ mod trial;
 
 use super::QueryPlan;
 use super::way::{QueryWay, Rank};
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 use quire_keys::Range;
 use std::fmt::Debug;

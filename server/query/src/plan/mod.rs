@@ -19,6 +19,7 @@ mod interval;
 mod key_checks;
 mod key_filter;
 mod measure;
+mod needed;
 mod order;
 mod place;
 mod proof;
@@ -36,8 +37,8 @@ pub use hint::Hint;
 pub use key_checks::KeyChecks;
 pub use key_filter::KeyFilter;
 pub use measure::{IndexNumbers, PlanTrial};
+pub use needed::NeededFields;
 
-use crate::needed::NeededFields;
 use interval::Intervals;
 use quire_bson::{DocBuf, RawDoc};
 use quire_collation::ValueOrder;

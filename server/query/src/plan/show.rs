@@ -1,7 +1,7 @@
 //! Bounds as explain shows them: `{a: ["[5, 5]"], b: ["[MinKey, MaxKey]"]}`.
 
 use super::interval::{Interval, Intervals};
-use crate::render;
+use crate::document::render;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_keys::{FieldOrder, IndexSpec};
 

@@ -4,9 +4,9 @@
 //! which are bounded by the depth of valid BSON.
 
 use super::{ArraySlice, Fields, Node, ProjectionKind};
+use crate::document::row::check_row_size;
 use crate::expression::Env;
-use crate::interruption::checkpoint;
-use crate::row::check_row_size;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 

@@ -5,10 +5,10 @@
 
 use super::{ArraySlice, Fields, Node, Projection, ProjectionKind, ProjectionMode};
 use crate::Constants;
+use crate::document::field_path::{self, REFERENCE_NAMES};
 use crate::expression::Expression;
-use crate::field_path::{self, REFERENCE_NAMES};
 use crate::filter::{Filter, has_expr};
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{DocBuilder, Number, RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
@@ -194,7 +194,7 @@ impl Parser<'_> {
                 31310,
                 format!(
                     "Cannot use an expression {} in an exclusion projection",
-                    crate::render::element(element.key(), element.value())
+                    crate::document::render::element(element.key(), element.value())
                 ),
             ));
         }
@@ -415,7 +415,7 @@ fn slice_refusal(whole: RawValue<'_>, find: &CommandError, expression: &CommandE
     format!(
         "Invalid $slice syntax. The given syntax {} did not match the find() syntax because :: \
          {}: {} :: The given syntax did not match the expression $slice syntax. :: caused by :: {}",
-        crate::render::value(whole),
+        crate::document::render::value(whole),
         find.code().name(),
         find.message(),
         expression.message()

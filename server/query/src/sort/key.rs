@@ -4,9 +4,9 @@
 //! is made, and the smallest one in the order of the pattern is the key. Walks raw bytes only.
 
 use super::{SortPattern, SortSource};
-use crate::field_path::array_index;
-use crate::interruption::checkpoint;
-use crate::row::PipelineRow;
+use crate::document::field_path::array_index;
+use crate::document::row::PipelineRow;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 

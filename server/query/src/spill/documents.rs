@@ -2,7 +2,7 @@
 
 use super::records::{RecordReader, RecordWriter};
 use super::{SpillFile, SpillStore};
-use crate::pipeline::{Flow, Output};
+use crate::document::row::{Flow, PipelineRow};
 use quire_bson::RawDoc;
 use quire_errors::Result;
 
@@ -40,9 +40,12 @@ pub struct SpilledDocuments {
 impl SpilledDocuments {
     /// Gives the documents that follow, until the output has enough; [`Flow::More`] when there are no
     /// more.
-    pub fn give(&mut self, output: &mut dyn Output) -> Result<Flow> {
+    pub fn give(
+        &mut self,
+        output: &mut dyn FnMut(PipelineRow<'_>) -> Result<Flow>,
+    ) -> Result<Flow> {
         while self.reader.load(self.file.as_ref(), READ_BYTES)? {
-            let flow = output.take(self.reader.row())?;
+            let flow = output(self.reader.row())?;
             self.reader.advance();
             self.reader.release_consumed(self.file.as_mut());
             if flow != Flow::More {

@@ -5,9 +5,8 @@
 
 use super::records::{RecordReader, RecordWriter};
 use super::{SpillFile, SpillStore};
-use crate::interruption::checkpoint;
-use crate::pipeline::Flow;
-use crate::row::PipelineRow;
+use crate::document::row::{Flow, PipelineRow};
+use crate::limits::interruption::checkpoint;
 use quire_errors::{Code, CommandError, Result};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

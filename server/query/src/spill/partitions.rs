@@ -6,8 +6,8 @@
 
 use super::records::{RecordReader, append_record};
 use super::{SpillFile, SpillStore};
-use crate::interruption::checkpoint;
-use crate::row::PipelineRow;
+use crate::document::row::PipelineRow;
+use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 use std::ops::Range;
 

@@ -2,7 +2,7 @@
 
 use super::SpillStore;
 use super::records::{RecordReader, RecordWriter};
-use crate::row::{KeptRow, PipelineRow};
+use crate::document::row::{KeptRow, PipelineRow};
 use quire_errors::Result;
 
 /// What is read at once.

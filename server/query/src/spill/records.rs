@@ -5,7 +5,7 @@
 //! document what is none.
 
 use super::SpillFile;
-use crate::row::PipelineRow;
+use crate::document::row::PipelineRow;
 use quire_errors::{CommandError, Result};
 use std::ops::Range;
 

@@ -2,7 +2,7 @@
 
 use super::SpillStore;
 use super::records::{RecordReader, RecordWriter};
-use crate::row::PipelineRow;
+use crate::document::row::PipelineRow;
 use quire_errors::Result;
 
 /// Rows by the numbers in which they came.

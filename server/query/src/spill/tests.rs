@@ -1,7 +1,6 @@
 use super::testing::MemoryStore;
 use super::{DocumentSpill, SpillFile, SpillStore};
-use crate::pipeline::Flow;
-use crate::row::PipelineRow;
+use crate::document::row::{Flow, PipelineRow};
 use quire_bson::{DocBuf, Document, doc};
 use quire_errors::Result;
 

@@ -10,8 +10,8 @@ use super::path::compare_names;
 use super::plan::{ElementsPlan, FieldsPlan, PlannedName, UpdateLeaf, UpdatePlan, merged};
 use super::tree::{Tree, TreeField};
 use crate::Constants;
-use crate::field_path::array_index;
-use crate::interruption::checkpoint;
+use crate::document::field_path::array_index;
+use crate::limits::interruption::checkpoint;
 use quire_bson::RawDoc;
 use quire_bson::difference::WholeValues;
 use quire_errors::{Code, CommandError, Result};
@@ -276,7 +276,8 @@ impl UpdateRun<'_> {
                 }
                 let holder = self.path.strip_suffix(name).unwrap_or(&self.path);
                 let holder = holder.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
-                let element = parent.with_value(|value| crate::render::element(holder, value));
+                let element =
+                    parent.with_value(|value| crate::document::render::element(holder, value));
                 match leaf.operator.when_blocked() {
                     Blocked::Ignored => Ok(()),
                     Blocked::CannotCreate => Err(CommandError::new(
@@ -307,7 +308,7 @@ impl UpdateRun<'_> {
     fn elements(&mut self, plan: &ElementsPlan, tree: &mut Tree<'_>) -> Result<OperatorChange> {
         if !tree.is_array() {
             let name = self.path.rsplit('.').next().unwrap_or_default();
-            let element = tree.with_value(|value| crate::render::element(name, value));
+            let element = tree.with_value(|value| crate::document::render::element(name, value));
             return Err(CommandError::bad_value(format!(
                 "Cannot apply array updates to non-array element {element}"
             )));

@@ -1,8 +1,8 @@
 //! `arrayFilters`: which elements of an array `$[identifier]` means.
 
 use crate::Constants;
+use crate::document::name_map::NameMap;
 use crate::filter::Filter;
-use crate::name_map::NameMap;
 use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
@@ -52,7 +52,7 @@ impl ArrayFilters {
         match self.filters.iter().find(|(_, filter)| !filter.used) {
             Some((identifier, _)) => Err(CommandError::failed_to_parse(format!(
                 "The array filter for identifier '{identifier}' was not used in the update {}",
-                crate::render::document(update)
+                crate::document::render::document(update)
             ))),
             None => Ok(()),
         }

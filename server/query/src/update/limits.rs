@@ -20,7 +20,7 @@ fn check_size(doc: RawDoc<'_>) -> Result<()> {
     let size = doc.as_bytes().len();
     if size > BYTES_MAX {
         let first = doc.nth(0).map_or_else(String::new, |element| {
-            crate::render::element(element.key(), element.value())
+            crate::document::render::element(element.key(), element.value())
         });
         return Err(CommandError::new(
             Code::BSONObjectTooLarge,

@@ -10,9 +10,9 @@
 use crate::Constants;
 use crate::expression::Variables;
 use crate::filter::{Filter, has_expr};
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
+use crate::limits::working_memory::WorkingMemory;
 use crate::pipeline::Pipeline;
-use crate::working_memory::WorkingMemory;
 use quire_bson::difference::{self, WholeValues};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -305,7 +305,7 @@ fn operators(
                 "Modifiers operate on fields but we found type {} instead. For example: {{$mod: \
                  {{<field>: ...}}}} not {{{}}}",
                 operator.value().type_name(),
-                crate::render::element(name, operator.value())
+                crate::document::render::element(name, operator.value())
             )));
         };
         for element in arguments {

@@ -66,7 +66,7 @@ impl OperatorPlace<'_> {
 
     /// The document as messages name it: `{_id: 1}`.
     pub(super) fn document_id(&self) -> String {
-        crate::render::id_of(self.document)
+        crate::document::render::id_of(self.document)
     }
 }
 
@@ -84,7 +84,7 @@ impl<'a> Argument<'a> {
 
     /// The argument as messages quote it: `a: 1`.
     pub(super) fn quoted(&self) -> String {
-        crate::render::element(self.path, self.value())
+        crate::document::render::element(self.path, self.value())
     }
 }
 

@@ -88,7 +88,7 @@ fn refuse_misplaced(parts: &[PathComponent<'_>], path: &str) -> Result<()> {
 /// The order in which the fields of one level are worked on: array positions by number, all else by
 /// name.
 pub(super) fn compare_names(a: &str, b: &str) -> Ordering {
-    use crate::field_path::array_index;
+    use crate::document::field_path::array_index;
     match (array_index(a), array_index(b)) {
         (Some(a), Some(b)) => a.cmp(&b),
         _ => a.cmp(b),

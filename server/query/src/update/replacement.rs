@@ -89,7 +89,7 @@ fn refuse_altered_id(before: Option<RawElement<'_>>, after: Option<RawElement<'_
         format!(
             "After applying the update, the (immutable) field '_id' was found to have been altered \
              to {}",
-            crate::render::element("_id", after)
+            crate::document::render::element("_id", after)
         ),
     ))
 }

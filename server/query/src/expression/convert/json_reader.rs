@@ -2,7 +2,7 @@
 
 use super::{NO_ON_ERROR, failure};
 use crate::expression::memory::check_elements;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_bson::validate::{DEPTH_MAX, USER_BYTES_MAX};
 use quire_bson::{Bson, DocBuf, Document};
 use quire_errors::{CommandError, Result};

@@ -4,7 +4,7 @@ use super::how::{ByteOrder, Format, How};
 use super::{failure, other};
 use crate::Vocabulary;
 use crate::expression::value::is_number;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_bson::validate::{DEPTH_MAX, USER_BYTES_MAX};
 use quire_bson::{Bson, Number};
 use quire_errors::Result;

@@ -5,7 +5,7 @@ use crate::expression::convert::uuid_bytes;
 use crate::expression::date::{Zone, parse_date};
 use crate::expression::numeric::exact_i64;
 use crate::expression::value::type_name;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{

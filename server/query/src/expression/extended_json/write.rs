@@ -6,7 +6,7 @@ use crate::expression::date::iso_string;
 use crate::expression::evaluated::Evaluated;
 use crate::expression::memory;
 use crate::expression::value::shortest_text;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Binary, BinarySubtype, Bson, DateTime, Document, RawValue, doc};

@@ -4,7 +4,7 @@ use super::Parser;
 use crate::expression::node::{EvaluationScope, ExpressionNode};
 use crate::expression::reads::ExpressionReads;
 use crate::expression::syntax::ParseOperands;
-use crate::working_memory::WorkingMemory;
+use crate::limits::working_memory::WorkingMemory;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 

@@ -6,9 +6,9 @@
 use super::{Dependency, Limit, Rest, Rule, Rules, Test, encryption};
 use crate::filter::element::TypeSet;
 use crate::filter::operand::Operand;
-use crate::filter::pattern::RegexPattern;
 use crate::filter::whole;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
+use crate::regex_pattern::RegexPattern;
 use quire_bson::{Number, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;

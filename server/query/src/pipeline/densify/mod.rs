@@ -13,19 +13,18 @@ mod range;
 
 pub(super) use parse::parse;
 
-use super::flow::{EVERYTHING, Flow, Output, Stage};
+use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::nested_field::{find, set};
 use super::partition_sorter::PartitionSorter;
 use super::place::Place;
 use super::stage::{Definition, Rows};
+use crate::context::workspace::Workspace;
+use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::expression::value_key::append_evaluated_key;
 use crate::expression::{Evaluated, Variables};
-use crate::field_set::FieldSet;
-use crate::interruption::checkpoint;
-use crate::row::{KeptRow, PipelineRow};
+use crate::limits::interruption::checkpoint;
 use crate::sort::SortPattern;
-use crate::value_key::append_evaluated_key;
-use crate::workspace::Workspace;
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use range::{DenseBounds, DenseRange};
@@ -65,14 +64,6 @@ impl Definition for Densify {
 
     fn rows(&self) -> Rows {
         Rows::OfSeveral
-    }
-
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
-    fn reads(&self) -> FieldSet {
-        FieldSet::ALL
     }
 }
 
@@ -160,9 +151,9 @@ fn with_value<'s>(
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let value = match find(row.doc, &self.spec.field) {
-            None | Some(RawValue::Null | RawValue::Undefined) => return output.take(row),
+            None | Some(RawValue::Null | RawValue::Undefined) => return Ok(StageStep::Row(row)),
             Some(value) => value.to_bson(),
         };
         let at = Place::of(Some(&value));
@@ -172,11 +163,14 @@ impl Stage for Running {
         let most = if at.compare(most).is_some_and(|order| order.is_gt()) { at } else { most };
         self.extent = Some((least, most));
         if self.spec.partition_by.is_empty() {
-            return self.sorter.add(&Evaluated::Missing, row).map(|()| Flow::More);
+            return self
+                .sorter
+                .add(&Evaluated::Missing, row)
+                .map(|()| StageStep::NoRow(Flow::More));
         }
         let fields = self.spec.partition_fields(row.doc)?;
         let partition = Evaluated::Stored(RawValue::Document(fields.as_raw()));
-        self.sorter.add(&partition, row).map(|()| Flow::More)
+        self.sorter.add(&partition, row).map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {

@@ -3,7 +3,7 @@
 use super::range::{DenseBounds, DenseRange};
 use super::{Densify, Spec};
 use crate::Constants;
-use crate::field_path;
+use crate::document::field_path;
 use crate::pipeline::parse::stage_options;
 use crate::pipeline::stage::{StageKind, StageSpec};
 use crate::sort::SortPattern;

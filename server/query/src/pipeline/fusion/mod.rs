@@ -17,19 +17,19 @@ mod scoring;
 pub(super) use parse::{parse_rank_fusion, parse_score_fusion};
 pub(super) use score::parse as parse_score;
 
-use super::flow::{EVERYTHING, Flow, NoMoreRows, Output, Stage, Stopped};
+use super::flow::{EVERYTHING, NoMoreRows, Output, Stage, StageStep, Stopped};
 use super::foreign::ForeignCollections;
 use super::memory::StageMemory;
 use super::parsed::Pipeline;
 use super::run::Chain;
 use super::stage::{Definition, Rows};
 use crate::Constants;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, KeptRow, PipelineRow};
 use crate::expression::Variables;
-use crate::field_set::FieldSet;
-use crate::interruption::checkpoint;
-use crate::merge_sort::sorted;
-use crate::row::{KeptRow, PipelineRow};
-use crate::value_key::append_key;
+use crate::expression::value_key::append_key;
+use crate::limits::interruption::checkpoint;
+use crate::limits::merge_sort::sorted;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use quire_bson::{Number, RawValue, ScratchBuffer};
@@ -81,10 +81,6 @@ impl Definition for Fusion {
     fn writes(&self) -> FieldSet {
         FieldSet::NONE
     }
-
-    fn reads(&self) -> FieldSet {
-        FieldSet::ALL
-    }
 }
 
 struct Running {
@@ -124,7 +120,7 @@ struct PlaceInOrder {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let mut flow = Flow::End;
         for (at, chain) in self.chains.iter_mut().enumerate().filter(|(_, it)| !it.has_all()) {
             // Nothing in these pipelines reads other collections.
@@ -133,7 +129,7 @@ impl Stage for Running {
                 flow = Flow::More;
             }
         }
-        Ok(flow)
+        Ok(StageStep::NoRow(flow))
     }
 
     fn finish(

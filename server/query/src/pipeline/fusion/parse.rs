@@ -3,11 +3,11 @@
 use super::scoring::{Combination, Normalization, Scoring};
 use super::{Fusion, FusionSpec, RankedPipeline};
 use crate::Constants;
-use crate::details::RowDetail;
+use crate::context::details::RowDetail;
+use crate::document::field_path;
 use crate::expression::Expression;
-use crate::field_path;
 use crate::filter::Filter;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use crate::pipeline::inner::within;
 use crate::pipeline::parse::{single_field, stage_options, unrecognized};
 use crate::pipeline::stage::{StageKind, StageSpec};

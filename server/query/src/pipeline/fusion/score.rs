@@ -3,15 +3,15 @@
 use super::parse::{between_0_and_1, normalization};
 use super::scoring::{Normalization, number};
 use crate::Constants;
-use crate::details::RowDetail;
+use crate::context::details::RowDetail;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Expression, Variables};
-use crate::field_set::FieldSet;
-use crate::pipeline::flow::{EVERYTHING, Flow, Output, Stage};
+use crate::pipeline::flow::{EVERYTHING, Output, Stage, StageStep};
 use crate::pipeline::foreign::ForeignCollections;
 use crate::pipeline::parse::stage_options;
 use crate::pipeline::sorter::Sorter;
 use crate::pipeline::stage::{Definition, Rows, StageKind, StageSpec};
-use crate::row::PipelineRow;
 use quire_bson::{Bson, Number, RawValue, ScratchBuffer, fields};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -54,10 +54,6 @@ impl Definition for Score {
     fn writes(&self) -> FieldSet {
         FieldSet::ALL
     }
-
-    fn reads(&self) -> FieldSet {
-        FieldSet::ALL
-    }
 }
 
 struct Running {
@@ -74,16 +70,16 @@ struct Running {
 const RAW: &str = "score";
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let score = self.spec.score.evaluate(Env::new(row, &self.variables))?;
         let score = number(score.as_ref(), "score")?;
         let Some(waiting) = &mut self.waiting else {
-            return output.take(self.spec.tell(row, score, self.bounds, &mut self.known));
+            return Ok(StageStep::Row(self.spec.tell(row, score, self.bounds, &mut self.known)));
         };
         let (least, most) = self.bounds;
         self.bounds = (least.min(score), most.max(score));
         let row = row.telling(&[RAW], &mut self.known, |known| _ = known.append_f64(RAW, score));
-        waiting.add(&[], row).map(|()| Flow::More)
+        waiting.add(&[], row).map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {

@@ -1,8 +1,8 @@
 //! How the marks of a document become its score, and how that is accounted for.
 
 use super::RankedPipeline;
+use crate::document::row::{KeptRow, PipelineRow};
 use crate::expression::{Env, Expression, Variables};
-use crate::row::{KeptRow, PipelineRow};
 use quire_bson::{Bson, DocBuilder, Number, RawDoc};
 use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;

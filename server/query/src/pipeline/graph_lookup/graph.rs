@@ -5,7 +5,7 @@
 use super::super::memory::{Full, StageMemory};
 use super::super::value_search::{JoinKey, ValueSearch, join_key, show_items};
 use crate::Constants;
-use crate::path::{FieldPath, LeafArrays};
+use crate::document::path::{FieldPath, LeafArrays};
 use hashbrown::HashMap;
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_collation::ValueOrder;

@@ -17,7 +17,7 @@ mod walk;
 
 pub(super) use parse::parse;
 
-use super::flow::{Flow, Output, Stage};
+use super::flow::{Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::gathered_rows::GatheredRows;
 use super::memory::{Full, StageMemory};
@@ -25,9 +25,9 @@ use super::nested_field::set;
 use super::parsed::Pipeline;
 use super::stage::{Definition, Rows};
 use crate::Constants;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, KeptRow, PipelineRow};
 use crate::expression::{Expression, Variables};
-use crate::field_set::FieldSet;
-use crate::row::{KeptRow, PipelineRow};
 use graph::Edges;
 use quire_bson::{ArrayBuilder, ScratchBuffer};
 use quire_errors::{CommandError, Result};
@@ -97,10 +97,10 @@ struct Running {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let bytes = self.waiting.add(|parts| row.append_parts(parts), None);
         self.hold(bytes)?;
-        Ok(self.waiting.flow())
+        Ok(StageStep::NoRow(self.waiting.flow()))
     }
 
     fn go_on(

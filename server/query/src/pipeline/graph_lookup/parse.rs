@@ -3,12 +3,12 @@
 use super::graph::Edges;
 use super::{GraphLookup, Spec};
 use crate::Constants;
+use crate::document::field_path;
+use crate::document::path::FieldPath;
+use crate::document::render;
 use crate::expression::Expression;
-use crate::field_path;
-use crate::path::FieldPath;
 use crate::pipeline::inner::{self, Inner};
 use crate::pipeline::stage::{StageKind, StageSpec};
-use crate::render;
 use quire_bson::{ArrayBuilder, Number, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;

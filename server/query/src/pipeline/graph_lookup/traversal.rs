@@ -1,7 +1,7 @@
 //! The way of one row through the graph, breadth first.
 
 use super::graph::Graph;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use hashbrown::HashSet;
 use quire_errors::Result;
 

@@ -5,14 +5,14 @@
 use super::graph::Graph;
 use super::traversal::Traversal;
 use super::{Spec, refusal};
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Evaluated, Variables};
-use crate::pipeline::flow::{Flow, Stopped};
+use crate::pipeline::flow::Stopped;
 use crate::pipeline::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
 use crate::pipeline::gathered_rows::{GatheredRows, ROWS_MAX};
 use crate::pipeline::memory::Full;
 use crate::pipeline::parsed::Pipeline;
 use crate::pipeline::value_search::{ValueSearch, show_each};
-use crate::row::PipelineRow;
 use quire_errors::Result;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 use super::ranges::ValueRanges;
 use super::{Id, parse};
 use crate::Constants;
+use crate::document::render;
 use crate::expression::{Expression, show, type_name};
 use crate::pipeline::sort;
 use crate::pipeline::stage::StageSpec;
-use crate::render;
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, canonical_type_of_tag};
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};

@@ -40,15 +40,15 @@ pub(super) use bucket_auto::parse_bucket_auto;
 pub(super) use parse::{parse, parse_sort_by_count};
 pub(super) use ranked::End;
 
-use super::flow::{EVERYTHING, Flow, Output, Stage};
+use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
 use super::stage::{Definition, RenamedField, Rows};
+use crate::context::workspace::Workspace;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Evaluated, Expression, Variables};
-use crate::field_set::FieldSet;
-use crate::row::PipelineRow;
 use crate::spill::SpilledPartitions;
-use crate::workspace::Workspace;
 use accumulators::Accumulation;
 pub use accumulators::accumulator_names;
 use quire_bson::{Bson, DocBuilder, Document, RawElement, ScratchBuffer};
@@ -167,10 +167,6 @@ impl Definition for Group {
         Rows::OfSeveral
     }
 
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
     fn reads(&self) -> FieldSet {
         let mut reads = self.spec.id.reads();
         self.spec.fields.iter().for_each(|(_, field)| field.add_reads(&mut reads));
@@ -208,19 +204,19 @@ struct Running {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         self.groups
             .add(&self.spec, Env::new(row, &self.variables))
-            .map(|()| Flow::More)
+            .map(|()| StageStep::NoRow(Flow::More))
             .map_err(renumbered)
     }
 
-    fn take_joined(&mut self, joined: JoinedRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
         let Some(beside) = joined.beside().filter(|_| !self.needs_whole) else {
-            return self.take(joined.made(), output);
+            return self.take(joined.made());
         };
         let env = Env::new(joined.row, &self.variables).with_beside(&beside);
-        self.groups.add(&self.spec, env).map(|()| Flow::More).map_err(renumbered)
+        self.groups.add(&self.spec, env).map(|()| StageStep::NoRow(Flow::More)).map_err(renumbered)
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {

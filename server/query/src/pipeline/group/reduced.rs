@@ -5,8 +5,8 @@
 
 use super::state::{AccumulatorState, Growth};
 use crate::Constants;
+use crate::context::scripts::Script;
 use crate::expression::{Evaluated, Expression, Value, scripts, size_of_value};
-use crate::scripts::Script;
 use quire_bson::{Bson, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! `$addToSet`: each value once, in the order in which they were first seen.
 
 use super::state::{AccumulatorState, Growth};
+use crate::expression::value_key::append_evaluated_key;
 use crate::expression::{Evaluated, Value, size_of_value};
-use crate::value_key::append_evaluated_key;
 use quire_bson::{Bson, RawDoc};
 use quire_collation::ValueOrder;
 use quire_errors::Result;

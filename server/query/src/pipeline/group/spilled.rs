@@ -6,9 +6,9 @@
 
 use super::GroupSpec;
 use super::state::{AccumulatorState, Kept};
+use crate::document::row::PipelineRow;
+use crate::document::row::check_row_size;
 use crate::expression::Evaluated;
-use crate::row::PipelineRow;
-use crate::row::check_row_size;
 use crate::spill::{PartitionWriter, SpillStore, SpilledPartitions};
 use quire_bson::{Bson, DocBuilder, RawDoc, RawElement, ScratchBuffer};
 use quire_errors::Result;

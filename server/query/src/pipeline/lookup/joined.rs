@@ -2,7 +2,7 @@
 
 use super::places::TablePlaces;
 use super::table::JoinTable;
-use crate::pipeline::flow::Flow;
+use crate::document::row::Flow;
 use crate::pipeline::foreign::ForeignCursor;
 use crate::pipeline::parsed::Pipeline;
 use quire_bson::{DocBuf, RawDoc};

@@ -8,14 +8,14 @@
 //! documents by their _ids    1    2    3    5    6    3 is wanted by no row
 //! ```
 
-use super::super::flow::{Flow, Output, Stopped};
+use super::super::flow::{Output, Stopped};
 use super::super::foreign::{ForeignCollections, ForeignCursor};
 use super::super::gathered_rows::GatheredRows;
 use super::join::Join;
 use super::table::is_scattered;
 use super::unwound::Unwound;
-use crate::field_set::{FieldPicker, FieldSet};
-use crate::row::PipelineRow;
+use crate::document::field_set::{FieldPicker, FieldSet};
+use crate::document::row::{Flow, PipelineRow};
 use quire_bson::RawDoc;
 use quire_collation::ValueOrder;
 use quire_errors::Result;

@@ -36,15 +36,15 @@ mod ways;
 
 pub(super) use parse::parse;
 
-use super::flow::{Flow, Output, Stage, Stopped};
+use super::flow::{Output, Stage, StageStep, Stopped};
 use super::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
 use super::gathered_rows::GatheredRows;
 use super::memory::{Full, StageMemory};
 use super::nested_field::set;
 use super::parsed::Pipeline;
+use crate::document::field_set::{FieldPicker, FieldSet};
+use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Variables, collect_values};
-use crate::field_set::{FieldPicker, FieldSet};
-use crate::row::PipelineRow;
 use join::{Join, KeySearch};
 use joined::{Joined, Matching};
 use merge::{MergeJoin, MergeProgress, MergedRows};
@@ -97,11 +97,11 @@ struct Running {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let variables = self.variables_for(row)?;
         let bytes = self.waiting.add(|parts| self.kept.keep(row, parts), variables);
         self.memory.take(bytes).map_err(|full| self.refuse(full))?;
-        Ok(self.waiting.flow())
+        Ok(StageStep::NoRow(self.waiting.flow()))
     }
 
     fn go_on(

@@ -3,9 +3,9 @@
 use super::join::{Join, Local};
 use super::spec::{LookupSpec, LookupStage};
 use crate::Constants;
+use crate::document::field_path;
+use crate::document::path::FieldPath;
 use crate::expression::{Expression, check_variable_name};
-use crate::field_path;
-use crate::path::FieldPath;
 use crate::pipeline::inner::{self, Inner};
 use crate::pipeline::parse::stage_options;
 use crate::pipeline::stage::{StageKind, StageSpec};

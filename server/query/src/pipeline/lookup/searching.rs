@@ -4,7 +4,7 @@ use super::join::{Join, JoinRange, KeySearch};
 use super::merge::MergeJoin;
 use super::table::{JoinTable, TableProgress};
 use super::{RANGE_FACTOR, Running, SCAN_FACTOR};
-use crate::field_set::FieldSet;
+use crate::document::field_set::FieldSet;
 use crate::filter::Filter;
 use crate::pipeline::foreign::{ForeignCollections, ForeignCursor, ForeignQuery};
 use crate::pipeline::parsed::Pipeline;

@@ -2,7 +2,7 @@
 //!
 //! Where the documents are too much for the memory they lie in a file, and their keys alone stay.
 
-use super::super::flow::{Flow, Stopped};
+use super::super::flow::Stopped;
 use super::super::foreign::{ForeignCollections, ForeignCursor, ForeignSize};
 use super::super::memory::{Full, STAGE_BYTES_MAX, StageMemory};
 use super::super::value_search::JoinKey;
@@ -10,12 +10,12 @@ use super::join::Join;
 use super::packed::PackedDocuments;
 use super::places::{PlacesByKey, TablePlaces};
 use crate::Constants;
-use crate::field_set::{FieldPicker, FieldSet};
+use crate::context::workspace::DiskUse;
+use crate::document::field_set::{FieldPicker, FieldSet};
+use crate::document::row::{Flow, PipelineRow};
 use crate::filter::Filter;
-use crate::interruption::checkpoint;
-use crate::row::PipelineRow;
+use crate::limits::interruption::checkpoint;
 use crate::spill::SpilledRows;
-use crate::workspace::DiskUse;
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc};
 use quire_collation::ValueOrder;
 use quire_errors::Result;

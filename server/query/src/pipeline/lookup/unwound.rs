@@ -1,16 +1,16 @@
 //! A `$lookup` with the `$unwind` behind it: what is found is given document by document, and the array of
 //! them never made.
 
-use super::super::flow::{Flow, Output, Stopped};
+use super::super::flow::{Output, Stopped};
 use super::super::foreign::{ForeignCollections, ForeignCursor};
 use super::super::joined_row::JoinedRow;
 use super::super::nested_field::set;
-use super::super::unwind::{self, Unwind};
+use super::super::unwind::Unwind;
 use super::joined::Joined;
 use super::table::JoinTable;
-use crate::field_set::FieldPicker;
+use crate::document::field_set::FieldPicker;
+use crate::document::row::{Flow, PipelineRow};
 use crate::filter::Filter;
-use crate::row::PipelineRow;
 use quire_bson::{RawDoc, ScratchBuffer};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -114,7 +114,7 @@ impl Unwound {
         let joined = JoinedRow { row, path: &unwind.path, document, kept, shown };
         match unwind.index {
             None => output.take_joined(joined),
-            Some(_) => unwind::give(unwind, with_index, joined.made(), Some(position), output),
+            Some(_) => output.take(unwind.indexed(with_index, joined.made(), Some(position))),
         }
     }
 
@@ -125,7 +125,7 @@ impl Unwound {
             return Ok((Flow::More, true));
         }
         let without = row.with(set(&mut self.shown, row.doc, &self.unwind.path, None));
-        let flow = unwind::give(&self.unwind, &mut self.with_index, without, None, output)?;
+        let flow = output.take(self.unwind.indexed(&mut self.with_index, without, None))?;
         Ok((flow, true))
     }
 }

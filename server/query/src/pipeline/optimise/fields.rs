@@ -1,6 +1,6 @@
 //! The fields that anybody looks at behind a stage.
 
-use crate::field_set::FieldSet;
+use crate::document::field_set::FieldSet;
 use crate::pipeline::stage::{StageKind, StageSpec, WantedFields};
 
 /// So many stages are looked through for what they ask of documents in a field. Behind them all may be wanted.

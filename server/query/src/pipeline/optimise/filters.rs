@@ -3,9 +3,9 @@
 //! Each condition goes as far as it may. Where a stage changes what some of them ask for, a filter is taken
 //! apart: these stay behind it, and the others go on.
 
-use crate::field_set::FieldSet;
+use crate::document::field_set::FieldSet;
 use crate::filter::Filter;
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use crate::pipeline::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -61,8 +61,8 @@ pub(super) fn place(
     Ok(())
 }
 
-/// Puts conditions in a place. With a filter that stands right before it they are one: a document passes all
-/// stages on one stack, so there may not be many more than were written.
+/// Puts conditions in a place. With a filter that stands right before it they are one: every stage costs
+/// time for each document, so there may not be many more than were written.
 fn put_behind(
     placed: &mut Vec<StageSpec>,
     place: usize,

@@ -25,8 +25,8 @@ pub(super) use fields::{needed, needed_below, needed_for};
 
 use super::parsed::Pipeline;
 use super::stage::{Definition, Rows, StageKind, StageSpec};
-use crate::field_set::FieldSet;
-use crate::interruption::checkpoint;
+use crate::document::field_set::FieldSet;
+use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
 impl Pipeline {

@@ -1,8 +1,8 @@
 //! What `window` says: from which document to which a function looks.
 
 use crate::Constants;
+use crate::document::render;
 use crate::expression::{Expression, TimeUnit, show};
-use crate::render;
 use crate::sort::SortPattern;
 use quire_bson::{Number, RawValue};
 use quire_errors::{CommandError, Result};

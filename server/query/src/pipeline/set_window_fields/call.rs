@@ -3,8 +3,8 @@
 use super::bounds::WindowBounds;
 use super::gathering::{Gathering, WindowFunctionSpec};
 use crate::Constants;
+use crate::document::render;
 use crate::expression::{Expression, TimeUnit};
-use crate::render;
 use crate::sort::SortPattern;
 use quire_bson::{RawElement, RawValue};
 use quire_errors::{CommandError, Result};

@@ -1,8 +1,8 @@
 //! `$concatArrays` and `$setUnion`: what other functions do with values, with the elements of arrays.
 
 use super::function::{WindowItem, WindowState};
+use crate::expression::value_key::append_evaluated_key;
 use crate::expression::{Evaluated, Value, show, type_name};
-use crate::value_key::append_evaluated_key;
 use quire_bson::Bson;
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};

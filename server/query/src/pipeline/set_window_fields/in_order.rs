@@ -4,13 +4,13 @@
 use super::gathering::WindowFunctionSpec;
 use super::partition::WindowPartition;
 use super::{ROWS_AT_ONCE, SetWindowFields, Spec};
+use crate::document::field_set::FieldPicker;
+use crate::document::row::{Flow, KeptRow, PipelineRow};
 use crate::expression::Variables;
-use crate::field_set::FieldPicker;
-use crate::pipeline::flow::{Flow, Output, Stage};
+use crate::pipeline::flow::{Output, Stage, StageStep};
 use crate::pipeline::foreign::ForeignCollections;
 use crate::pipeline::memory::StageMemory;
 use crate::pipeline::partition_sorter::PartitionKeys;
-use crate::row::PipelineRow;
 use quire_bson::ScratchBuffer;
 use quire_errors::Result;
 use std::sync::Arc;
@@ -30,6 +30,8 @@ pub(super) struct InOrder {
     /// What is kept of documents that wait, and what is given of others.
     kept: FieldPicker,
     given: FieldPicker,
+    /// The waiting row that was returned last.
+    resumed: KeptRow,
     shown: ScratchBuffer,
     memory: StageMemory,
 }
@@ -49,20 +51,15 @@ impl InOrder {
             results: variables.with(vec![None; functions.len()]),
             kept: FieldPicker::new(&stage.kept),
             given: FieldPicker::new(&stage.given),
+            resumed: KeptRow::default(),
             shown: ScratchBuffer::default(),
             memory: StageMemory::new(&stage.spec.workspace),
         }
     }
-
-    /// Gives the documents that waited and whose results are known.
-    fn give(&mut self, output: &mut dyn Output) -> Result<Flow> {
-        let Some(partition) = &mut self.partition else { return Ok(Flow::More) };
-        partition.give(&self.spec, &self.variables, &mut self.shown, output)
-    }
 }
 
 impl Stage for InOrder {
-    fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let InOrder { spec, variables, results, memory, .. } = self;
         let partition = match &mut self.partition {
             Some(partition) => partition,
@@ -80,21 +77,30 @@ impl Stage for InOrder {
         }
         if partition.put_results(results, variables.len())? {
             let given = row.with(self.given.pick(row.doc));
-            return spec.give(given, results, &mut self.shown, output);
+            return spec.with_results(given, results, &mut self.shown).map(StageStep::Row);
         }
         partition.keep(spec, row.with(self.kept.pick(row.doc)), memory)?;
-        self.give(output)
+        self.resume()
     }
 
-    fn go_on(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
-        self.give(output)
+    fn resume(&mut self) -> Result<StageStep<'_>> {
+        let next = self.partition.as_mut().map_or(Ok(None), WindowPartition::next_row)?;
+        let Some((row, results)) = next else { return Ok(StageStep::NoRow(Flow::More)) };
+        self.resumed = row;
+        let results = self.variables.with(results);
+        let row = self.spec.with_results(self.resumed.as_row(), &results, &mut self.shown)?;
+        Ok(StageStep::RowThenResume(row))
     }
 
-    fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
+    fn finish(
+        &mut self,
+        output: &mut dyn Output,
+        foreign: &mut dyn ForeignCollections,
+    ) -> Result<Flow> {
         if let Some(partition) = &mut self.partition {
             partition.end();
         }
-        self.give(output)
+        self.go_on(output, foreign)
     }
 
     fn rest(&mut self) -> usize {

@@ -39,16 +39,16 @@ pub(super) use parse::parse;
 pub use table::window_function_names;
 
 use super::add_fields::AssignedFields;
-use super::flow::{EVERYTHING, Flow, Output, Stage};
+use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::memory::StageMemory;
 use super::partition_sorter::{PartitionKeys, PartitionSorter};
 use super::stage::{Definition, RenamedField, Rows, StageSpec, WantedFields};
+use crate::context::workspace::Workspace;
+use crate::document::field_set::{FieldPicker, FieldSet};
+use crate::document::row::{Flow, KeptRow, PipelineRow};
 use crate::expression::{Env, Evaluated, Expression, Variables};
-use crate::field_set::{FieldPicker, FieldSet};
-use crate::row::{KeptRow, PipelineRow};
 use crate::sort::SortPattern;
-use crate::workspace::Workspace;
 use gathering::WindowFunctionSpec;
 use in_order::InOrder;
 use partition::WindowPartition;
@@ -158,17 +158,15 @@ impl Spec {
         self.functions.iter().for_each(|function| function.add_reads(reads));
     }
 
-    /// Gives a document with its results, which are the last of the variables.
-    fn give(
+    /// Returns a document with its results, which are the last of the variables.
+    fn with_results<'a>(
         &self,
-        row: PipelineRow<'_>,
+        row: PipelineRow<'a>,
         results: &Variables,
-        shown: &mut ScratchBuffer,
-        output: &mut dyn Output,
-    ) -> Result<Flow> {
+        shown: &'a mut ScratchBuffer,
+    ) -> Result<PipelineRow<'a>> {
         let env = Env::new(row, results);
-        let shown = shown.try_make(|shown| self.assigned.write(&env, row.doc, shown))?;
-        output.take(row.with(shown))
+        Ok(row.with(shown.try_make(|shown| self.assigned.write(&env, row.doc, shown))?))
     }
 }
 
@@ -193,7 +191,7 @@ struct FirstRow {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let env = Env::new(row, &self.variables);
         let partition = match &self.spec.partition_by {
             Some(expression) => expression.look_up(env)?,
@@ -204,7 +202,7 @@ impl Stage for Running {
             return Err(CommandError::type_mismatch(text));
         }
         let kept = row.with(self.kept.pick(row.doc));
-        self.sorter.add(&partition, kept).map(|()| Flow::More)
+        self.sorter.add(&partition, kept).map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {

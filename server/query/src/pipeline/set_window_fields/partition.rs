@@ -2,14 +2,14 @@
 
 use super::Spec;
 use super::function::WindowFunction;
+use crate::context::workspace::DiskUse;
+use crate::document::row::{Flow, KeptRow, PipelineRow};
 use crate::expression::{Env, Value, Variables, collect_values};
-use crate::pipeline::flow::{Flow, Output};
+use crate::pipeline::flow::Output;
 use crate::pipeline::memory::{Full, STAGE_BYTES_MAX, StageMemory};
 use crate::pipeline::partition_sorter::PartitionKeys;
 use crate::pipeline::place::Place;
 use crate::pipeline::row_queue::RowQueue;
-use crate::row::{KeptRow, PipelineRow};
-use crate::workspace::DiskUse;
 use quire_bson::ScratchBuffer;
 use quire_errors::{CommandError, Result};
 
@@ -119,7 +119,8 @@ impl WindowPartition {
         output: &mut dyn Output,
     ) -> Result<Flow> {
         while let Some((kept, results)) = self.next_row()? {
-            let flow = spec.give(kept.as_row(), &variables.with(results), shown, output)?;
+            let row = spec.with_results(kept.as_row(), &variables.with(results), shown)?;
+            let flow = output.take(row)?;
             if flow != Flow::More {
                 return Ok(flow);
             }
@@ -128,7 +129,7 @@ impl WindowPartition {
     }
 
     /// The next document with its results, as soon as all functions know theirs.
-    fn next_row(&mut self) -> Result<Option<(KeptRow, Vec<Value>)>> {
+    pub(super) fn next_row(&mut self) -> Result<Option<(KeptRow, Vec<Value>)>> {
         if self.rows.is_empty() {
             return Ok(None);
         }

@@ -1,8 +1,8 @@
 use super::Sorter;
+use crate::context::workspace::{DiskUse, Workspace};
+use crate::document::row::PipelineRow;
 use crate::pipeline::Flow;
-use crate::row::PipelineRow;
 use crate::spill::testing::MemoryStore;
-use crate::workspace::{DiskUse, Workspace};
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_errors::Result;
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};

@@ -359,7 +359,6 @@ fn what_is_no_join_is_refused() {
     }
     assert!(parse([doc! { "$lookup": nested.clone() }]).is_ok());
     refuses(doc! { "from": "f", "pipeline": [{ "$lookup": nested }], "as": "j" }, 232);
-    // A document may pass all of them on one stack.
     let mut many = vec![doc! { "$set": { "a": 1 } }; 400];
     for _ in 0..2 {
         many.extend_from_within(..200);

@@ -2,7 +2,7 @@
 
 use super::foreign::{CollectionsInMemory, join_once, joins};
 use super::*;
-use crate::workspace::{DiskUse, Workspace};
+use crate::context::workspace::{DiskUse, Workspace};
 use quire_bson::bson;
 use quire_memory::MemoryBudget;
 

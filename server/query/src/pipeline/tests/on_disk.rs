@@ -2,9 +2,9 @@
 
 use super::foreign::{CollectionsInMemory, join_once};
 use super::*;
-use crate::scripts::{Check, Script, Scripting, Scripts};
+use crate::context::scripts::{Check, Script, Scripting, Scripts};
+use crate::context::workspace::{DiskUse, Workspace};
 use crate::spill::testing::MemoryStore;
-use crate::workspace::{DiskUse, Workspace};
 use quire_bson::{RawDoc, bson};
 use quire_memory::MemoryBudget;
 use std::sync::atomic::Ordering::Relaxed;

@@ -1,7 +1,7 @@
 //! What stages say of themselves, and what the optimiser makes of that.
 
 use super::*;
-use crate::field_set::FieldSet;
+use crate::document::field_set::FieldSet;
 use crate::pipeline::stage::{Rows, StageKind};
 use quire_bson::bson;
 
@@ -354,7 +354,6 @@ fn a_lookup_takes_in_what_takes_its_result_apart_and_asks_about_it() {
     becomes(other.clone(), other);
 }
 
-/// A document passes all stages on one stack.
 #[test]
 fn filters_do_not_become_many_stages() {
     let asks = |count: i32| {

@@ -1,8 +1,8 @@
 //! `$setWindowFields`: what functions make of the documents around each one.
 
 use super::*;
+use crate::context::workspace::{DiskUse, Workspace};
 use crate::spill::testing::MemoryStore;
-use crate::workspace::{DiskUse, Workspace};
 use quire_bson::{DateTime, Decimal, bson};
 use quire_memory::MemoryBudget;
 use std::str::FromStr;

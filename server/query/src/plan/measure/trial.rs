@@ -6,7 +6,7 @@
 //! values another way may be the first to end.
 
 use super::{Contender, PlanTrial, QueryWay};
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
 /// So many documents that match are enough to judge a way by.

@@ -1,10 +1,10 @@
 //! `$addToSet`: appends values that an array does not hold yet.
 
+use crate::expression::value_key::append_key;
 use crate::update::operator::{
     Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one,
 };
 use crate::update::tree::{Tree, TreeValue};
-use crate::value_key::append_key;
 use quire_bson::{RawDoc, RawValue};
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
@@ -45,7 +45,7 @@ fn each(spec: RawDoc<'_>) -> Result<Vec<TreeValue>> {
     if spec.count() > 1 {
         return Err(CommandError::bad_value(format!(
             "Found unexpected fields after $each in $addToSet: {}",
-            crate::render::document(spec)
+            crate::document::render::document(spec)
         )));
     }
     Ok(items.iter().map(TreeValue::of_element).collect())

@@ -128,7 +128,7 @@ fn as_raw(number: Number) -> RawValue<'static> {
 
 /// A number as the overflow message shows it.
 fn quoted(number: Number) -> String {
-    let text = crate::render::value(as_raw(number));
+    let text = crate::document::render::value(as_raw(number));
     match number {
         Number::Int32(_) => format!("(NumberInt){text}"),
         Number::Int64(_) => format!("(NumberLong){text}"),

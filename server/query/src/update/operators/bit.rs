@@ -49,7 +49,7 @@ pub(super) fn parse(argument: &Argument<'_>) -> Result<ParsedOperator> {
 }
 
 fn operation(element: RawElement<'_>) -> Result<(Operation, Integer)> {
-    let quoted = || crate::render::element(element.key(), element.value());
+    let quoted = || crate::document::render::element(element.key(), element.value());
     let operation = match element.key() {
         "and" => Operation::And,
         "or" => Operation::Or,

@@ -1,8 +1,8 @@
 //! `$pull` and `$pullAll`: take matching elements out of an array.
 
 use crate::filter::{Filter, ValueFilter};
-use crate::interruption::checkpoint;
-use crate::merge_sort::sorted;
+use crate::limits::interruption::checkpoint;
+use crate::limits::merge_sort::sorted;
 use crate::update::operator::{
     Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one,
 };

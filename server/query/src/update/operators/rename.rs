@@ -4,7 +4,7 @@
 //! as it was before the update (nothing else may change it there, because that would be a
 //! conflict), and at the source one that removes it.
 
-use crate::field_path::array_index;
+use crate::document::field_path::array_index;
 use crate::update::operator::{
     Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, replace,
 };
@@ -97,7 +97,7 @@ fn follow<'a>(document: RawDoc<'a>, path: &'a str) -> (Found<'a>, Option<&'a str
 
 fn in_array(which: &str, path: &str, array: &str, document: RawDoc<'_>) -> CommandError {
     let id = match document.get("_id") {
-        Some(id) => crate::render::element("_id", id),
+        Some(id) => crate::document::render::element("_id", id),
         None => "no id".to_owned(),
     };
     CommandError::bad_value(format!(
@@ -128,7 +128,7 @@ impl UpdateOperator for MoveHere {
                     format!(
                         "cannot use the part ({next}) of ({}) to traverse the element ({{{}}})",
                         self.source,
-                        crate::render::element(name, value)
+                        crate::document::render::element(name, value)
                     ),
                 ));
             }

@@ -12,16 +12,16 @@ pub(in crate::pipeline) use parse::parse_bucket_auto;
 use super::accumulators::Accumulation;
 use super::show_fields;
 use super::state::{AccumulatorState, Growth, Kept};
+use crate::context::workspace::Workspace;
+use crate::document::field_set::FieldSet;
+use crate::document::row::{Flow, PipelineRow};
+use crate::expression::value_key::append_evaluated_key;
 use crate::expression::{Env, Expression, Variables};
-use crate::field_set::FieldSet;
-use crate::pipeline::flow::{EVERYTHING, Flow, Output, Stage};
+use crate::pipeline::flow::{EVERYTHING, Output, Stage, StageStep};
 use crate::pipeline::foreign::ForeignCollections;
 use crate::pipeline::memory::{Full, StageMemory};
 use crate::pipeline::sorter::Sorter;
 use crate::pipeline::stage::{Definition, Rows};
-use crate::row::PipelineRow;
-use crate::value_key::append_evaluated_key;
-use crate::workspace::Workspace;
 use granularity::Granularity;
 use quire_bson::{Bson, DocBuf, Number, RawDoc, RawValue, ScratchBuffer};
 use quire_collation::ValueOrder;
@@ -67,10 +67,6 @@ impl Definition for BucketAuto {
         Rows::OfSeveral
     }
 
-    fn writes(&self) -> FieldSet {
-        FieldSet::ALL
-    }
-
     fn reads(&self) -> FieldSet {
         let mut reads = self.0.by.reads().clone();
         self.0.fields.iter().for_each(|(_, field)| field.add_reads(&mut reads));
@@ -105,7 +101,7 @@ fn value_in(meta: RawDoc<'_>) -> RawValue<'_> {
 }
 
 impl Stage for Running {
-    fn take(&mut self, row: PipelineRow<'_>, _: &mut dyn Output) -> Result<Flow> {
+    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let value = self.spec.by.look_up(Env::new(row, &self.variables))?;
         if self.spec.granularity.is_some() {
             granularity::check(&value)?;
@@ -117,7 +113,9 @@ impl Stage for Running {
             value.look(|value| _ = meta.append(VALUE, value));
         });
         self.documents = self.documents.saturating_add(1);
-        self.sorter.add(&self.key, PipelineRow { doc: row.doc, meta }).map(|()| Flow::More)
+        self.sorter
+            .add(&self.key, PipelineRow { doc: row.doc, meta })
+            .map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {

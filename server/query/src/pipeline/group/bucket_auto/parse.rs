@@ -3,10 +3,10 @@
 use super::granularity::Granularity;
 use super::{BucketAuto, Spec};
 use crate::Constants;
+use crate::document::render;
 use crate::expression::{Expression, show};
 use crate::pipeline::group::parse::{is_path_or_operator, output_fields};
 use crate::pipeline::stage::{StageKind, StageSpec};
-use crate::render;
 use quire_bson::{Bson, Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 //! Unlike a query's sort it does not look into arrays: a path leads through documents, and through
 //! arrays only by position.
 
-use crate::field_path::array_index;
-use crate::merge_sort::sorted;
+use crate::document::field_path::array_index;
+use crate::limits::merge_sort::sorted;
 use crate::update::tree::Tree;
 use quire_bson::{Number, RawDoc, RawValue};
 use quire_collation::ValueOrder;

@@ -1,17 +1,16 @@
-//! Regular expressions: `$regex`, `$options` and regex values.
+//! Compiled regular expressions, for filters and expressions.
 //!
 //! Owns the choice of engine. A pattern written for PCRE is translated; what needs no backtracking
 //! runs in time linear in the text, the rest (look-around, back-references, possessive repetition)
 //! in an engine whose backtracking is capped. Searches that could take long can be stopped. Compiled
-//! once, when the filter is parsed.
+//! once, when the query is parsed.
 
 mod backtracking;
 mod linear;
 mod translate;
 
-use super::context::FieldOperator;
-use crate::interruption::checkpoint;
-use crate::working_memory::WorkingMemory;
+use crate::limits::interruption::checkpoint;
+use crate::limits::working_memory::WorkingMemory;
 use backtracking::Backtracking;
 use linear::Linear;
 use quire_bson::RawValue;
@@ -164,36 +163,6 @@ fn flags(options: &str) -> Result<PatternFlags> {
         }
     }
     Ok(flags)
-}
-
-pub(super) fn regex(operator: &FieldOperator<'_>) -> Result<RegexPattern> {
-    let (source, own) = match operator.element.value() {
-        RawValue::String(source) => (source, ""),
-        RawValue::Regex { pattern, options } => (pattern, options),
-        _ => return Err(CommandError::bad_value("$regex has to be a string")),
-    };
-    let options = match operator.siblings.get("$options") {
-        None => own,
-        Some(_) if !own.is_empty() => {
-            let number = if operator.siblings.iter().next().is_some_and(|e| e.key() == "$options") {
-                51074
-            } else {
-                51075
-            };
-            return Err(CommandError::location(number, "options set in both $regex and $options"));
-        }
-        Some(RawValue::String(options)) => options,
-        Some(_) => return Err(CommandError::bad_value("$options has to be a string")),
-    };
-    RegexPattern::new(source, options)
-}
-
-/// `$options` is read by `$regex`; alone it is an error.
-pub(super) fn options(operator: &FieldOperator<'_>) -> Result<()> {
-    if operator.siblings.get("$regex").is_none() {
-        return Err(CommandError::bad_value("$options needs a $regex"));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Fields are told apart by the first names of their paths alone. Whoever changes `a.b` may change what a
 //! question about `a.c` finds: `a` may be an array, or no document before.
 
-use crate::row::PipelineRow;
+use crate::document::row::PipelineRow;
 use quire_bson::{DocBuilder, RawDoc, RawElement, ScratchBuffer, key_word};
 use std::collections::BTreeSet;
 
@@ -220,7 +220,7 @@ impl PickedName {
 #[cfg(test)]
 mod tests {
     use super::{FieldPicker, FieldSet};
-    use crate::row::PipelineRow;
+    use crate::document::row::PipelineRow;
     use quire_bson::{DocBuf, Document, doc};
 
     #[test]

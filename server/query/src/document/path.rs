@@ -16,7 +16,7 @@
 
 pub use quire_keys::array_position;
 
-use crate::field_set::FieldSet;
+use crate::document::field_set::FieldSet;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use std::sync::Arc;
 

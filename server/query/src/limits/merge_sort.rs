@@ -3,7 +3,7 @@
 //! Owns that a sort can be stopped: short runs are sorted by the standard library and then merged,
 //! with checkpoints in between.
 
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 use std::cmp::Ordering;
 use std::mem;

@@ -2,9 +2,9 @@
 //!
 //! The planner holds it against what the keys of an index tell: documents that nobody needs more of are not read.
 
-use crate::field_set::FieldSet;
+use crate::document::field_set::FieldSet;
+use crate::document::path::FieldPath;
 use crate::filter::Filter;
-use crate::path::FieldPath;
 use crate::projection::Projection;
 use crate::sort::SortPattern;
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@
 //! number of steps; between the places of a long text a search can be stopped.
 
 use super::{Captured, PROGRAM_BYTES_MAX, limit_exceeded};
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use fancy_regex::{Captures, Regex, RegexBuilder, RegexInput};
 use quire_errors::Result;
 

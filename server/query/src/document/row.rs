@@ -63,6 +63,19 @@ impl<'a> PipelineRow<'a> {
     }
 }
 
+/// What whoever takes documents says after each of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flow {
+    /// The next one, please.
+    More,
+    /// Enough for now. This document was taken, and the next one follows when the pipeline goes on.
+    Full,
+    /// The same, but nobody has to ask for more: a stage has to read something else before it goes on.
+    Pause,
+    /// No further document would be looked at.
+    End,
+}
+
 /// The largest intermediate document. It exceeds the 100 MiB that `$facet`, `$lookup` and `$group` may gather.
 const ROW_BYTES_MAX: usize = 128 << 20;
 
@@ -84,7 +97,7 @@ pub(crate) fn check_row_size(bytes: usize) -> Result<()> {
 const SHORT_BYTES: usize = 24;
 
 /// A row that is kept for longer than a call. One of which only a short field was kept takes no memory elsewhere.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct KeptRow {
     bytes: SmallVec<[u8; SHORT_BYTES]>,
 }

@@ -3,7 +3,7 @@
 //!
 //! All of these can be far larger than the request, so they are charged to the server's memory limit.
 
-use crate::interruption::request_charge;
+use crate::limits::interruption::request_charge;
 use quire_bson::validate::BYTES_MAX;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::Result;

@@ -1,12 +1,12 @@
 //! The values that are fixed for the whole run of one command.
 
-use crate::clock::TickingClock;
-use crate::details::AskedDetails;
-use crate::expression::RandomStream;
-use crate::scripts::Scripting;
-use crate::variable_scope::VariableScope;
-use crate::vocabulary::Vocabulary;
-use crate::workspace::Workspace;
+use crate::context::clock::TickingClock;
+use crate::context::details::AskedDetails;
+use crate::context::random::RandomStream;
+use crate::context::scripts::Scripting;
+use crate::context::variable_scope::VariableScope;
+use crate::context::vocabulary::Vocabulary;
+use crate::context::workspace::Workspace;
 use quire_bson::Bson;
 use quire_collation::ValueOrder;
 use std::sync::Arc;

@@ -6,7 +6,7 @@
 //! that engine here, which can be left between any two bytes.
 
 use super::{Captured, PROGRAM_BYTES_MAX, limit_exceeded};
-use crate::interruption::checkpoint;
+use crate::limits::interruption::checkpoint;
 use quire_errors::{CommandError, Result};
 use regex_automata::hybrid::dfa::DFA;
 use regex_automata::hybrid::regex as lazy;
