@@ -1,8 +1,8 @@
 //! Authorisation at the point where a namespace is opened.
 //!
-//! [`authorize`](quire_security::access::authorize) checks a request's text before the command runs, so that a rejected request
-//! has no effect. The command parses that text again and might interpret it differently. The checks here are the
-//! authoritative ones: they apply to the namespace that is really opened.
+//! [`authorize`](quire_security::access::authorize) checks a request's text before the command runs, so that a
+//! rejected request has no effect. The command parses that text again and might interpret it differently. The checks
+//! here are the authoritative ones: they apply to the namespace that is really opened.
 //!
 //! | to | a command calls |
 //! |---|---|

@@ -208,13 +208,13 @@ impl Rig {
         let namespace = Namespace::new(database, collection).unwrap();
         let new = NewCollection { namespace, options: DocBuf::from(&options), layout };
         let server = self.server.as_ref();
-        block_on(create_collection(&server.groups().of(database).sequencer, server, &new)).unwrap();
+        block_on(create_collection(&server.groups().replicated().sequencer, server, &new)).unwrap();
     }
 
     /// Makes an index over an empty collection, past all commands.
     pub fn index(&self, database: &str, collection: &str, spec: Document) {
         let spec = DocBuf::from(&spec);
-        let added = self.server.groups().of(database).sequencer.change_catalog(|catalog| {
+        let added = self.server.groups().replicated().sequencer.change_catalog(|catalog| {
             let collection = catalog.find_by_name(database, collection).expect("a collection").id;
             let index = catalog.next_ids().index;
             let create = Effect::CreateIndex { collection, id: index, spec: spec.clone() };
@@ -225,7 +225,7 @@ impl Rig {
 
     /// Drops a collection, past all commands.
     pub fn drop_collection(&self, database: &str, collection: &str) {
-        let dropped = self.server.groups().of(database).sequencer.change_catalog(|catalog| {
+        let dropped = self.server.groups().replicated().sequencer.change_catalog(|catalog| {
             let id = catalog.find_by_name(database, collection).expect("a collection").id;
             Ok((vec![Effect::DropCollection { id }], ()))
         });
@@ -235,7 +235,7 @@ impl Rig {
     /// Holds the indexes of a collection against its documents: every row has its entries and every entry its row.
     #[track_caller]
     pub fn check_indexes(&self, database: &str, collection: &str) {
-        let view = self.server.groups().of(database).documents.view();
+        let view = self.server.groups().replicated().documents.view();
         let collection = view.catalog().find_by_name(database, collection).unwrap();
         let report = view.validate(collection, None).unwrap();
         assert!(report.is_valid(), "{:?}", report.findings);
@@ -243,7 +243,7 @@ impl Rig {
 
     /// All documents of a collection in the order of their rows, read past all commands.
     pub fn stored(&self, database: &str, collection: &str) -> Vec<Document> {
-        let view = self.server.groups().of(database).documents.view();
+        let view = self.server.groups().replicated().documents.view();
         let mut found = Vec::new();
         if let Some(collection) = view.catalog().find_by_name(database, collection) {
             view.scan_rows(
