@@ -207,8 +207,9 @@ fn texts(fields: &mut FieldReader<'_>, name: &str) -> Result<Option<Vec<String>>
 /// Whether an address is one of this machine that is not encrypted.
 fn is_here(address: &str) -> bool {
     let rest = address.strip_prefix("http://").unwrap_or_default();
-    let host = rest.split(['/', ':']).next().unwrap_or_default();
-    ["localhost", "127.0.0.1"].contains(&host)
+    let authority = rest.split('/').next().unwrap_or_default();
+    let (host, port) = authority.split_once(':').unwrap_or((authority, "80"));
+    ["localhost", "127.0.0.1"].contains(&host) && port.parse::<u16>().is_ok()
 }
 
 #[cfg(test)]
@@ -256,6 +257,7 @@ mod tests {
             (vec![with(provider("one"), doc! { "issuer": "http://one.example" })], 2),
             (vec![with(provider("one"), doc! { "issuer": "http://localhost.example" })], 2),
             (vec![with(provider("one"), doc! { "issuer": "http://localhost@one.example" })], 2),
+            (vec![with(provider("one"), doc! { "issuer": "http://localhost:80@one.example" })], 2),
             (vec![with(provider("one"), doc! { "matchPattern": "(" })], 2),
             (vec![with(provider("one"), doc! { "authNamePrefix": "one/two" })], 2),
             (vec![with(provider("one"), doc! { "other": 1 })], 40415),
