@@ -1,15 +1,14 @@
-//! Where an account is kept of who did what.
+//! Audit log settings.
 
 use std::path::PathBuf;
 
 use crate::fields::SettingFields;
 use crate::refusal::InvalidConfig;
 
-/// The audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditSettings {
     pub destination: AuditDestination,
-    /// Which records are wanted, in the words of the shell.
+    /// The filter that selects audit events, in mongo shell syntax.
     pub filter: Option<String>,
 }
 
@@ -19,12 +18,12 @@ pub enum AuditDestination {
     Console,
     File {
         path: PathBuf,
-        /// Documents in place of lines.
+        /// Write BSON documents instead of JSON lines.
         bson: bool,
     },
 }
 
-/// What says more about an audit log, and nothing without one.
+/// Settings that require `auditLog.destination`, with their flags.
 const DETAILS: [(&str, &str); 3] = [
     ("auditLog.path", "--auditPath"),
     ("auditLog.format", "--auditFormat"),
@@ -32,7 +31,7 @@ const DETAILS: [(&str, &str); 3] = [
 ];
 
 impl AuditSettings {
-    /// `None` when nobody wants one.
+    /// Returns `None` if auditing is not configured.
     pub(crate) fn read(all: &SettingFields<'_>) -> Result<Option<AuditSettings>, InvalidConfig> {
         let refused = |what: &str| Err(InvalidConfig::new(format!("Cannot start with {what}")));
         let (path, format) = (all.path("auditLog.path")?, all.optional_text("auditLog.format")?);
@@ -41,20 +40,21 @@ impl AuditSettings {
                 for (key, flag) in DETAILS {
                     if all.optional_text(key)?.is_some() {
                         return refused(&format!(
-                            "{key} ({flag}): it needs auditLog.destination (--auditDestination)"
+                            "{key} ({flag}): requires auditLog.destination (--auditDestination)"
                         ));
                     }
                 }
                 return Ok(None);
             }
             Some("console") if format.as_deref() == Some("BSON") => {
-                return refused("auditLog.format (--auditFormat BSON): standard output has lines");
+                return refused("auditLog.format (--auditFormat BSON): the console destination supports only \
+                     JSON");
             }
             Some("console") => AuditDestination::Console,
             Some(_) => {
                 let Some(path) = path else {
                     return refused(
-                        "auditLog.destination (--auditDestination file): it needs auditLog.path \
+                        "auditLog.destination (--auditDestination file): requires auditLog.path \
                          (--auditPath)",
                     );
                 };

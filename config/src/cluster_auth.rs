@@ -1,22 +1,21 @@
-//! By what members of a set prove to each other that they are.
-//!
-//! Owns the four ways, in the order in which a running set goes from keys to certificates, and what each needs.
+//! Internal authentication between replica set members (`security.clusterAuthMode`).
 
 use crate::fields::SettingFields;
 use crate::refusal::InvalidConfig;
 use crate::table::TLS_MODE;
 use crate::tls::TlsMode;
 
-/// What a member shows, and what it wants to see.
+/// How members authenticate to each other, in the order of a rolling upgrade from key files to
+/// X.509 certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterAuth {
-    /// The key of the set.
+    /// Authenticate with the shared key.
     KeyFile,
-    /// The same; who logs in as a member by a certificate is believed as well.
+    /// Authenticate with the shared key; also accept member certificates.
     SendKeyFile,
-    /// A certificate; who has a key shows it, and it has to be right.
+    /// Authenticate with a certificate; a peer that also presents a key must present the right one.
     SendX509,
-    /// A certificate.
+    /// Authenticate with certificates only.
     X509,
 }
 
@@ -28,13 +27,13 @@ impl ClusterAuth {
         ("x509", ClusterAuth::X509),
     ];
 
-    /// Whether the certificate of a member is worth something.
+    /// Returns whether a certificate can authenticate a member.
     #[must_use]
     pub fn believes_certificates(self) -> bool {
         self != ClusterAuth::KeyFile
     }
 
-    /// Whether nobody is a member without one.
+    /// Returns whether every member must present a certificate.
     #[must_use]
     pub fn needs_certificates(self) -> bool {
         matches!(self, ClusterAuth::SendX509 | ClusterAuth::X509)
@@ -53,13 +52,13 @@ impl ClusterAuth {
         let has_authorities =
             all.path("net.tls.CAFile")?.is_some() || all.path("net.tls.clusterCAFile")?.is_some();
         let lacks = if mode < Some(TlsMode::Prefer) {
-            "members have to encrypt for it, by net.tls.mode preferTLS or requireTLS"
+            "requires net.tls.mode preferTLS or requireTLS"
         } else if !has_authorities {
-            "it needs net.tls.CAFile (--tlsCAFile), by which certificates are believed"
+            "requires net.tls.CAFile (--tlsCAFile) to verify member certificates"
         } else if all.flag("net.tls.allowInvalidCertificates")? {
-            "it contradicts net.tls.allowInvalidCertificates"
+            "cannot be used with net.tls.allowInvalidCertificates"
         } else if !has_key && way != ClusterAuth::X509 {
-            "it needs security.keyFile, from which the set comes"
+            "requires security.keyFile"
         } else {
             return Ok(way);
         };

@@ -1,8 +1,9 @@
-//! The environment: `QUIRE_NET_PORT` sets `net.port`, `QUIRE_SET_PARAMETER_<name>` a parameter.
+//! Settings from environment variables: `QUIRE_NET_PORT` sets `net.port`,
+//! `QUIRE_SET_PARAMETER_<name>` a server parameter.
 //!
-//! A variable of ours that names no setting is refused, but only when it begins with a section of
-//! the configuration: Kubernetes puts `QUIRE_PORT` and its like into every pod beside a service that
-//! is called quire, and the build has variables of its own.
+//! An unknown `QUIRE_` variable is an error only if it starts with a configuration section, because
+//! Kubernetes injects variables such as `QUIRE_PORT` for a service named quire, and the build uses
+//! others.
 
 use crate::layer::Layer;
 use crate::refusal::InvalidConfig;
@@ -12,14 +13,14 @@ use crate::table;
 pub(crate) const PREFIX: &str = "QUIRE_";
 const PARAMETER_PREFIX: &str = "QUIRE_SET_PARAMETER_";
 
-/// What the environment said.
+/// The settings read from the environment.
 #[derive(Debug, Default)]
 pub(crate) struct Environment {
     pub(crate) layer: Layer,
     pub(crate) config_file: Option<String>,
 }
 
-/// Reads the variables that are ours.
+/// Reads the `QUIRE_` variables.
 pub(crate) fn read(
     variables: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Environment, InvalidConfig> {
@@ -49,7 +50,7 @@ pub(crate) fn read(
     Ok(environment)
 }
 
-/// `QUIRE_SYSTEM_LOG_COMPONENT_<COMPONENT>_VERBOSITY`.
+/// Returns the log component named by `QUIRE_SYSTEM_LOG_COMPONENT_<COMPONENT>_VERBOSITY`.
 fn component(name: &str) -> Option<&'static str> {
     let word =
         name.strip_prefix("QUIRE_SYSTEM_LOG_COMPONENT_")?.strip_suffix("_VERBOSITY")?.to_owned();
@@ -64,7 +65,7 @@ fn in_a_section(name: &str) -> bool {
         .any(|setting| name.starts_with(&section_name(setting.key)))
 }
 
-/// `QUIRE_SYSTEM_LOG_` for `systemLog.path`.
+/// Returns the variable prefix of a key's section: `QUIRE_SYSTEM_LOG_` for `systemLog.path`.
 fn section_name(key: &str) -> String {
     let section = key.split('.').next().unwrap_or_default();
     let mut name = String::from(PREFIX);

@@ -1,10 +1,10 @@
-//! The exit codes of mongod that process supervisors and test harnesses know.
+//! Process exit codes, matching mongod's for supervisors and test harnesses.
 
 /// A file named by a setting cannot be used.
 pub const FAILURE: i32 = 1;
-/// A flag, key or value that is unknown, malformed or cannot be honoured.
+/// An unknown, malformed or unsupported option.
 pub const BAD_OPTIONS: i32 = 2;
-/// An error that cannot be survived, found while running.
+/// A fatal error at run time.
 pub const ABRUPT: i32 = 14;
 /// A listening address could not be bound.
 pub const NET_ERROR: i32 = 48;

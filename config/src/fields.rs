@@ -8,8 +8,8 @@ use config::{Config, ConfigError, Map, Value};
 use crate::refusal::InvalidConfig;
 use crate::table::PARAMETERS;
 
-/// Typed access to the merged layers. The layers hold values of the right kind already, so that a
-/// failure here is a row of the table that does not fit its field.
+/// Typed access to the merged layers. Values are already type-checked, so an error here means that
+/// the settings table does not match the field.
 pub(crate) struct SettingFields<'a>(pub(crate) &'a Config);
 
 impl SettingFields<'_> {
@@ -25,10 +25,10 @@ impl SettingFields<'_> {
         }
     }
 
-    /// A size in gigabytes, in bytes.
+    /// Reads a size in gigabytes and returns it in bytes.
     pub(crate) fn gigabytes(&self, key: &str) -> Result<Option<u64>, InvalidConfig> {
         let gigabytes = self.optional(key, self.0.get_float(key))?;
-        // No more than ten thousand, as the rows say: far inside u64.
+        // The settings table limits sizes to 10,000 GB, which fits a `u64`.
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         Ok(gigabytes.map(|count| (count * f64::from(1_u32 << 30)) as u64))
     }

@@ -1,7 +1,6 @@
-//! The configuration file: mongod.conf's YAML, nested or with dotted keys.
+//! The YAML configuration file (mongod.conf), with nested or dotted keys.
 //!
-//! Refuses every key that is not in the table and every key given twice; a section left empty says
-//! nothing.
+//! Unknown and duplicate keys are errors. Empty sections are ignored.
 
 use config::{File, FileFormat, Map, Source, Value, ValueKind};
 
@@ -10,7 +9,7 @@ use crate::refusal::InvalidConfig;
 use crate::setting::SettingKind;
 use crate::table::{self, COMPONENTS, PARAMETERS};
 
-/// Reads the text of a configuration file.
+/// Parses a YAML configuration file.
 pub(crate) fn read(text: &str) -> Result<Layer, InvalidConfig> {
     let root = File::from_str(text, FileFormat::Yaml).collect().map_err(|error| {
         InvalidConfig::new(format!("Error parsing YAML config file: {}", innermost(&error)))
@@ -20,7 +19,7 @@ pub(crate) fn read(text: &str) -> Result<Layer, InvalidConfig> {
     Ok(layer)
 }
 
-/// The parser's own words: the layers around it only repeat them.
+/// Returns the root cause's message, which the wrapping errors only repeat.
 fn innermost(error: &dyn std::error::Error) -> String {
     let mut deepest = error;
     while let Some(source) = deepest.source() {
@@ -35,7 +34,7 @@ fn section(
     layer: &mut Layer,
 ) -> Result<(), InvalidConfig> {
     let mut entries: Vec<(String, Value)> = table.into_iter().collect();
-    // The map has no order of its own; errors should not depend on it.
+    // Sort the keys so that the reported error is deterministic.
     entries.sort_by(|left, right| left.0.cmp(&right.0));
     for (name, value) in entries {
         let path = if prefix.is_empty() { name } else { format!("{prefix}.{name}") };
@@ -87,7 +86,7 @@ fn leaf(path: &str, kind: &ValueKind, layer: &mut Layer) -> Result<(), InvalidCo
         }
     };
     if layer.contains(setting.key) {
-        return Err(InvalidConfig::new(format!("{path} is given twice, under two names")));
+        return Err(InvalidConfig::new(format!("{path} is specified twice, under different names")));
     }
     layer.set(setting, path, &text)
 }
@@ -101,11 +100,11 @@ fn parameters(value: Value, layer: &mut Layer) -> Result<(), InvalidConfig> {
             }
             Ok(())
         }
-        _ => Err(InvalidConfig::new("Bad value for setParameter: expected names with values")),
+        _ => Err(InvalidConfig::new("Bad value for setParameter: expected a mapping of names to values")),
     }
 }
 
-/// A parameter is text to us whatever it is in the file: nested values become JSON.
+/// Converts a server parameter's value to text. Nested values become JSON.
 fn parameter_text(value: Value) -> String {
     match scalar(&value.kind) {
         Some(text) => text,
@@ -122,7 +121,7 @@ fn scalar(kind: &ValueKind) -> Option<String> {
     }
 }
 
-/// Whether some setting lies below this path.
+/// Returns whether `path` is a section that contains settings.
 fn is_section(path: &str) -> bool {
     let below = |key: &str| key.strip_prefix(path).is_some_and(|rest| rest.starts_with('.'));
     path == COMPONENTS

@@ -1,5 +1,5 @@
-//! What a new server begins with, as whoever starts MongoDB's image says it: by the environment, or by files
-//! that it names, since secrets come as files.
+//! First-start initialisation from the `MONGO_INITDB_*` variables of MongoDB's Docker image,
+//! including their `_FILE` variants for secrets.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,24 +13,24 @@ const DATABASE: &str = "MONGO_INITDB_DATABASE";
 const NAME: &str = "MONGO_INITDB_ROOT_USERNAME";
 const PASSWORD: &str = "MONGO_INITDB_ROOT_PASSWORD";
 
-/// Done once, while there is nothing yet.
+/// Initialisation that runs once, on an empty server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirstStart {
     pub user: Option<FirstUser>,
-    /// The directory of the scripts that set up databases.
+    /// The directory of initialisation scripts.
     pub scripts: Option<PathBuf>,
-    /// With which these begin.
+    /// The database in which the scripts start.
     pub database: String,
 }
 
-/// A user who may do everything, to be made when there is none.
+/// The root user to create if no user exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirstUser {
     pub name: String,
     pub password: SecretText,
 }
 
-/// Reads what the environment says of it.
+/// Reads the `MONGO_INITDB_*` variables.
 pub(crate) fn read(
     variables: &BTreeMap<String, String>,
     read_file: &dyn Fn(&Path) -> io::Result<String>,
@@ -50,7 +50,8 @@ pub(crate) fn read(
     Ok(FirstStart { user, scripts: None, database })
 }
 
-/// What a variable says, or the file that another one names. One that is empty says nothing.
+/// Returns the value of the variable `name`, or the contents of the file in `<name>_FILE`. Empty
+/// values count as unset.
 fn value(
     name: &str,
     variables: &BTreeMap<String, String>,
@@ -63,7 +64,7 @@ fn value(
         (Some(value), None) => Ok(Some(value.clone())),
         (None, Some(path)) => {
             let text = read_file(Path::new(path)).map_err(|error| {
-                InvalidConfig::new(format!("Error reading {path}, which {of_file} names: {error}"))
+                InvalidConfig::new(format!("Error reading {path} (from {of_file}): {error}"))
             })?;
             Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned()).filter(|text| !text.is_empty()))
         }

@@ -1,24 +1,23 @@
-//! The command line, read as mongod reads it: `--port 1`, `--port=1`, `-port 1`, `-vvv`, `-f file`.
-//!
-//! Knows how words become settings, and nothing about what the settings mean.
+//! Command line parsing, with mongod's syntax: `--port 1`, `--port=1`, `-port 1`, `-vvv`, `-f
+//! file`.
 
 use crate::layer::Layer;
 use crate::refusal::InvalidConfig;
 use crate::setting::{FlagSpelling, Gives, Setting, SettingKind};
 use crate::table;
 
-/// What the command line said.
+/// The parsed command line.
 #[derive(Debug, Default)]
 pub(crate) struct CommandLine {
     pub(crate) layer: Layer,
     pub(crate) config_file: Option<String>,
     pub(crate) help: bool,
     pub(crate) version: bool,
-    /// The words as given, with passwords left out.
+    /// The original arguments, with passwords redacted.
     pub(crate) argv: Vec<String>,
 }
 
-/// Reads the words after the program's name.
+/// Parses the arguments that follow the program name.
 pub(crate) fn read(program: String, words: Vec<String>) -> Result<CommandLine, InvalidConfig> {
     let mut reader = Reader {
         line: CommandLine { argv: vec![program], ..CommandLine::default() },
@@ -34,7 +33,7 @@ pub(crate) fn read(program: String, words: Vec<String>) -> Result<CommandLine, I
 struct Reader {
     line: CommandLine,
     words: std::iter::Peekable<std::vec::IntoIter<String>>,
-    /// The flag that set each setting so far, to refuse a second one.
+    /// Each setting seen so far and the flag that set it, to reject duplicates.
     seen: Vec<(&'static str, String)>,
 }
 
@@ -52,7 +51,7 @@ impl Reader {
                 },
                 _ => {
                     return Err(InvalidConfig::command_line(format!(
-                        "'{word}' is not an option, and there are no others"
+                        "unexpected positional argument '{word}'"
                     )));
                 }
             },
@@ -93,7 +92,7 @@ impl Reader {
                 let expansions = self.argument(argument, shown, false)?;
                 return match expansions.as_str() {
                     "none" => Ok(()),
-                    _ => Err(InvalidConfig::command_line("configExpand can only be none")),
+                    _ => Err(InvalidConfig::command_line("configExpand supports only the value 'none'")),
                 };
             }
             _ => {}
@@ -146,7 +145,7 @@ impl Reader {
             },
         };
         self.line.layer.set(setting, shown, &text)?;
-        // A log path says where the log goes, as the file's two keys do.
+        // `--logpath` implies `systemLog.destination: file`.
         if setting.key == "systemLog.path"
             && let Some(destination) = table::by_key("systemLog.destination")
             && !self.line.layer.contains(destination.key)
@@ -156,7 +155,7 @@ impl Reader {
         Ok(())
     }
 
-    /// The flag's argument: after the equals sign, or the next word unless that is a flag.
+    /// Returns a flag's argument: the text after `=`, or the next argument unless that is a flag.
     fn argument(
         &mut self,
         attached: Option<String>,
@@ -176,7 +175,7 @@ impl Reader {
         Ok(text)
     }
 
-    /// The next word, when it can only be meant for this flag.
+    /// Consumes the next argument if it is a valid value for this flag.
     fn optional_argument(&mut self, setting: &Setting) -> Option<String> {
         let next =
             self.words.next_if(|word| !looks_like_flag(word) && setting.kind.read(word).is_ok())?;
@@ -197,7 +196,7 @@ impl Reader {
     }
 }
 
-/// The flags of one letter: `-f`, `-h` and any number of `v`.
+/// Expands the short flags `-f`, `-h` and `-v`, `-vv`, ...
 fn short_flag(short: &str) -> Option<(&'static str, Option<String>)> {
     match short {
         "f" => Some(("config", None)),
@@ -207,7 +206,7 @@ fn short_flag(short: &str) -> Option<(&'static str, Option<String>)> {
     }
 }
 
-/// Words with a dash are flags, but negative numbers are arguments.
+/// Returns whether an argument starts with a dash and is not a negative number.
 fn looks_like_flag(word: &str) -> bool {
     word.len() > 1 && word.starts_with('-') && word.parse::<f64>().is_err()
 }

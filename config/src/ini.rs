@@ -1,5 +1,5 @@
-//! The configuration file of the time before YAML, which mongod still reads and mongo-orchestration
-//! still writes: `port = 27017`, one flag a line, `#` for comments.
+//! The legacy INI configuration file, which mongod still reads and mongo-orchestration still
+//! writes: one `port = 27017` per line, `#` for comments.
 
 use crate::flags;
 use crate::layer::Layer;
@@ -7,7 +7,8 @@ use crate::refusal::InvalidConfig;
 use crate::setting::Gives;
 use crate::table;
 
-/// Whether this text is in the old form: its first line with something on it assigns to a flag.
+/// Returns whether the text is in INI format, judged by whether its first significant line assigns
+/// to a known flag.
 pub(crate) fn is_ini(text: &str) -> bool {
     lines(text).next().and_then(|(_, line)| line.split_once('=')).is_some_and(|(name, _)| {
         let name = name.trim();
@@ -15,7 +16,7 @@ pub(crate) fn is_ini(text: &str) -> bool {
     })
 }
 
-/// Reads the text of a configuration file in the old form.
+/// Parses an INI configuration file.
 pub(crate) fn read(text: &str) -> Result<Layer, InvalidConfig> {
     let mut words = Vec::new();
     for (number, line) in lines(text) {
@@ -45,13 +46,14 @@ pub(crate) fn read(text: &str) -> Result<Layer, InvalidConfig> {
     })?;
     if line.help || line.version || line.config_file.is_some() {
         return Err(InvalidConfig::new(
-            "Error parsing INI config file: help, version and config are for the command line",
+            "Error parsing INI config file: help, version and config are valid only on the \
+             command line",
         ));
     }
     Ok(line.layer)
 }
 
-/// The lines that say something, with their numbers.
+/// Returns the lines that are neither blank nor comments, with their line numbers.
 fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.lines()
         .enumerate()
@@ -59,7 +61,7 @@ fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
 }
 
-/// `v` to `vvvvv`.
+/// Returns whether `name` is `v`, `vv`, and so on.
 fn is_verbosity(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|letter| letter == 'v')
 }

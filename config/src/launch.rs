@@ -1,4 +1,4 @@
-//! From the process's surroundings to settings: which layers there are and in which order they lie.
+//! Loads the settings by merging defaults, configuration file, environment and command line.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -13,26 +13,26 @@ use crate::settings::Settings;
 use crate::tools::Tool;
 use crate::{Tree, environment, file, first_start, flags, ini, support, tools};
 
-/// What the process was started for.
+/// The action that the command line selects.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Launch {
     Help,
     Version,
     Run(Box<Settings>),
-    /// Something else than serving.
+    /// Run a tool instead of the server.
     Tool(Tool),
 }
 
-/// The process's surroundings, passed in so that tests can make them up.
+/// The process's arguments, environment and file access, which tests can substitute.
 pub struct ProcessInputs<'a> {
-    /// The program's name, then its words.
+    /// The program name, followed by its arguments.
     pub argv: Vec<OsString>,
     pub environment: Vec<(OsString, OsString)>,
     pub read_file: &'a dyn Fn(&Path) -> io::Result<String>,
 }
 
 impl ProcessInputs<'static> {
-    /// The surroundings of this very process.
+    /// Returns the inputs of the current process.
     #[must_use]
     pub fn of_this_process() -> Self {
         Self {
@@ -43,10 +43,11 @@ impl ProcessInputs<'static> {
     }
 }
 
-/// Reads the settings: defaults < file < environment < flags.
+/// Loads the settings. In increasing precedence: defaults, file, environment, flags.
 ///
 /// # Errors
-/// The first thing that cannot be honoured.
+///
+/// Fails on the first invalid or unsupported setting.
 pub fn load(source: ProcessInputs<'_>) -> Result<Launch, InvalidConfig> {
     let mut words = Vec::with_capacity(source.argv.len());
     for word in source.argv {
@@ -100,13 +101,13 @@ fn stack(layers: [Layer; 3]) -> Result<Config, InvalidConfig> {
     builder.build().map_err(|error| InvalidConfig::new(error.to_string()))
 }
 
-/// Whether a server would look into a variable of this name.
+/// Returns whether the server reads the environment variable `name`.
 #[must_use]
 pub fn reads_variable(name: &str) -> bool {
     [environment::PREFIX, first_start::PREFIX].iter().any(|ours| name.starts_with(ours))
 }
 
-/// Only variables that are for us have to be text.
+/// Returns the variables that the server reads. Only these must be valid UTF-8.
 fn variables(all: Vec<(OsString, OsString)>) -> Result<BTreeMap<String, String>, InvalidConfig> {
     let mut variables = BTreeMap::new();
     for (name, value) in all {

@@ -1,7 +1,5 @@
-//! One layer of configuration: what a file, the environment or the command line said.
-//!
-//! Values in a layer are already of their setting's kind; the `config` crate then lays one layer
-//! over another.
+//! A configuration layer: the type-checked values from one source (file, environment or command
+//! line). The `config` crate merges the layers.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +9,16 @@ use crate::refusal::InvalidConfig;
 use crate::setting::{Setting, SettingKind};
 use crate::table::{self, LOG_COMPONENTS, PARAMETERS};
 
-/// Settings that one source gave, by their path.
+/// The settings from one source, keyed by path.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Layer {
     values: BTreeMap<String, Value>,
-    /// Apart from the others because the names are the operator's and may contain dots.
+    /// Server parameters, kept separately because their names may contain dots.
     parameters: BTreeMap<String, String>,
 }
 
 impl Layer {
-    /// Every setting's default.
+    /// Returns a layer with every setting's default.
     pub(crate) fn defaults() -> Result<Self, InvalidConfig> {
         let mut layer = Self::default();
         for setting in table::SETTINGS {
@@ -31,7 +29,8 @@ impl Layer {
         Ok(layer)
     }
 
-    /// Gives a setting a value; `spelled` is what the operator wrote, for the message.
+    /// Parses and stores a value. `spelled` is the name as the operator wrote it, for error
+    /// messages.
     pub(crate) fn set(
         &mut self,
         setting: &Setting,
@@ -46,18 +45,17 @@ impl Layer {
         Ok(())
     }
 
-    /// Gives a server parameter a value.
     pub(crate) fn set_parameter(&mut self, name: &str, value: &str) -> Result<(), InvalidConfig> {
         if name.is_empty() {
             return Err(InvalidConfig::new(format!(
-                "Bad value for setParameter: '={value}': no name"
+                "Bad value for setParameter: '={value}': missing parameter name"
             )));
         }
         self.parameters.insert(name.to_owned(), value.to_owned());
         Ok(())
     }
 
-    /// Gives a component of the log a verbosity of its own.
+    /// Sets the verbosity of a log component.
     pub(crate) fn set_component(
         &mut self,
         spelled: &str,

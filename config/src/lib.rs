@@ -1,12 +1,11 @@
-//! What the operator asked for: defaults, then the file, then the environment, then the flags.
+//! Server configuration: defaults, overridden by the file, then the environment, then command line
+//! flags.
 //!
-//! Owns every spelling of every setting (one table, [`SETTINGS`]), their types and bounds, and what
-//! is said about the ones that cannot be honoured. The daemon calls [`load`] once and translates
-//! [`Settings`] into each crate's own options; no other crate reads configuration.
+//! All settings are defined in one table, [`SETTINGS`]. The daemon calls [`load`] once and
+//! translates [`Settings`] into each crate's options; no other crate reads configuration.
 //!
-//! Never ignores a key it does not know, refuses what asks for a protection that is not there, never
-//! accepts another setting that is not in force without a warning for the log, and touches nothing but
-//! the configuration file.
+//! Unknown keys and unsupported security settings are errors. Other unsupported settings log a
+//! warning.
 
 mod audit;
 mod cluster_auth;
@@ -51,5 +50,5 @@ pub use text::{help, markdown_table, version};
 pub use tls::{PemFile, TlsMode, TlsProtocol, TlsSettings};
 pub use tools::{MatrixSetting, ReplayedAgainst, Tool};
 
-/// A value as `getCmdLineOpts` shows it.
+/// A JSON value, as reported by `getCmdLineOpts`.
 pub use serde_json::Value as Tree;

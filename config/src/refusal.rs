@@ -1,20 +1,20 @@
-//! Why the daemon will not start: one line for the operator and the exit code that goes with it.
+//! The configuration error that prevents startup.
 
 use crate::exit;
 
-/// A configuration that cannot be honoured.
+/// An invalid or unsupported configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct InvalidConfig {
-    /// What the process exits with.
+    /// The process exit code.
     pub exit_code: i32,
     /// One line, without a trailing newline.
     pub message: String,
 }
 
 impl InvalidConfig {
-    /// A refusal for a bad option; line breaks in quoted input are flattened so that it stays one
-    /// line whatever the input was.
+    /// Creates a bad-options error. Control characters are replaced with spaces to keep the message
+    /// on one line.
     pub(crate) fn new(message: impl AsRef<str>) -> Self {
         let mut line = String::with_capacity(message.as_ref().len());
         for part in message.as_ref().split(char::is_control).filter(|part| !part.is_empty()) {

@@ -1,48 +1,47 @@
-//! What `--replSet` says: the set's name, and after a slash members that know it; and who
-//! `--replSetInitiate` says the members are. And what a server without a set says of itself.
-//!
-//! Pure: no name is resolved, and nobody is asked.
+//! Parsing of `--replSet`, `--replSetInitiate` and `--advertise`. Does no name resolution or
+//! network I/O.
 
 use std::fmt;
 use std::net::Ipv6Addr;
 
-/// The port of a member that is named without one.
+/// The port used when an address has none.
 const DEFAULT_PORT: u16 = 27017;
 
-/// A replica set to be part of.
+/// The replica set that this server belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaSetSetting {
     pub name: String,
-    /// Members to ask for the set's configuration, each once, in the order given.
+    /// Seed members to ask for the replica set configuration, in order and without duplicates.
     pub seeds: Vec<SeedAddress>,
-    /// The members that the first of them makes a set of, unasked; empty when that is left to an
-    /// operator.
+    /// The members of a set that the first of them initiates automatically. Empty if an operator
+    /// initiates it.
     pub initiate: Vec<SeedAddress>,
 }
 
-/// Where a server is reached.
+/// The host and port of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeedAddress {
-    /// A host name or an address, an IPv6 one without brackets. Host names are in small letters.
+    /// A lower-case host name or an IP address (IPv6 without brackets).
     pub host: String,
     pub port: u16,
 }
 
-/// What clients are to take a server for that is part of no set.
+/// How a server started without `--replSet` presents itself to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LoneSetting {
-    /// For MongoDB's standalone, which refuses what only members of a set have.
+    /// As a MongoDB standalone, which rejects replica-set-only features.
     Standalone,
-    /// For what suits those who can reach it.
+    /// Not configured: the server chooses by how clients can reach it.
     Unsaid,
-    /// For a standalone that refuses nothing: they stay at the address that they know.
+    /// As a standalone that still supports replica set features. Clients keep using the address
+    /// they connected to.
     Unadvertised,
-    /// For a set of one at this address, and of this name, if one is given.
+    /// As a single-node replica set at this address, optionally with this name.
     Advertised { set: Option<String>, address: SeedAddress },
 }
 
 impl LoneSetting {
-    /// Reads `none`, `host:port` or `name/host:port`; the error says what was expected.
+    /// Parses `none`, `host:port` or `name/host:port`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text == "none" {
             return Ok(Self::Unadvertised);
@@ -56,35 +55,34 @@ impl LoneSetting {
 }
 
 impl ReplicaSetSetting {
-    /// Reads `name` or `name/host:port,host:port`; the error says what was expected.
+    /// Parses `name` or `name/host:port,host:port`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let (name, seeds) = text.split_once('/').unwrap_or((text, ""));
         if name.trim().is_empty() {
             return Err("expected the name of a replica set".to_owned());
         }
         if name.chars().any(char::is_control) {
-            return Err("the name of a replica set has no control characters".to_owned());
+            return Err("a replica set name must not contain control characters".to_owned());
         }
-        // A bare slash is how harnesses write a set without seeds.
+        // Test harnesses write a set without seeds as `name/`.
         let seeds = if seeds.is_empty() { Vec::new() } else { read_hosts(seeds)? };
         Ok(Self { name: name.to_owned(), seeds, initiate: Vec::new() })
     }
 
-    /// Reads the members that this set is to be made of, `host:port,host:port`; the error says what
-    /// was expected.
+    /// Parses the members for automatic initiation: `host:port,host:port`.
     pub(crate) fn initiated_with(mut self, hosts: &str) -> Result<Self, String> {
         self.initiate = read_hosts(hosts)?;
         Ok(self)
     }
 }
 
-/// Reads hosts separated by commas, each of them once, and at least one.
+/// Parses a non-empty, comma-separated list of distinct hosts.
 fn read_hosts(text: &str) -> Result<Vec<SeedAddress>, String> {
     let mut hosts = Vec::new();
     for host in text.split(',') {
         let host = SeedAddress::parse(host.trim())?;
         if hosts.contains(&host) {
-            return Err(format!("the host {host} is given twice"));
+            return Err(format!("duplicate host {host}"));
         }
         hosts.push(host);
     }
@@ -92,23 +90,24 @@ fn read_hosts(text: &str) -> Result<Vec<SeedAddress>, String> {
 }
 
 impl SeedAddress {
-    /// Reads `host`, `host:port`, `[::1]` or `[::1]:port`; the error says what is wrong.
+    /// Parses `host`, `host:port`, `[::1]` or `[::1]:port`.
     ///
     /// # Errors
-    /// A line about the part that cannot be read.
+    ///
+    /// Returns a one-line description of the invalid part.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (host, port) = match text.strip_prefix('[') {
             Some(bracketed) => {
                 let (host, rest) = bracketed
                     .split_once(']')
-                    .ok_or_else(|| format!("the bracket of '{text}' is not closed"))?;
+                    .ok_or_else(|| format!("missing ']' in '{text}'"))?;
                 let address = host.parse::<Ipv6Addr>();
                 let address =
                     address.map_err(|_| format!("'{host}' is not an IPv6 address"))?.to_string();
                 match rest.strip_prefix(':') {
                     Some(port) => (address, Some(port)),
                     None if rest.is_empty() => (address, None),
-                    None => return Err(format!("expected a port behind '[{host}]', not '{rest}'")),
+                    None => return Err(format!("expected a port after '[{host}]', not '{rest}'")),
                 }
             }
             None => {
@@ -124,7 +123,8 @@ impl SeedAddress {
     }
 }
 
-/// A name or an IPv4 address: letters, digits, dots, hyphens and the underscores of containers.
+/// Validates and lower-cases a host name or IPv4 address. Underscores are allowed because container
+/// names use them.
 fn host_name(host: &str, whole: &str) -> Result<String, String> {
     if whole.parse::<Ipv6Addr>().is_ok() {
         return Err(format!("write the IPv6 address as '[{whole}]'"));
@@ -134,7 +134,7 @@ fn host_name(host: &str, whole: &str) -> Result<String, String> {
     }
     let fits = |letter: char| letter.is_alphanumeric() || matches!(letter, '.' | '-' | '_');
     if !host.chars().all(fits) {
-        return Err(format!("'{host}' is not the name of a host"));
+        return Err(format!("'{host}' is not a valid host name"));
     }
     Ok(host.to_lowercase())
 }
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_stands_alone_or_before_its_seeds() {
+    fn parses_name_with_optional_seeds() {
         let cases: [(&str, &str, &[&str]); 8] = [
             ("rs0", "rs0", &[]),
             ("rs0/", "rs0", &[]),
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_without_a_set_is_found_at_one_address_or_at_none() {
+    fn parses_advertise_values() {
         let at = |set: Option<&str>, host: &str, port| LoneSetting::Advertised {
             set: set.map(str::to_owned),
             address: SeedAddress { host: host.to_owned(), port },
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_set_or_no_host_is_refused() {
+    fn invalid_names_and_hosts_are_rejected() {
         let cases = [
             ("", "expected the name"),
             (" ", "expected the name"),

@@ -1,10 +1,10 @@
-//! Text that only those see who need it.
+//! A string type for secrets.
 
 use std::fmt;
 
 use zeroize::Zeroizing;
 
-/// Cleared when it is given up, and shown by no log.
+/// A string that is zeroised on drop and redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretText(Zeroizing<String>);
 

@@ -1,55 +1,56 @@
-//! The shape of one row of the settings table, and how a value is read by its kind.
+//! The definition of a setting, and the parsing of values by type.
 //!
-//! A row says everything there is to know about a setting; flags, file keys, environment names,
-//! help and documentation are all derived from it.
+//! Flags, file keys, environment variables, help text and documentation are all derived from these
+//! definitions.
 
 use config::Value;
 
-/// One setting.
+/// The definition of one setting.
 #[derive(Debug, Clone, Copy)]
 pub struct Setting {
-    /// The path in the configuration file, `net.port`. It also gives the environment variable.
+    /// The path in the configuration file, such as `net.port`. The environment variable is derived
+    /// from it.
     pub key: &'static str,
-    /// The flags that set it.
+    /// The command line flags for this setting.
     pub flags: &'static [FlagSpelling],
-    /// Older paths in the configuration file.
+    /// Legacy paths in the configuration file.
     pub aliases: &'static [Alias],
     pub kind: SettingKind,
-    /// The value when nobody says anything, as it would be written in the file.
+    /// The default value, as it would be written in the file.
     pub default: Option<&'static str>,
     pub support: Support,
-    /// One sentence for `--help` and the page of settings.
+    /// A one-sentence description for `--help` and the settings reference.
     pub meaning: &'static str,
 }
 
-/// A flag: its name without dashes, and what giving it means.
+/// A command line flag: its name without dashes, and the value it sets.
 #[derive(Debug, Clone, Copy)]
 pub struct FlagSpelling {
     pub name: &'static str,
     pub gives: Gives,
 }
 
-/// What a flag gives its setting.
+/// How a flag determines its setting's value.
 #[derive(Debug, Clone, Copy)]
 pub enum Gives {
-    /// The flag's argument.
+    /// The flag's argument is the value.
     Value,
-    /// The flag's argument in words of its own: pairs of (argument, value).
+    /// The flag's argument is translated by these (argument, value) pairs.
     Mapped(&'static [(&'static str, &'static str)]),
-    /// The flag takes no argument and means this.
+    /// The flag takes no argument and sets this value.
     Constant(&'static str),
-    /// The argument may be left out, and then means this.
+    /// The argument is optional and defaults to this value.
     Optional(&'static str),
 }
 
-/// An older path of a setting in the configuration file, with older words for its values.
+/// A legacy configuration file path, with the legacy spellings of its values.
 #[derive(Debug, Clone, Copy)]
 pub struct Alias {
     pub key: &'static str,
     pub values: &'static [(&'static str, &'static str)],
 }
 
-/// What a value must look like.
+/// The type of a setting's value.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum SettingKind {
     Bool,
@@ -63,29 +64,28 @@ pub enum SettingKind {
     },
     Text,
     Path,
-    /// Text that is never shown again.
+    /// Text that is redacted in all output.
     Secret,
     Choice(&'static [&'static str]),
-    /// Words separated by commas.
+    /// A comma-separated list.
     List,
-    /// A number, or as many letters `v`.
+    /// A number, or `v` repeated that many times.
     Verbosity,
-    /// Names with values, `name=value` on the command line.
+    /// Server parameters, `name=value` on the command line.
     Parameters,
-    /// `<component>.verbosity` for the components of the log.
+    /// Per-component log levels, `<component>.verbosity`.
     Components,
 }
 
-/// Whether a setting does what it says.
+/// Whether Quire implements a setting.
 #[derive(Debug, Clone, Copy)]
 pub enum Support {
-    /// It does.
+    /// The setting takes effect.
     Effective,
-    /// Accepted; a line in the log says why it changes nothing.
+    /// The setting is accepted but has no effect; the reason is logged.
     Ignored(&'static str),
-    /// Refused unless it has one of the harmless values, because starting without it would give
-    /// the operator something else than was asked for. Protection above all: nobody looks for a
-    /// warning behind a flag that is there to keep others out.
+    /// Startup fails unless the value is one of `harmless`. Used where ignoring the setting would
+    /// be unsafe, above all for security settings.
     Refused { harmless: &'static [&'static str], because: &'static str },
 }
 
@@ -124,14 +124,13 @@ impl Setting {
         self
     }
 
-    /// The environment variable that sets it: `net.bindIp` is `QUIRE_NET_BIND_IP`.
+    /// Returns the setting's environment variable: `QUIRE_NET_BIND_IP` for `net.bindIp`.
     #[must_use]
     pub fn environment_name(&self) -> String {
         let mut name = String::from("QUIRE_");
         let mut previous = '.';
         for letter in self.key.chars() {
-            // A word starts at a capital that follows a small letter; runs of capitals (GB) stay
-            // one word.
+            // A word starts at an upper-case letter after a lower-case one, so `GB` stays one word.
             if letter == '.' {
                 name.push('_');
             } else {
@@ -159,7 +158,7 @@ pub(crate) const fn alias(key: &'static str) -> Alias {
 }
 
 impl SettingKind {
-    /// Reads a value as it is written on a command line; the error says what was expected.
+    /// Parses a value in command line syntax. The error describes the expected form.
     pub(crate) fn read(&self, text: &str) -> Result<Value, String> {
         match self {
             SettingKind::Bool => text
@@ -169,7 +168,7 @@ impl SettingKind {
             SettingKind::Int { min, max } => match text.parse::<i64>() {
                 Ok(number) if (*min..=*max).contains(&number) => Ok(Value::from(number)),
                 Ok(_) => Err(format!("expected a number from {min} to {max}")),
-                Err(_) => Err("expected a whole number".to_owned()),
+                Err(_) => Err("expected an integer".to_owned()),
             },
             SettingKind::Float { min, max } => match text.parse::<f64>() {
                 Ok(number) if (*min..=*max).contains(&number) => Ok(Value::from(number)),
@@ -191,7 +190,7 @@ impl SettingKind {
         }
     }
 
-    /// The word for it in the documentation.
+    /// Returns the type's name for the documentation.
     pub(crate) fn noun(&self) -> String {
         match self {
             SettingKind::Bool => "true or false".to_owned(),
@@ -208,7 +207,7 @@ impl SettingKind {
     }
 }
 
-/// The most talkative level of the log.
+/// The highest log verbosity level.
 const VERBOSITY_MAX: i64 = 5;
 
 fn read_verbosity(text: &str) -> Result<Value, String> {
@@ -216,6 +215,6 @@ fn read_verbosity(text: &str) -> Result<Value, String> {
     let level = if letters { i64::try_from(text.len()).ok() } else { text.parse().ok() };
     match level {
         Some(level) if (0..=VERBOSITY_MAX).contains(&level) => Ok(Value::from(level)),
-        _ => Err(format!("expected a number from 0 to {VERBOSITY_MAX}, or as many letters v")),
+        _ => Err(format!("expected a number from 0 to {VERBOSITY_MAX}, or 'v' repeated that many times")),
     }
 }

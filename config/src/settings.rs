@@ -1,6 +1,4 @@
-//! The settings as typed fields, checked against each other.
-//!
-//! Pure: nothing here looks at the disk, resolves a name or opens a socket.
+//! The typed settings and the consistency checks between them. Does no I/O or name resolution.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -22,7 +20,7 @@ use crate::table::{
 };
 use crate::tls::TlsSettings;
 
-/// Everything that was asked for.
+/// The server's complete configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     pub net: Net,
@@ -31,70 +29,70 @@ pub struct Settings {
     pub process: Process,
     pub profiling: ProfilingSettings,
     pub security: Security,
-    /// `None` when nobody keeps an account of who did what.
+    /// `None` if auditing is disabled.
     pub audit: Option<AuditSettings>,
     pub first_start: FirstStart,
-    /// The MongoDB version to behave as; whether there is such a one is the server's affair.
+    /// The MongoDB version to emulate. The server validates it.
     pub emulate_version: String,
     pub recording: Option<RecordingSetting>,
-    /// The replica set to be part of.
+    /// The replica set to join.
     pub replica_set: Option<ReplicaSetSetting>,
-    /// What it is to clients without one.
+    /// How the server presents itself when it has no replica set.
     pub lone: LoneSetting,
     pub oplog: Oplog,
-    /// Memory for all requests together; ours to choose when nothing is said.
+    /// Memory limit for all requests combined; chosen automatically if `None`.
     pub request_memory_bytes: Option<u64>,
     /// Disk space for the temporary files of all queries; by default a fraction of the disk.
     pub spill_bytes: Option<u64>,
-    /// Server parameters by name; what a value means is the parameter's own affair.
+    /// Server parameters by name, with unparsed values.
     pub parameters: BTreeMap<String, String>,
-    /// What to say about settings that were accepted and are not in force.
+    /// Warnings about settings that were accepted but have no effect.
     pub warnings: Vec<Warning>,
-    /// The command line, with passwords left out.
+    /// The command line, with passwords redacted.
     pub argv: Vec<String>,
-    /// What was set, by whom it was set: the tree that `getCmdLineOpts` shows.
+    /// The explicitly set options, as reported by `getCmdLineOpts`.
     pub parsed: Tree,
 }
 
-/// Where to keep what clients ask and are answered.
+/// Settings for recording client requests and replies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordingSetting {
     pub directory: PathBuf,
     pub bytes_max: u64,
 }
 
-/// Where clients reach us.
+/// Network settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Net {
-    /// 0 picks a free one.
+    /// The client port; 0 picks a free port.
     pub port: u16,
     /// Host names and addresses to listen on.
     pub addresses: Vec<String>,
     pub ipv6: bool,
     pub listen_backlog: Option<u32>,
     pub max_incoming_connections: u32,
-    /// Addresses and ranges from which clients connect beyond that.
+    /// Addresses and CIDR ranges exempt from the connection limit.
     pub connections_override: Vec<String>,
     pub unix_sockets: Option<UnixSockets>,
-    /// In the order they are offered.
+    /// Wire compressors, in the order in which they are offered.
     pub compressors: Vec<CompressorName>,
-    /// Health and metrics over HTTP.
+    /// The HTTP address for health checks and metrics.
     pub admin: Option<SocketAddr>,
-    /// `None` when connections are never encrypted.
+    /// `None` if TLS is disabled.
     pub tls: Option<TlsSettings>,
 }
 
-/// Sockets in the file system.
+/// Unix domain socket settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnixSockets {
     pub directory: PathBuf,
-    /// Sockets named one by one in `net.bindIp`.
+    /// Socket paths listed explicitly in `net.bindIp`.
     pub paths: Vec<PathBuf>,
     pub permissions: u32,
 }
 
 impl UnixSockets {
-    /// The socket that clients of this port expect.
+    /// Returns the default socket path for a port.
     #[must_use]
     pub fn path(&self, port: u16) -> PathBuf {
         self.directory.join(format!("mongodb-{port}.sock"))
@@ -103,7 +101,7 @@ impl UnixSockets {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CompressorName {
-    /// Copies, for tests of the protocol.
+    /// No compression, for protocol tests.
     Noop,
     Snappy,
     Zlib,
@@ -114,23 +112,23 @@ pub enum CompressorName {
 pub struct Storage {
     pub db_path: PathBuf,
     pub engine: StorageEngine,
-    /// Memory for cached blocks; ours to choose when nothing is said.
+    /// Block cache size; chosen automatically if `None`.
     pub cache_bytes: Option<u64>,
-    /// Check everything and exit instead of serving.
+    /// Run a repair and exit instead of serving.
     pub repair: bool,
     /// The first log entry that a repair discards.
     pub discard_log_from: Option<u64>,
 }
 
 impl Storage {
-    /// Where the data is, if it is on disk.
+    /// Returns the data directory, or `None` for an in-memory engine.
     #[must_use]
     pub fn on_disk(&self) -> Option<&Path> {
         self.engine.is_durable().then_some(self.db_path.as_path())
     }
 }
 
-/// How much of its log a member of a replica set is asked to keep.
+/// Oplog retention settings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Oplog {
     pub size_mb: Option<u32>,
@@ -139,14 +137,15 @@ pub struct Oplog {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StorageEngine {
-    /// Durable; called wiredTiger because that is what clients and harnesses ask for.
+    /// The durable engine (RocksDB), named `wiredTiger` for compatibility with clients and test
+    /// harnesses.
     WiredTiger,
     InMemory,
     EphemeralForTest,
 }
 
 impl StorageEngine {
-    /// The name it was asked for by.
+    /// Returns the engine's name as used in `storage.engine`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -156,7 +155,6 @@ impl StorageEngine {
         }
     }
 
-    /// Whether it keeps anything on disk.
     #[must_use]
     pub fn is_durable(self) -> bool {
         self == Self::WiredTiger
@@ -166,11 +164,11 @@ impl StorageEngine {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SystemLog {
     pub destination: LogDestination,
-    /// 0 is informational, 5 is everything.
+    /// From 0 (informational) to 5 (most verbose).
     pub verbosity: u8,
-    /// By component path, such as `network.asio`.
+    /// Verbosity by component path, such as `network.asio`.
     pub components: BTreeMap<String, u8>,
-    /// Leave out lines about connections.
+    /// Suppress connection log messages.
     pub quiet: bool,
 }
 
@@ -182,48 +180,48 @@ pub enum LogDestination {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogRotation {
-    /// Move the file aside and begin a new one.
+    /// Rename the log file and start a new one.
     Rename,
-    /// Something else has moved it; open the same name again.
+    /// Reopen the same path, after an external tool has moved the file.
     Reopen,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Process {
     pub fork: bool,
-    /// Stop the server that runs on the data directory, instead of serving.
+    /// Stop the server that uses the data directory, instead of serving.
     pub shutdown: bool,
-    /// Ask the server that runs with these settings whether it is alive, instead of serving.
+    /// Check the health of the server running with these settings, instead of serving.
     pub check_health: bool,
-    /// Stop when standard input ends.
+    /// Shut down when standard input is closed.
     pub ends_with_input: bool,
     pub pid_file: Option<PathBuf>,
 }
 
-/// How members and clients prove who they are.
+/// Authentication and other security settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Security {
     pub access: AccessMode,
-    /// The file of the secret that members share.
+    /// The file containing the members' shared key.
     pub key_file: Option<PathBuf>,
-    /// Or the secret itself.
+    /// The shared key itself, as an alternative to the key file.
     pub key: Option<SecretText>,
-    /// By what members prove that they are.
+    /// How members authenticate to each other.
     pub cluster_auth: ClusterAuth,
-    /// Whether queries may bring scripts, where it is said at all.
+    /// Whether server-side JavaScript is enabled.
     pub javascript: bool,
-    /// Whether what clients send stays out of the log.
+    /// Whether client data is redacted from the log.
     pub hides_client_data: bool,
 }
 
-/// Whether clients have to say who they are.
+/// Whether clients must authenticate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AccessMode {
-    /// Nobody is asked.
+    /// Access control is disabled.
     Open,
-    /// Users can log in, and nobody has to: while a set goes over from one to the other.
+    /// Authentication is optional, for a rolling upgrade (`--transitionToAuth`).
     Transition,
-    /// Whoever does not may do nothing.
+    /// Authentication is required.
     Enforced,
 }
 
@@ -231,7 +229,7 @@ pub enum AccessMode {
 pub struct ProfilingSettings {
     pub mode: ProfileMode,
     pub slow_operation_ms: i32,
-    /// From 0 to 1.
+    /// The fraction of slow operations to sample, from 0 to 1.
     pub sample_rate: f64,
 }
 
@@ -243,7 +241,8 @@ pub enum ProfileMode {
 }
 
 impl Settings {
-    /// Reads the fields out of the layers: `all` has every default, `given` only what was set.
+    /// Builds the settings from the merged layers, including defaults, and checks their
+    /// consistency.
     pub(crate) fn read(
         all: &Config,
         parsed: Tree,
@@ -265,7 +264,7 @@ impl Settings {
         }
         if process.fork && process.ends_with_input {
             return Err(InvalidConfig::new(
-                "--fork leaves no input that --endWithInput could hear",
+                "--fork cannot be used with --endWithInput",
             ));
         }
         let replica_set = replica_set(&all)?;
@@ -293,13 +292,13 @@ impl Settings {
     }
 }
 
-/// A protection is in force as it was asked for, or there is no server.
+/// Reads the security settings. Fails if a requested protection cannot be enforced.
 fn security(all: &SettingFields<'_>, has_first_user: bool) -> Result<Security, InvalidConfig> {
     let key_file = all.path(KEY_FILE)?;
     let key = all.optional_text(KEY)?.map(SecretText::new);
     if key_file.is_some() && key.is_some() {
         return Err(InvalidConfig::new(format!(
-            "{KEY_FILE} and {KEY} are two ways to say one thing"
+            "{KEY_FILE} and {KEY} are mutually exclusive"
         )));
     }
     let has_key = key_file.is_some() || key.is_some();
@@ -447,15 +446,15 @@ fn admin(all: &SettingFields<'_>, client_port: u16) -> Result<Option<SocketAddr>
     Ok(port.map(|port| SocketAddr::new(address, port)))
 }
 
-/// Where mongod had its status page: a thousand above the clients' port. A client port that is
-/// still to be picked says nothing about it, and then this one is picked too.
+/// Returns the default HTTP port, which is the client port plus 1000 as in old mongod versions. If
+/// the client port is 0 (any free port), so is this one.
 fn status_port(client_port: u16) -> Result<u16, InvalidConfig> {
     match client_port {
         0 => Ok(0),
         _ => client_port.checked_add(1000).ok_or_else(|| {
             InvalidConfig::new(format!(
-                "--rest needs a port that is 1000 above {client_port}, and there is none; name one \
-                 with --httpPort"
+                "--rest uses the port 1000 above {client_port}, which is out of range; set \
+                 --httpPort"
             ))
         }),
     }
@@ -468,7 +467,7 @@ fn replica_set(all: &SettingFields<'_>) -> Result<Option<ReplicaSetSetting>, Inv
         return match members {
             None => Ok(None),
             Some(_) => Err(InvalidConfig::new(format!(
-                "{members_key} (--replSetInitiate) needs the name of the set: {key} (--replSet)"
+                "{members_key} (--replSetInitiate) requires {key} (--replSet)"
             ))),
         };
     };
@@ -484,7 +483,8 @@ fn replica_set(all: &SettingFields<'_>) -> Result<Option<ReplicaSetSetting>, Inv
     Ok(Some(setting))
 }
 
-/// What a server is to clients that is no member of a set; those go by the names in its configuration.
+/// Reads how a server without a replica set presents itself. Rejects these options on a member,
+/// whose address comes from the replica set configuration.
 fn lone(all: &SettingFields<'_>, is_member: bool) -> Result<LoneSetting, InvalidConfig> {
     let key = "replication.advertise";
     let is_standalone = all.flag("replication.standalone")?;
@@ -492,8 +492,8 @@ fn lone(all: &SettingFields<'_>, is_member: bool) -> Result<LoneSetting, Invalid
     let refuse = |why: &str| Err(InvalidConfig::new(why));
     match advertised {
         Some(_) if is_member => refuse(
-            "replication.advertise (--advertise) is for a server without --replSet: members of a set go by \
-             the names in its configuration",
+            "replication.advertise (--advertise) cannot be used with --replSet: members use the \
+             host names in the replica set configuration",
         ),
         _ if is_standalone && is_member => {
             refuse("replication.standalone (--standalone) contradicts --replSet")
@@ -520,7 +520,7 @@ fn oplog(all: &SettingFields<'_>) -> Result<Oplog, InvalidConfig> {
     let hours = all.optional(key, all.0.get_float(key))?;
     Ok(Oplog {
         size_mb: all.optional_number("replication.oplogSizeMB")?,
-        // Between nothing and a billion, as its row says: far inside u64.
+        // The settings table limits the hours to one billion, so the seconds fit a `u64`.
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         min_retention_seconds: hours.map(|hours| (hours * 3600.0) as u64),
     })
@@ -570,7 +570,7 @@ fn system_log(all: &SettingFields<'_>) -> Result<SystemLog, InvalidConfig> {
     })
 }
 
-/// Components nest at most twice, as their paths in the table do.
+/// Flattens the nested per-component verbosity settings. Components nest at most twice.
 fn component_levels(
     component: &str,
     table: Map<String, Value>,

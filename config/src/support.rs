@@ -1,5 +1,4 @@
-//! What is said about settings that do nothing here, or less than they promise: a warning where the
-//! server can serve without them, a refusal where it would do something else than was asked for.
+//! Checks for unsupported settings: warns about those that are safe to ignore and rejects the rest.
 
 use config::Config;
 
@@ -7,13 +6,13 @@ use crate::refusal::InvalidConfig;
 use crate::setting::{FlagSpelling, Gives, Setting, SettingKind, Support};
 use crate::table::{self, TLS, TLS_MODE};
 
-/// A line for the log about a setting that was accepted and is not in force.
+/// A log warning about a setting that has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     pub text: String,
 }
 
-/// Checks the settings that were given and returns a warning for each that is not in force.
+/// Checks the explicitly set options and returns a warning for each that has no effect.
 pub(crate) fn check(given: &Config) -> Result<Vec<Warning>, InvalidConfig> {
     let tls_mode = given.get_string(TLS_MODE).ok();
     let tls_is_off = tls_mode.as_deref() == Some("disabled");
@@ -23,13 +22,13 @@ pub(crate) fn check(given: &Config) -> Result<Vec<Warning>, InvalidConfig> {
         let Ok(value) = given.get_string(setting.key) else { continue };
         let name = name(setting, &value);
         if is_of_encryption(setting) && !encrypts && value != "false" {
-            // Files and options of a TLS that was switched off promise nothing.
+            // TLS options are harmless if TLS was explicitly disabled.
             if tls_is_off {
                 warnings.push(no_effect(&name, "TLS is disabled"));
                 continue;
             }
             return Err(InvalidConfig::new(format!(
-                "Cannot start with {name}: it needs TLS, which {TLS_MODE} (--tlsMode) switches on"
+                "Cannot start with {name}: requires TLS; enable it with {TLS_MODE} (--tlsMode)"
             )));
         }
         match setting.support {
@@ -44,7 +43,7 @@ pub(crate) fn check(given: &Config) -> Result<Vec<Warning>, InvalidConfig> {
     Ok(warnings)
 }
 
-/// Whether a setting says how connections are encrypted, and not whether.
+/// Returns whether this is a TLS setting other than the mode.
 fn is_of_encryption(setting: &Setting) -> bool {
     setting.key.starts_with(TLS) && setting.key != TLS_MODE
 }
@@ -53,8 +52,8 @@ fn no_effect(name: &str, why: &str) -> Warning {
     Warning { text: format!("{name} has no effect: {why}") }
 }
 
-/// The setting by its path and a flag: its first, or where flags stand for values, the value's own. A
-/// word that was chosen among others is told too.
+/// Formats a setting for messages as its key and flag, including the value if it is one of several
+/// choices.
 fn name(setting: &Setting, value: &str) -> String {
     let stands_for =
         |flag: &&FlagSpelling| matches!(flag.gives, Gives::Constant(own) if own == value);

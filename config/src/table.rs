@@ -1,13 +1,13 @@
-//! Every setting there is, once: its paths, flags, kind, default, and whether it does something.
+//! The table of all settings: keys, flags, types, defaults and level of support.
 //!
-//! Adding a setting means adding a row here and a field in [`crate::Settings`] that reads it.
+//! To add a setting, add a row here and a field in [`crate::Settings`] that reads it.
 
 use crate::setting::SettingKind::{
     Bool, Choice, Components, Float, Int, List, Parameters, Path, Secret, Text, Verbosity,
 };
 use crate::setting::{Alias, FlagSpelling, Gives, Setting, alias, means, takes};
 
-/// The path under which server parameters live.
+/// The configuration section for server parameters.
 pub(crate) const PARAMETERS: &str = "setParameter";
 
 pub(crate) const JAVASCRIPT: &str = "security.javascriptEnabled";
@@ -17,10 +17,10 @@ pub(crate) const TRANSITION: &str = "security.transitionToAuth";
 pub(crate) const KEY_FILE: &str = "security.keyFile";
 pub(crate) const KEY: &str = "security.key";
 pub(crate) const SET_NAME: &str = "replication.replSetName";
-/// The section of encryption, and the row that switches it on.
+/// The prefix of all TLS settings.
 pub(crate) const TLS: &str = "net.tls.";
 pub(crate) const TLS_MODE: &str = "net.tls.mode";
-/// The path under which the log's components live.
+/// The configuration section for per-component log verbosity.
 pub(crate) const COMPONENTS: &str = "systemLog.component";
 
 const PORT: crate::SettingKind = Int { min: 0, max: 65_535 };
@@ -29,17 +29,18 @@ const ANY_INT: crate::SettingKind = Int { min: i32::MIN as i64, max: i32::MAX as
 const POSITIVE: crate::SettingKind = Int { min: 1, max: i32::MAX as i64 };
 
 const NO_CHOICE_OF_CIPHERS: &str =
-    "the cipher suites of TLS 1.2 and 1.3 that are held to be safe are offered, and no others";
-const NO_CERTIFIED_CIPHERS: &str = "the cryptography of this server has no certificate of FIPS 140";
+    "cipher suites are not configurable; only secure TLS 1.2 and 1.3 suites are offered";
+const NO_CERTIFIED_CIPHERS: &str = "Quire's cryptography is not FIPS 140 certified";
 const NO_CERTIFICATE_STORE: &str =
-    "certificates come from files: net.tls.certificateKeyFile and net.tls.clusterFile";
+    "the system certificate store is not supported; use net.tls.certificateKeyFile and \
+     net.tls.clusterFile";
 const NO_CHOICE_OF_MEMBERS: &str =
-    "members are known by O, OU and DC of this server's own certificate";
-const NO_SOURCE_CHECK: &str = "connections are accepted from every address in this version";
-const NO_SHARDING: &str = "there is no sharding";
-const NO_ROLE: &str = "there is no sharding: this server is no part of a sharded cluster";
-const OWN_STORAGE: &str = "the storage engine is not WiredTiger and tunes this itself";
-const ALWAYS_DURABLE: &str = "every acknowledged write is already on disk";
+    "members are always identified by matching the O, OU and DC of this server's certificate";
+const NO_SOURCE_CHECK: &str = "filtering members by source address is not supported";
+const NO_SHARDING: &str = "sharding is not supported";
+const NO_ROLE: &str = "sharding is not supported";
+const OWN_STORAGE: &str = "WiredTiger tuning options do not apply to Quire's storage engine";
+const ALWAYS_DURABLE: &str = "every acknowledged write is already durable";
 
 const OFF_WORDS: &[&str] = &["false"];
 const TLS_MODES: &[&str] = &["disabled", "allowTLS", "preferTLS", "requireTLS"];
@@ -51,7 +52,7 @@ const SSL_MODES: &[(&str, &str)] = &[
 ];
 const PROFILE_LEVELS: &[(&str, &str)] = &[("0", "off"), ("1", "slowOp"), ("2", "all")];
 
-/// A row that tunes WiredTiger.
+/// Defines a WiredTiger tuning option, which is accepted and ignored.
 const fn tuning(key: &'static str, kind: crate::SettingKind, meaning: &'static str) -> Setting {
     Setting::new(key, kind, meaning).ignored(OWN_STORAGE)
 }
@@ -59,72 +60,72 @@ const fn tuning(key: &'static str, kind: crate::SettingKind, meaning: &'static s
 /// Every setting, grouped as in the configuration file.
 pub const SETTINGS: &[Setting] = &[
     // ---- net
-    Setting::new("net.port", PORT, "Port for clients; 0 picks a free one.")
+    Setting::new("net.port", PORT, "Port for client connections; 0 picks a free port.")
         .flags(&[takes("port")])
         .default("27017"),
-    Setting::new("net.bindIp", List, "Addresses to listen on, separated by commas; * is all.")
+    Setting::new("net.bindIp", List, "Comma-separated addresses to listen on; * means all.")
         .flags(&[takes("bind_ip"), means("bind_ip_all", "*")])
         .aliases(&[Alias { key: "net.bindIpAll", values: &[("true", "*"), ("false", "")] }])
         .default("localhost"),
-    Setting::new("net.ipv6", Bool, "Listen on IPv6 addresses too.")
+    Setting::new("net.ipv6", Bool, "Enable IPv6.")
         .flags(&[means("ipv6", "true")])
         .default("false"),
-    Setting::new("net.listenBacklog", POSITIVE, "Connections the kernel queues for us.")
+    Setting::new("net.listenBacklog", POSITIVE, "Size of the TCP listen backlog.")
         .flags(&[takes("listenBacklog")]),
     Setting::new(
         "net.maxIncomingConnections",
         Int { min: 5, max: 1_000_000 },
-        "Client connections at one time.",
+        "Maximum number of concurrent client connections.",
     )
     .flags(&[takes("maxConns")])
     .default("1000000"),
     Setting::new(
         "net.maxIncomingConnectionsOverride",
         List,
-        "Addresses and ranges (10.0.0.0/8) from which clients connect beyond maxIncomingConnections.",
+        "Addresses and CIDR ranges (10.0.0.0/8) that are exempt from maxIncomingConnections.",
     ),
-    Setting::new("net.wireObjectCheck", Bool, "Check documents as they arrive.")
+    Setting::new("net.wireObjectCheck", Bool, "Validate incoming BSON.")
         .flags(&[means("objcheck", "true"), means("noobjcheck", "false")])
-        .ignored("every message is checked, always"),
-    Setting::new("net.serviceExecutor", Text, "How connections are served.")
+        .ignored("incoming BSON is always validated"),
+    Setting::new("net.serviceExecutor", Text, "Threading model for client connections.")
         .flags(&[takes("serviceExecutor")])
-        .ignored("connections are tasks of one runtime"),
-    Setting::new("net.compression.compressors", List, "Compressors offered; disabled is none.")
+        .ignored("connections always run as tasks on one asynchronous runtime"),
+    Setting::new("net.compression.compressors", List, "Comma-separated wire compressors to offer, or disabled.")
         .flags(&[takes("networkMessageCompressors")])
         .default("snappy,zstd,zlib"),
-    Setting::new("net.unixDomainSocket.enabled", Bool, "Listen on a Unix socket.")
+    Setting::new("net.unixDomainSocket.enabled", Bool, "Listen on a Unix domain socket.")
         .flags(&[means("nounixsocket", "false")])
         .default("true"),
-    Setting::new("net.unixDomainSocket.pathPrefix", Path, "Directory of the Unix socket.")
+    Setting::new("net.unixDomainSocket.pathPrefix", Path, "Directory for the Unix domain socket.")
         .flags(&[takes("unixSocketPrefix")])
         .default("/tmp"),
-    Setting::new("net.unixDomainSocket.filePermissions", Text, "Mode of the Unix socket, octal.")
+    Setting::new("net.unixDomainSocket.filePermissions", Text, "File permissions of the Unix domain socket, in octal.")
         .flags(&[takes("filePermissions")])
         .default("0700"),
     Setting::new(
         "net.http.port",
         PORT,
-        "Port for status, health and metrics over HTTP; off unless set.",
+        "HTTP port for the status page, health checks and metrics; disabled by default.",
     )
     .flags(&[takes("httpPort")]),
     Setting::new(
         "net.http.RESTInterfaceEnabled",
         Bool,
-        "Serve status, health and metrics over HTTP; 1000 above the port for clients unless \
-         net.http.port says where.",
+        "Serve the status page, health checks and metrics over HTTP, on the client port plus 1000 \
+         unless net.http.port is set.",
     )
     .flags(&[means("rest", "true")])
     .default("false"),
-    Setting::new("net.http.bindIp", Text, "Address of the HTTP port.")
+    Setting::new("net.http.bindIp", Text, "Address that the HTTP port listens on.")
         .flags(&[takes("httpBindIp")])
         .default("127.0.0.1"),
     // ---- net.tls
     Setting::new(
         TLS_MODE,
         Choice(TLS_MODES),
-        "Encrypt connections. allowTLS takes clients with and without it, preferTLS speaks it to other \
-         members too, requireTLS takes nobody without it but those who come over the Unix socket. \
-         setParameter moves on from one to the next.",
+        "TLS mode. allowTLS accepts both TLS and plaintext clients; preferTLS also uses TLS \
+         between members; requireTLS rejects plaintext except on the Unix domain socket. \
+         setParameter can advance to the next mode at run time.",
     )
     .flags(&[
         takes("tlsMode"),
@@ -136,63 +137,63 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "net.tls.certificateKeyFile",
         Path,
-        "Certificate of this server and its key, PEM, with the certificates between it and its \
-         authority.",
+        "PEM file with the server's certificate, private key and intermediate certificates.",
     )
     .flags(&[takes("tlsCertificateKeyFile"), takes("sslPEMKeyFile")])
     .aliases(&[alias("net.ssl.PEMKeyFile")]),
-    Setting::new("net.tls.certificateKeyFilePassword", Secret, "Password of the key.")
+    Setting::new("net.tls.certificateKeyFilePassword", Secret, "Password for the private key in certificateKeyFile.")
         .flags(&[takes("tlsCertificateKeyFilePassword"), takes("sslPEMKeyPassword")])
         .aliases(&[alias("net.ssl.PEMKeyPassword")]),
     Setting::new(
         "net.tls.clusterFile",
         Path,
-        "Certificate and key to show other members that this server connects to; that of \
-         certificateKeyFile unless set.",
+        "PEM certificate and key for outgoing connections to other members; defaults to \
+         certificateKeyFile.",
     )
     .flags(&[takes("tlsClusterFile"), takes("sslClusterFile")])
     .aliases(&[alias("net.ssl.clusterFile")]),
-    Setting::new("net.tls.clusterPassword", Secret, "Password of the key in clusterFile.")
+    Setting::new("net.tls.clusterPassword", Secret, "Password for the private key in clusterFile.")
         .flags(&[takes("tlsClusterPassword"), takes("sslClusterPassword")])
         .aliases(&[alias("net.ssl.clusterPassword")]),
     Setting::new(
         "net.tls.CAFile",
         Path,
-        "Authorities whose certificates are believed, PEM. Clients need one of theirs, too.",
+        "PEM file with trusted CA certificates. Clients must present a certificate issued by one \
+         of them.",
     )
     .flags(&[takes("tlsCAFile"), takes("sslCAFile")])
     .aliases(&[alias("net.ssl.CAFile")]),
     Setting::new(
         "net.tls.clusterCAFile",
         Path,
-        "Authorities of those who connect to this server, where they are others than in CAFile.",
+        "PEM file with trusted CA certificates for incoming connections; defaults to CAFile.",
     )
     .flags(&[takes("tlsClusterCAFile"), takes("sslClusterCAFile")])
     .aliases(&[alias("net.ssl.clusterCAFile")]),
     Setting::new(
         "net.tls.CRLFile",
         Path,
-        "Certificates that their authorities have revoked, PEM; needs a list of each authority.",
+        "PEM file with certificate revocation lists, one for each CA.",
     )
     .flags(&[takes("tlsCRLFile"), takes("sslCRLFile")])
     .aliases(&[alias("net.ssl.CRLFile")]),
     Setting::new(
         "net.tls.disabledProtocols",
         List,
-        "Versions that are not offered: TLS1_2 or TLS1_3. Older ones never are.",
+        "TLS versions to disable: TLS1_2 or TLS1_3. Older versions are always disabled.",
     )
     .flags(&[takes("tlsDisabledProtocols"), takes("sslDisabledProtocols")])
     .aliases(&[alias("net.ssl.disabledProtocols")]),
     Setting::new(
         "net.tls.logVersions",
         List,
-        "Versions of which each connection is logged: TLS1_2, TLS1_3.",
+        "Log each connection that uses one of these TLS versions: TLS1_2, TLS1_3.",
     )
     .flags(&[takes("tlsLogVersions")]),
     Setting::new(
         "net.tls.allowConnectionsWithoutCertificates",
         Bool,
-        "Take clients that show no certificate.",
+        "Accept TLS clients that present no certificate.",
     )
     .flags(&[
         means("tlsAllowConnectionsWithoutCertificates", "true"),
@@ -209,7 +210,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "net.tls.allowInvalidHostnames",
         Bool,
-        "Take certificates of other members that are for other hosts.",
+        "Skip host name verification of other members' certificates.",
     )
     .flags(&[
         means("tlsAllowInvalidHostnames", "true"),
@@ -220,7 +221,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "net.tls.allowInvalidCertificates",
         Bool,
-        "Take certificates that nobody vouches for. Nobody can log in with one.",
+        "Accept certificates that fail validation. They cannot be used to authenticate.",
     )
     .flags(&[
         means("tlsAllowInvalidCertificates", "true"),
@@ -228,22 +229,22 @@ pub const SETTINGS: &[Setting] = &[
     ])
     .aliases(&[alias("net.ssl.allowInvalidCertificates")])
     .default("false"),
-    Setting::new("net.tls.FIPSMode", Bool, "Use only cryptography that FIPS 140 has certified.")
+    Setting::new("net.tls.FIPSMode", Bool, "Use only FIPS 140 certified cryptography.")
         .flags(&[means("tlsFIPSMode", "true"), means("sslFIPSMode", "true")])
         .aliases(&[alias("net.ssl.FIPSMode")])
         .refused(OFF_WORDS, NO_CERTIFIED_CIPHERS),
-    Setting::new("net.tls.tlsCipherConfig", Text, "Cipher suites in the words of OpenSSL.")
+    Setting::new("net.tls.tlsCipherConfig", Text, "Cipher suites, in OpenSSL syntax.")
         .flags(&[takes("tlsCipherConfig"), takes("sslCipherConfig")])
         .aliases(&[alias("net.ssl.sslCipherConfig")])
         .refused(&[], NO_CHOICE_OF_CIPHERS),
-    Setting::new("net.tls.certificateSelector", Text, "Certificate in the system's own store.")
+    Setting::new("net.tls.certificateSelector", Text, "Select the server certificate from the system certificate store.")
         .flags(&[takes("tlsCertificateSelector"), takes("sslCertificateSelector")])
         .aliases(&[alias("net.ssl.certificateSelector")])
         .refused(&[], NO_CERTIFICATE_STORE),
     Setting::new(
         "net.tls.clusterCertificateSelector",
         Text,
-        "Certificate for other members in the system's own store.",
+        "Select the cluster certificate from the system certificate store.",
     )
     .flags(&[takes("tlsClusterCertificateSelector"), takes("sslClusterCertificateSelector")])
     .aliases(&[alias("net.ssl.clusterCertificateSelector")])
@@ -251,119 +252,122 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "net.tls.clusterAuthX509.attributes",
         Text,
-        "What the subject of a member's certificate has.",
+        "Subject attributes that identify a member's certificate.",
     )
     .flags(&[takes("tlsClusterAuthX509Attributes")])
     .refused(&[], NO_CHOICE_OF_MEMBERS),
     Setting::new(
         "net.tls.clusterAuthX509.extensionValue",
         Text,
-        "What the extension for members in a member's certificate says.",
+        "Extension value that identifies a member's certificate.",
     )
     .flags(&[takes("tlsClusterAuthX509ExtensionValue")])
     .refused(&[], NO_CHOICE_OF_MEMBERS),
     // ---- storage
-    Setting::new("storage.dbPath", Path, "Directory of the data.")
+    Setting::new("storage.dbPath", Path, "Data directory.")
         .flags(&[takes("dbpath")])
         .default("/data/db"),
     Setting::new(
         "storage.engine",
         Choice(&["wiredTiger", "inMemory", "ephemeralForTest"]),
-        "wiredTiger is the durable engine (RocksDB here); the others keep nothing on disk.",
+        "Storage engine. wiredTiger selects the durable engine (RocksDB); the others keep data \
+         only in memory.",
     )
     .flags(&[takes("storageEngine")])
     .default("wiredTiger"),
     Setting::new(
         "storage.wiredTiger.engineConfig.cacheSizeGB",
         Float { min: 0.25, max: 10_000.0 },
-        "Memory for cached data blocks.",
+        "Size of the block cache, in GB.",
     )
     .flags(&[takes("wiredTigerCacheSizeGB")]),
-    Setting::new("storage.directoryPerDB", Bool, "One directory per database.")
+    Setting::new("storage.directoryPerDB", Bool, "Store each database in its own directory.")
         .flags(&[means("directoryperdb", "true")])
         .ignored("all databases share one store"),
-    Setting::new("storage.syncPeriodSecs", Float { min: 0.0, max: 1e9 }, "Seconds between syncs.")
+    Setting::new("storage.syncPeriodSecs", Float { min: 0.0, max: 1e9 }, "Interval between data file syncs, in seconds.")
         .flags(&[takes("syncdelay")])
         .ignored(ALWAYS_DURABLE),
-    Setting::new("storage.journal.enabled", Bool, "Keep a journal.")
+    Setting::new("storage.journal.enabled", Bool, "Enable journaling.")
         .flags(&[means("journal", "true"), means("nojournal", "false")])
         .ignored(ALWAYS_DURABLE),
     Setting::new(
         "storage.journal.commitIntervalMs",
         Int { min: 1, max: 500 },
-        "Milliseconds between journal syncs.",
+        "Interval between journal syncs, in milliseconds.",
     )
     .flags(&[takes("journalCommitInterval")])
     .ignored(ALWAYS_DURABLE),
     Setting::new(
         "storage.oplogMinRetentionHours",
         Float { min: 0.0, max: 1e9 },
-        "Hours that a server keeps its log at least, however large it is.",
+        "Minimum number of hours to retain oplog entries, even if the oplog exceeds its size \
+         limit.",
     )
     .flags(&[takes("oplogMinRetentionHours")]),
     Setting::new(
         INIT_SCRIPTS,
         Path,
-        "Directory of scripts (*.js, as for mongosh) that a new server runs before it lets anybody in.",
+        "Directory of mongosh-style *.js scripts that a new server runs before accepting clients.",
     )
     .flags(&[takes("initScripts")]),
-    Setting::new("storage.repair", Bool, "Recover and check all data, report damage, and exit.")
+    Setting::new("storage.repair", Bool, "Recover and validate all data, report corruption, and exit.")
         .flags(&[means("repair", "true")])
         .default("false"),
     Setting::new(
         "storage.discardLogFrom",
         Int { min: 1, max: i64::MAX },
-        "Discard this log entry, which cannot be applied, and all later ones. Implies --repair.",
+        "Discard the log from this entry on, to get past an entry that cannot be applied. Implies \
+         --repair.",
     )
     .flags(&[takes("discardLogFrom")]),
     Setting::new("storage.restore", Bool, "Finish a selective restore.")
         .flags(&[means("restore", "true")])
-        .refused(OFF_WORDS, "there is no selective restore"),
-    Setting::new("storage.queryableBackupMode", Bool, "Serve a backup, read only.")
+        .refused(OFF_WORDS, "selective restore is not supported"),
+    Setting::new("storage.queryableBackupMode", Bool, "Serve a backup in read-only mode.")
         .flags(&[means("queryableBackupMode", "true")])
-        .refused(OFF_WORDS, "there is no read-only mode"),
+        .refused(OFF_WORDS, "read-only mode is not supported"),
     Setting::new("storage.upgrade", Bool, "Upgrade the data files.")
         .flags(&[means("upgrade", "true")])
         .ignored("data files need no separate upgrade"),
     tuning(
         "storage.wiredTiger.engineConfig.journalCompressor",
         Choice(&["none", "snappy", "zlib", "zstd"]),
-        "Compression of the journal.",
+        "Journal compressor.",
     )
     .flags(&[takes("wiredTigerJournalCompressor")]),
     tuning(
         "storage.wiredTiger.engineConfig.directoryForIndexes",
         Bool,
-        "A directory for indexes alone.",
+        "Store indexes in a separate directory.",
     )
     .flags(&[means("wiredTigerDirectoryForIndexes", "true")]),
     tuning(
         "storage.wiredTiger.engineConfig.maxCacheOverflowFileSizeGB",
         Float { min: 0.0, max: 1e9 },
-        "Size of the cache's overflow file.",
+        "Maximum size of the cache overflow file, in GB.",
     )
     .flags(&[takes("wiredTigerMaxCacheOverflowFileSizeGB")]),
     tuning(
         "storage.wiredTiger.engineConfig.zstdCompressionLevel",
         Int { min: 1, max: 22 },
-        "Level of zstd compression.",
+        "zstd compression level.",
     )
     .flags(&[takes("zstdDefaultCompressionLevel")]),
     tuning(
         "storage.wiredTiger.engineConfig.statisticsLogDelaySecs",
         COUNT,
-        "Seconds between statistics.",
+        "Interval between statistics log entries, in seconds.",
     )
     .flags(&[takes("wiredTigerStatisticsLogDelaySecs")]),
-    tuning("storage.wiredTiger.engineConfig.configString", Text, "Options of the engine.")
+    tuning("storage.wiredTiger.engineConfig.configString", Text, "WiredTiger engine configuration string.")
         .flags(&[takes("wiredTigerEngineConfigString")]),
     tuning(
         "storage.wiredTiger.collectionConfig.blockCompressor",
         Choice(&["none", "snappy", "zlib", "zstd"]),
-        "Compression of collections.",
+        "Block compressor for collections.",
     )
     .flags(&[takes("wiredTigerCollectionBlockCompressor")]),
-    tuning("storage.wiredTiger.collectionConfig.configString", Text, "Options of collections.")
+    tuning("storage.wiredTiger.collectionConfig.configString", Text, "WiredTiger configuration string for collections.")
         .flags(&[takes("wiredTigerCollectionConfigString")]),
     Setting::new(
         "storage.wiredTiger.indexConfig.prefixCompression",
@@ -375,42 +379,42 @@ pub const SETTINGS: &[Setting] = &[
         gives: Gives::Optional("true"),
     }])
     .ignored(OWN_STORAGE),
-    tuning("storage.wiredTiger.indexConfig.configString", Text, "Options of indexes.")
+    tuning("storage.wiredTiger.indexConfig.configString", Text, "WiredTiger configuration string for indexes.")
         .flags(&[takes("wiredTigerIndexConfigString")]),
     Setting::new(
         "storage.inMemory.engineConfig.inMemorySizeGB",
         Float { min: 0.01, max: 10_000.0 },
-        "Memory for the in-memory engine.",
+        "Memory limit of the in-memory engine, in GB.",
     )
     .flags(&[takes("inMemorySizeGB")])
-    .ignored("the in-memory engine has no limit of its own"),
+    .ignored("the in-memory engine has no size limit"),
     tuning(
         "storage.inMemory.engineConfig.statisticsLogDelaySecs",
         COUNT,
-        "Seconds between statistics.",
+        "Interval between statistics log entries, in seconds.",
     )
     .flags(&[takes("inMemoryStatisticsLogDelaySecs")]),
     // ---- memory
     Setting::new(
         "memory.requestsGB",
         Float { min: 0.125, max: 10_000.0 },
-        "Memory for all requests together: messages, replies, sorts, groups, cursors, scripts and \
-         transactions, of which each may write a quarter of it. By default a quarter of the \
-         machine's, no more than the cache if that is set, and at least 0.25.",
+        "Memory limit in GB for all requests combined: messages, replies, sorts, groups, cursors, \
+         scripts and transactions. One transaction may write up to a quarter of it. Defaults to a \
+         quarter of RAM, at most the cache size if that is set, and at least 0.25.",
     )
     .flags(&[takes("requestMemoryGB")]),
     Setting::new(
         "memory.spillGB",
         Float { min: 0.001, max: 1_000_000.0 },
-        "Disk space for the temporary files of all sorts, groups, joins and idle cursors together. \
-         A query that would exceed it fails. By default a quarter of the disk.",
+        "Disk space limit in GB for the temporary files of all sorts, groups, joins and idle \
+         cursors. A query that would exceed it fails. Defaults to a quarter of the disk.",
     )
     .flags(&[takes("spillGB")]),
     // ---- compatibility
     Setting::new(
         "compatibility.emulateVersion",
         Text,
-        "MongoDB version to behave as, wherever a client can tell: 4.0 to 9.0.",
+        "MongoDB version to emulate, from 4.0 to 9.0.",
     )
     .flags(&[takes("emulateVersion")])
     .default("8.0"),
@@ -418,200 +422,203 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "recording.path",
         Path,
-        "Directory for a file of what clients ask and are answered, with test commands on: for quired replay and lint.",
+        "Directory in which to record client requests and replies, for quired replay and quired \
+         lint. Requires test commands to be enabled.",
     )
     .flags(&[takes("record")]),
-    Setting::new("recording.sizeMB", POSITIVE, "Megabytes after which such a file is full.")
+    Setting::new("recording.sizeMB", POSITIVE, "Maximum size of a recording, in MB.")
         .flags(&[takes("recordSizeMB")])
         .default("1024"),
     // ---- systemLog
-    Setting::new("systemLog.verbosity", Verbosity, "How much to log; -v to -vvvvv.")
+    Setting::new("systemLog.verbosity", Verbosity, "Log verbosity; -v to -vvvvv.")
         .flags(&[FlagSpelling { name: "verbose", gives: Gives::Optional("v") }])
         .default("0"),
-    Setting::new(COMPONENTS, Components, "Verbosity of one component of the log."),
-    Setting::new("systemLog.quiet", Bool, "Leave connections out of the log.")
+    Setting::new(COMPONENTS, Components, "Log verbosity of an individual component."),
+    Setting::new("systemLog.quiet", Bool, "Do not log connection events.")
         .flags(&[means("quiet", "true")])
         .default("false"),
     Setting::new("systemLog.traceAllExceptions", Bool, "Log every exception.")
         .flags(&[means("traceExceptions", "true")])
-        .ignored("there are no exceptions to trace"),
-    Setting::new("systemLog.destination", Choice(&["file", "syslog"]), "Where the log goes.")
+        .ignored("Quire does not use exceptions"),
+    Setting::new("systemLog.destination", Choice(&["file", "syslog"]), "Log destination.")
         .flags(&[means("syslog", "syslog")])
-        .refused(&["file"], "the log goes to standard output or to a file"),
-    Setting::new("systemLog.syslogFacility", Text, "Facility for syslog.")
+        .refused(&["file"], "only standard output and files are supported"),
+    Setting::new("systemLog.syslogFacility", Text, "Syslog facility.")
         .flags(&[takes("syslogFacility")])
-        .ignored("the log goes to standard output or to a file"),
-    Setting::new("systemLog.path", Path, "File of the log; standard output unless set.")
+        .ignored("syslog is not supported"),
+    Setting::new("systemLog.path", Path, "Log file; defaults to standard output.")
         .flags(&[takes("logpath")]),
-    Setting::new("systemLog.logAppend", Bool, "Go on in an old log file.")
+    Setting::new("systemLog.logAppend", Bool, "Append to an existing log file.")
         .flags(&[means("logappend", "true")])
         .default("false"),
-    Setting::new("systemLog.logRotate", Choice(&["rename", "reopen"]), "How the log rotates.")
+    Setting::new("systemLog.logRotate", Choice(&["rename", "reopen"]), "Log rotation behaviour.")
         .flags(&[takes("logRotate")])
         .default("rename"),
     Setting::new(
         "systemLog.timeStampFormat",
         Choice(&["iso8601-utc", "iso8601-local"]),
-        "How the log tells the time.",
+        "Format of log timestamps.",
     )
     .flags(&[takes("timeStampFormat")])
-    .ignored("the log always tells UTC"),
+    .ignored("log timestamps are always in UTC"),
     // ---- processManagement
-    Setting::new("processManagement.fork", Bool, "Go on in the background.")
+    Setting::new("processManagement.fork", Bool, "Run in the background as a daemon.")
         .flags(&[means("fork", "true")])
         .default("false"),
-    Setting::new("processManagement.pidFilePath", Path, "File for the process id.")
+    Setting::new("processManagement.pidFilePath", Path, "File to write the process id to.")
         .flags(&[takes("pidfilepath")]),
-    Setting::new("processManagement.timeZoneInfo", Path, "Time zone database.")
+    Setting::new("processManagement.timeZoneInfo", Path, "Path of the time zone database.")
         .flags(&[takes("timeZoneInfo")])
         .ignored("the time zone database is built in"),
     Setting::new(
         "processManagement.shutdown",
         Bool,
-        "Stop the server of this dbpath, and wait until it has ended.",
+        "Shut down the server that uses this dbpath and wait for it to exit.",
     )
     .flags(&[means("shutdown", "true")])
     .default("false"),
     Setting::new(
         "processManagement.checkHealth",
         Bool,
-        "Ask the server of this HTTP port whether it is alive, and end with 0 if it is.",
+        "Check the health of the server on this HTTP port; exit with status 0 if it is alive.",
     )
     .flags(&[means("checkHealth", "true")])
     .default("false"),
     Setting::new(
         "processManagement.endWithInput",
         Bool,
-        "Stop when standard input ends, as it does with the process that has its other end.",
+        "Shut down when standard input is closed, for example when the parent process exits.",
     )
     .flags(&[means("endWithInput", "true")])
     .default("false"),
     // ---- security
-    Setting::new(AUTHORIZATION, Choice(&["disabled", "enabled"]), "Ask clients who they are.")
+    Setting::new(AUTHORIZATION, Choice(&["disabled", "enabled"]), "Require clients to authenticate.")
         .flags(&[means("auth", "enabled"), means("noauth", "disabled")]),
     Setting::new(
         KEY_FILE,
         Path,
-        "File of the secret that members share. Clients are asked who they are too, unless \
-         security.authorization says otherwise.",
+        "Key file for authentication between members. Also enables access control, unless \
+         security.authorization is disabled.",
     )
     .flags(&[takes("keyFile")]),
     Setting::new(
         KEY,
         Secret,
-        "The secret itself instead of its file, for containers: QUIRE_SECURITY_KEY.",
+        "The shared key itself instead of a key file, for containers: QUIRE_SECURITY_KEY.",
     ),
     Setting::new(
         "security.clusterAuthMode",
         Choice(&["keyFile", "sendKeyFile", "sendX509", "x509"]),
-        "How members prove who they are.",
+        "Authentication method between members.",
     )
     .flags(&[takes("clusterAuthMode")]),
-    Setting::new(TRANSITION, Bool, "Accept clients with and without a name.")
+    Setting::new(TRANSITION, Bool, "Accept both authenticated and unauthenticated clients, for a rolling upgrade to access \
+         control.")
         .flags(&[means("transitionToAuth", "true")]),
-    Setting::new("security.clusterIpSourceAllowlist", List, "Addresses members may come from.")
+    Setting::new("security.clusterIpSourceAllowlist", List, "Addresses from which members may connect.")
         .flags(&[takes("clusterIpSourceAllowlist"), takes("clusterIpSourceWhitelist")])
         .aliases(&[alias("security.clusterIpSourceWhitelist")])
         .refused(&[], NO_SOURCE_CHECK),
-    Setting::new(JAVASCRIPT, Bool, "Run the scripts that queries and mapReduce bring.")
+    Setting::new(JAVASCRIPT, Bool, "Enable server-side JavaScript in queries and mapReduce.")
         .flags(&[means("noscripting", "false")])
         .default("true"),
-    Setting::new("security.redactClientLogData", Bool, "Keep what clients send out of the log.")
+    Setting::new("security.redactClientLogData", Bool, "Redact client data from the log.")
         .flags(&[means("redactClientLogData", "true")])
         .default("false"),
     // ---- auditLog
     Setting::new(
         "auditLog.destination",
         Choice(&["file", "console", "syslog"]),
-        "Keep an account of logins, refusals and changes of what matters, and where.",
+        "Enable auditing of logins, authorisation failures and administrative changes, and select \
+         the destination.",
     )
     .flags(&[takes("auditDestination")])
-    .refused(&["file", "console"], "records go to a file or to standard output"),
-    Setting::new("auditLog.path", Path, "File of the audit log.").flags(&[takes("auditPath")]),
-    Setting::new("auditLog.format", Choice(&["JSON", "BSON"]), "Lines or documents in that file.")
+    .refused(&["file", "console"], "only a file or standard output is supported"),
+    Setting::new("auditLog.path", Path, "Audit log file.").flags(&[takes("auditPath")]),
+    Setting::new("auditLog.format", Choice(&["JSON", "BSON"]), "Format of the audit log file.")
         .flags(&[takes("auditFormat")]),
-    Setting::new("auditLog.filter", Text, "Which records are wanted: { atype: \"dropUser\" }.")
+    Setting::new("auditLog.filter", Text, "Filter that selects audit events, such as { atype: \"dropUser\" }.")
         .flags(&[takes("auditFilter")]),
-    Setting::new("auditLog.schema", Choice(&["mongo", "OCSF"]), "The form of the records.")
+    Setting::new("auditLog.schema", Choice(&["mongo", "OCSF"]), "Schema of audit events.")
         .flags(&[takes("auditSchema")])
-        .refused(&["mongo"], "records have MongoDB's own form"),
-    Setting::new("auditLog.runtimeConfiguration", Bool, "Change the filter while it runs.")
+        .refused(&["mongo"], "only MongoDB's own schema is supported"),
+    Setting::new("auditLog.runtimeConfiguration", Bool, "Allow changing the audit filter at run time.")
         .flags(&[means("auditRuntimeConfiguration", "true")])
-        .refused(OFF_WORDS, "the filter is that of the start"),
+        .refused(OFF_WORDS, "the audit filter can only be set at startup"),
     // ---- operationProfiling
     Setting::new(
         "operationProfiling.mode",
         Choice(&["off", "slowOp", "all"]),
-        "Which operations are profiled; 0, 1 or 2 as a flag.",
+        "Profiling level; the flag takes 0, 1 or 2.",
     )
     .flags(&[FlagSpelling { name: "profile", gives: Gives::Mapped(PROFILE_LEVELS) }])
     .default("off"),
     Setting::new(
         "operationProfiling.slowOpThresholdMs",
         ANY_INT,
-        "From when on an operation is slow.",
+        "Slow operation threshold, in milliseconds.",
     )
     .flags(&[takes("slowms")])
     .default("100"),
     Setting::new(
         "operationProfiling.slowOpSampleRate",
         Float { min: 0.0, max: 1.0 },
-        "Share of slow operations that are logged.",
+        "Fraction of slow operations to log.",
     )
     .flags(&[takes("slowOpSampleRate")])
     .default("1.0"),
-    Setting::new("operationProfiling.filter", Text, "Which operations are profiled, as a filter.")
+    Setting::new("operationProfiling.filter", Text, "Filter that selects the operations to profile.")
         .flags(&[takes("profileFilter")])
-        .ignored("slowOpThresholdMs and slowOpSampleRate decide alone"),
+        .ignored("at startup only slowOpThresholdMs and slowOpSampleRate apply"),
     // ---- replication and sharding
     Setting::new(
         SET_NAME,
         Text,
-        "Name of the replica set, and after a slash members to ask: name/host:port,host:port.",
+        "Replica set name, optionally with seed members: name/host:port,host:port.",
     )
     .flags(&[takes("replSet")])
     .aliases(&[alias("replication.replSet")]),
     Setting::new(
         "replication.initiate",
         List,
-        "Members of the set, host:port each; the first initiates it once all of them answer and \
-         none belongs to a set.",
+        "Initiate the replica set automatically with these members (host:port each). The first \
+         member does so once all are reachable and none belongs to a set.",
     )
     .flags(&[takes("replSetInitiate")]),
     Setting::new(
         "replication.advertise",
         Text,
-        "Address by which clients reach a server without replSet, host:port, or name/host:port to name the \
-         replica set of one that they see. With the word none they see a standalone, which does all the same, \
-         and keep to the address that they know. When nothing is said: a set where only this machine can \
-         connect, else a standalone.",
+        "Address (host:port or name/host:port) at which a server without replSet advertises \
+         itself as a single-node replica set. With none it appears as a standalone, with the same \
+         features, and clients keep the address they connected to. Defaults to a replica set if \
+         only local clients can connect, and to a standalone otherwise.",
     )
     .flags(&[takes("advertise")]),
     Setting::new(
         "replication.standalone",
         Bool,
-        "Refuse transactions, retryable writes and change streams, as mongod does without replSet.",
+        "Reject transactions, retryable writes and change streams, as mongod does without replSet.",
     )
     .flags(&[means("standalone", "true")])
     .default("false"),
     Setting::new(
         "replication.oplogSizeMB",
         POSITIVE,
-        "Megabytes of its log that a server keeps. When nothing is said: 5 % of the free disk, 990 to \
-         51200, on a member of a replica set, and 64 on a server without one. Counts at the first start; \
-         later ones keep what there is, and replSetResizeOplog changes it.",
+        "Oplog size in MB. Defaults to 5% of free disk space (990 to 51200) on a replica set \
+         member, and to 64 otherwise. Applies only at the first start; use replSetResizeOplog to \
+         change it later.",
     )
     .flags(&[takes("oplogSize")]),
-    Setting::new("replication.enableMajorityReadConcern", Bool, "Allow majority reads.")
+    Setting::new("replication.enableMajorityReadConcern", Bool, "Enable majority read concern.")
         .flags(&[FlagSpelling {
             name: "enableMajorityReadConcern",
             gives: Gives::Optional("true"),
         }])
-        .ignored("majority reads are always allowed"),
-    Setting::new("sharding.clusterRole", Choice(&["shardsvr", "configsvr"]), "Role in a cluster.")
+        .ignored("majority read concern is always enabled"),
+    Setting::new("sharding.clusterRole", Choice(&["shardsvr", "configsvr"]), "Role in a sharded cluster.")
         .flags(&[means("shardsvr", "shardsvr"), means("configsvr", "configsvr")])
         .ignored(NO_ROLE),
-    Setting::new("sharding.archiveMovedChunks", Bool, "Keep moved chunks.")
+    Setting::new("sharding.archiveMovedChunks", Bool, "Archive chunks after migration.")
         .flags(&[means("moveParanoia", "true"), means("noMoveParanoia", "false")])
         .ignored(NO_SHARDING),
     // ---- server parameters
@@ -619,7 +626,7 @@ pub const SETTINGS: &[Setting] = &[
         .flags(&[takes("setParameter")]),
 ];
 
-/// The components of the log that can have a verbosity of their own: path, and name in log lines.
+/// Log components with their own verbosity: configuration path, and name in log lines.
 pub const LOG_COMPONENTS: &[(&str, &str)] = &[
     ("accessControl", "ACCESS"),
     ("assert", "ASSERT"),
@@ -651,12 +658,12 @@ pub const LOG_COMPONENTS: &[(&str, &str)] = &[
     ("write", "WRITE"),
 ];
 
-/// The row with this path.
+/// Looks up a setting by its key.
 pub(crate) fn by_key(key: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.key == key)
 }
 
-/// The row with this path or older path, and the older path's words for its values.
+/// Looks up a setting by its key or an alias. Also returns the alias's value translations.
 pub(crate) fn by_path(
     path: &str,
 ) -> Option<(&'static Setting, &'static [(&'static str, &'static str)])> {
@@ -669,7 +676,7 @@ pub(crate) fn by_path(
     })
 }
 
-/// The row that a flag sets.
+/// Looks up a setting by one of its flags.
 pub(crate) fn by_flag(name: &str) -> Option<(&'static Setting, &'static FlagSpelling)> {
     SETTINGS.iter().find_map(|setting| {
         let spelling = setting.flags.iter().find(|spelling| spelling.name == name)?;

@@ -1,18 +1,16 @@
-//! How this program is told to be the server of a test suite.
-//!
-//! Owns the flags for a server that is started for one, and the variables that say the same to servers that the suite
-//! starts itself.
+//! Command line flags and environment variables that configure `quired` as a test suite's server.
+//! The variables reach servers that the suite starts itself.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// A server of one version, with what it keeps in memory, which ends with whoever started it.
+/// Options for an in-memory test server that exits with its parent process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TestServer {
     pub version: String,
-    /// 0 picks a free one.
+    /// The client port; 0 picks a free port.
     pub port: u16,
-    /// Where it records, if it does.
+    /// The directory for request recordings, if enabled.
     pub recordings: Option<PathBuf>,
 }
 
@@ -67,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_and_variables_say_the_same() {
+    fn flags_and_variables_are_equivalent() {
         let version = "9.0".to_owned();
         let server = TestServer { version, port: 5, recordings: Some("kept here".into()) };
         let started = settings(server.flags(), Vec::new());

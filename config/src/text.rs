@@ -1,6 +1,4 @@
-//! What the settings table looks like to people: `--help`, `--version` and the page of settings.
-//!
-//! A terminal shows plain text, so only that page gets markdown.
+//! Generates `--help`, `--version` and the Markdown settings reference from the settings table.
 
 use std::fmt::Write as _;
 
@@ -8,16 +6,13 @@ use crate::setting::{FlagSpelling, Gives, Setting, Support};
 use crate::table::SETTINGS;
 use crate::tools;
 
-/// The text of `--help`.
+/// Returns the `--help` text.
 #[must_use]
 pub fn help() -> String {
     let mut text = String::from("Usage: quired [options]\n");
     text.push_str(tools::USAGE);
     text.push_str(
-        "\nGeneral:\n\
-         \x20 -h [ --help ]                         Show this and exit.\n\
-         \x20 --version                             Show the version and exit.\n\
-         \x20 -f [ --config ] arg                   Configuration file, YAML.\n",
+        "\nGeneral:\n\x20 -h [ --help ]                         Show this help and exit.\n\x20 --version                             Show the version and exit.\n\x20 -f [ --config ] arg                   YAML configuration file.\n",
     );
     let mut section = "";
     for setting in SETTINGS {
@@ -67,7 +62,7 @@ pub fn markdown_table() -> String {
     text
 }
 
-/// What `--version` prints: harnesses read the version out of its first line.
+/// Returns the `--version` text. Test harnesses parse its first line.
 #[must_use]
 pub fn version(server_version: &str, git_version: &str) -> String {
     let build_info = serde_json::json!({
@@ -81,7 +76,7 @@ pub fn version(server_version: &str, git_version: &str) -> String {
     format!("db version v{server_version}\nBuild Info: {build_info:#}\n")
 }
 
-/// What that page says of a setting.
+/// Returns a setting's description for the Markdown reference.
 fn meaning(setting: &Setting) -> String {
     match remark(setting) {
         Some(remark) => format!("{} *{remark}.*", setting.meaning),
@@ -89,19 +84,19 @@ fn meaning(setting: &Setting) -> String {
     }
 }
 
-/// How much of a setting is in force, if not all of it.
+/// Returns a note if the setting is ignored or rejected.
 fn remark(setting: &Setting) -> Option<String> {
     match setting.support {
         Support::Effective => None,
         Support::Ignored(why) => Some(format!("Accepted, no effect: {why}")),
         Support::Refused { harmless: [], because } => Some(format!("Refused: {because}")),
         Support::Refused { harmless, because } => {
-            Some(format!("Refused unless {}: {because}", harmless.join(", ")))
+            Some(format!("Rejected unless {}: {because}", harmless.join(", ")))
         }
     }
 }
 
-/// What `--help` says of a flag, which may be one of several that give its setting a value each.
+/// Returns the `--help` description of a flag, adapted to the value that the flag sets.
 fn tell(setting: &Setting, flag: &FlagSpelling) -> String {
     let meaning = setting.meaning;
     let (meaning, remark) = match flag.gives {
@@ -126,7 +121,8 @@ fn tell(setting: &Setting, flag: &FlagSpelling) -> String {
     }
 }
 
-/// The meaning behind other words: what stands behind a semicolon is of the other case.
+/// Adapts a description to follow "Do not": lower-cases its first letter and drops any text after a
+/// semicolon.
 fn in_a_sentence(meaning: &str) -> String {
     let first = meaning.split(';').next().unwrap_or_default().trim_end_matches('.');
     let mut letters = first.chars();

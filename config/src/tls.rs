@@ -1,7 +1,4 @@
-//! How connections are encrypted, as far as settings say it.
-//!
-//! Owns the words for modes and versions, and which settings need which others. Whether the files can be
-//! used is found out by whoever opens them.
+//! TLS settings and their consistency checks. The files are validated later, when they are opened.
 
 use std::path::PathBuf;
 
@@ -10,45 +7,44 @@ use crate::refusal::InvalidConfig;
 use crate::secret::SecretText;
 use crate::table::TLS_MODE;
 
-/// How connections are encrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsSettings {
     pub mode: TlsMode,
-    /// What this server shows its clients.
+    /// The certificate presented to clients.
     pub certificate: PemFile,
-    /// What it shows members that it connects to, where that is something else.
+    /// The certificate for outgoing connections to other members, if different.
     pub member_certificate: Option<PemFile>,
-    /// Authorities of whoever this server connects to, and of whoever connects to it.
+    /// Trusted CA certificates for outgoing and incoming connections.
     pub authorities: Option<PathBuf>,
-    /// Authorities of whoever connects to it, in place of those.
+    /// Trusted CA certificates for incoming connections, overriding the general CA file.
     pub client_authorities: Option<PathBuf>,
     pub revocations: Option<PathBuf>,
-    /// The versions that are offered, and never none.
+    /// The enabled TLS versions; never empty.
     pub protocols: Vec<TlsProtocol>,
-    /// Those of which each connection is logged.
+    /// The TLS versions whose connections are logged.
     pub logged: Vec<TlsProtocol>,
     pub needs_client_certificates: bool,
-    /// Certificates of other members may be for other hosts.
+    /// Skip host name verification of other members' certificates.
     pub takes_any_host: bool,
-    /// Certificates that nobody vouches for are good enough for a connection.
+    /// Accept connections whose certificate fails validation.
     pub takes_any_certificate: bool,
 }
 
-/// Who has to encrypt, in the order in which a running set moves from one to the next.
+/// Which connections use TLS, in the order of a rolling upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsMode {
-    /// Clients as they like, other members not.
+    /// TLS is optional for clients and not used between members.
     Allow,
-    /// Clients as they like, other members always.
+    /// TLS is optional for clients and used between members.
     Prefer,
-    /// Everybody.
+    /// All connections must use TLS.
     Require,
 }
 
 impl TlsMode {
     const ALL: [TlsMode; 3] = [TlsMode::Allow, TlsMode::Prefer, TlsMode::Require];
 
-    /// The mode of a name, `None` for `disabled` and what is no mode.
+    /// Parses a mode name. Returns `None` for `disabled` and unknown names.
     #[must_use]
     pub fn named(name: &str) -> Option<TlsMode> {
         TlsMode::ALL.into_iter().find(|mode| mode.name() == name)
@@ -64,14 +60,14 @@ impl TlsMode {
     }
 }
 
-/// A version of TLS that this server speaks.
+/// A supported TLS version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsProtocol {
     V1_2,
     V1_3,
 }
 
-/// A file with a certificate and its key.
+/// A PEM file with a certificate and its private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PemFile {
     pub path: PathBuf,
@@ -79,14 +75,14 @@ pub struct PemFile {
 }
 
 impl TlsSettings {
-    /// `None` when connections are never encrypted.
+    /// Returns `None` if TLS is disabled.
     pub(crate) fn read(all: &SettingFields<'_>) -> Result<Option<TlsSettings>, InvalidConfig> {
         let mode = all.optional_text(TLS_MODE)?;
         let Some(mode) = mode.and_then(|name| TlsMode::named(&name)) else { return Ok(None) };
         let certificate = pem_file(all, "certificateKeyFile", "certificateKeyFilePassword")?;
         let Some(certificate) = certificate else {
             return Err(InvalidConfig::new(format!(
-                "Cannot start with {TLS_MODE} (--tlsMode {}): it needs the server's certificate, \
+                "Cannot start with {TLS_MODE} (--tlsMode {}): requires a server certificate in \
                  net.tls.certificateKeyFile (--tlsCertificateKeyFile)",
                 mode.name()
             )));
@@ -94,7 +90,7 @@ impl TlsSettings {
         let (authorities, revocations) = (path(all, "CAFile")?, path(all, "CRLFile")?);
         if revocations.is_some() && authorities.is_none() {
             return Err(InvalidConfig::new(
-                "Cannot start with net.tls.CRLFile (--tlsCRLFile): it needs net.tls.CAFile \
+                "Cannot start with net.tls.CRLFile (--tlsCRLFile): requires net.tls.CAFile \
                  (--tlsCAFile)",
             ));
         }
@@ -134,13 +130,12 @@ fn offered(all: &SettingFields<'_>) -> Result<Vec<TlsProtocol>, InvalidConfig> {
     let mut offered = vec![TlsProtocol::V1_2, TlsProtocol::V1_3];
     offered.retain(|protocol| !disabled.contains(protocol));
     if offered.is_empty() {
-        return Err(InvalidConfig::new(format!("Bad value for {key}: no version of TLS is left")));
+        return Err(InvalidConfig::new(format!("Bad value for {key}: all supported TLS versions are disabled")));
     }
     Ok(offered)
 }
 
-/// The versions of a list that this server speaks. Older ones may be named, as they are in files for other
-/// servers: they are not offered, whatever is said of them.
+/// Parses a list of TLS versions. Versions before 1.2 are accepted for compatibility and ignored.
 fn protocols(all: &SettingFields<'_>, key: &str) -> Result<Vec<TlsProtocol>, InvalidConfig> {
     let mut protocols = Vec::new();
     for word in all.optional_words(key)? {

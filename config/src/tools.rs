@@ -1,6 +1,5 @@
-//! What the program does besides serving: `quired replay`, `quired lint` and `quired matrix`, which work with recordings.
-//!
-//! Owns their words and flags. What they do is the daemon's affair.
+//! Argument parsing for the subcommands that work with request recordings: `quired replay`, `quired
+//! lint` and `quired matrix`.
 
 use std::path::PathBuf;
 
@@ -8,47 +7,49 @@ use crate::launch::Launch;
 use crate::refusal::InvalidConfig;
 use crate::replica_set::SeedAddress;
 
-/// One of them.
+/// A `quired` subcommand.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tool {
-    /// Asks a server what recordings have asked, and tells what it answers differently.
+    /// Replays recorded requests against a server and reports the replies that differ.
     Replay { recordings: Vec<PathBuf>, against: ReplayedAgainst },
-    /// Tells which questions of recordings other versions answer differently: all others, if none is named.
+    /// Reports the recorded requests that other MongoDB versions (by default, all) answer
+    /// differently.
     Lint { recordings: Vec<PathBuf>, versions: Vec<String> },
-    /// Runs a test suite against each version, and tells which of its questions they answer differently.
+    /// Runs a test suite against each emulated version and reports the requests whose replies
+    /// differ.
     Matrix(MatrixSetting),
 }
 
-/// Whom a recording is played to.
+/// The server that a recording is replayed against.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplayedAgainst {
-    /// This program, as the version that was recorded or another one.
+    /// Quire itself, emulating the given version or else the recorded one.
     ThisProgram { version: Option<String> },
-    /// A server that is there: `host:port`.
+    /// A running server, as `host:port`.
     Server(String),
 }
 
-/// How a test suite is run.
+/// Options of `quired matrix`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MatrixSetting {
-    /// All there are, if none is named. The first is the one that others are compared with.
+    /// The versions to test; empty means all. The first is the baseline.
     pub versions: Vec<String>,
-    /// All runs at one time instead of one after another.
+    /// Run all versions concurrently.
     pub at_once: bool,
-    /// Where each server listens; 0 picks a free port.
+    /// The port of each server; 0 picks a free port.
     pub port: u16,
-    /// Where recordings and output are kept, if they are.
+    /// The directory in which to keep recordings and output, if any.
     pub directory: Option<PathBuf>,
-    /// The suite: a program and its words.
+    /// The test command and its arguments.
     pub command: Vec<String>,
 }
 
-/// How each is called, for `--help`.
+/// The subcommands' usage lines, for `--help`.
 pub(crate) const USAGE: &str = "       quired replay RECORDING... [--against host:port | --emulateVersion arg]\n\
      \x20      quired lint RECORDING... [--versions 7.0,9.0]\n\
      \x20      quired matrix [--versions 8.0,9.0] [--atOnce | --port arg] [--record arg] -- npm test\n";
 
-/// What the words after the program's name ask for, if it is one of these.
+/// Parses the arguments as a subcommand. Returns `None` if they do not start with one.
 pub(crate) fn read(words: &[String]) -> Result<Option<Launch>, InvalidConfig> {
     let Some((name, words)) = words.split_first() else { return Ok(None) };
     let read = match name.as_str() {
@@ -90,11 +91,11 @@ fn matrix(words: &[String]) -> Result<Tool, InvalidConfig> {
     let mut given = ToolWords::read(words, &["versions", "port", "record"], &["atOnce"])?;
     if let Some(word) = given.plain.first() {
         return Err(InvalidConfig::command_line(format!(
-            "the suite stands behind --, not '{word}'"
+            "unexpected argument '{word}': put the test command after --"
         )));
     }
     if given.command.is_empty() {
-        return Err(InvalidConfig::command_line("a suite is missing: quired matrix -- npm test"));
+        return Err(InvalidConfig::command_line("missing test command, as in: quired matrix -- npm test"));
     }
     let port: u16 = match given.take("port") {
         None => 0,
@@ -115,17 +116,17 @@ fn matrix(words: &[String]) -> Result<Tool, InvalidConfig> {
     }))
 }
 
-/// Words by what they are.
+/// The parsed arguments of a subcommand.
 #[derive(Default)]
 struct ToolWords {
     plain: Vec<String>,
     flags: Vec<(&'static str, String)>,
-    /// Everything behind `--`.
+    /// The arguments after `--`.
     command: Vec<String>,
 }
 
 impl ToolWords {
-    /// Sorts words into flags that take an argument, flags that `stand_alone`, and others.
+    /// Separates flags with a value, boolean flags and positional arguments.
     fn read(
         words: &[String],
         take_arguments: &[&'static str],
@@ -180,10 +181,10 @@ impl ToolWords {
 
     fn recordings(self) -> Result<Vec<PathBuf>, InvalidConfig> {
         if let Some(word) = self.command.first() {
-            return Err(InvalidConfig::command_line(format!("'{word}' stands behind --")));
+            return Err(InvalidConfig::command_line(format!("unexpected argument '{word}' after --")));
         }
         if self.plain.is_empty() {
-            return Err(InvalidConfig::command_line("a recording is missing"));
+            return Err(InvalidConfig::command_line("missing recording file"));
         }
         Ok(self.plain.into_iter().map(PathBuf::from).collect())
     }
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn recordings_are_played_to_this_program_or_to_a_server() {
+    fn parses_replay_and_lint_arguments() {
         let this = |version: Option<&str>| ReplayedAgainst::ThisProgram {
             version: version.map(str::to_owned),
         };
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suite_keeps_its_own_flags() {
+    fn matrix_passes_test_command_through() {
         let matrix = |at_once: bool, port: u16, directory: Option<&str>| {
             Tool::Matrix(MatrixSetting {
                 versions: vec!["8.0".to_owned()],
@@ -257,10 +258,10 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_and_what_is_no_tool_is_left() {
+    fn invalid_subcommand_arguments_are_rejected() {
         for (line, says) in [
-            ("replay", "a recording is missing"),
-            ("lint --versions 9.0", "a recording is missing"),
+            ("replay", "missing recording file"),
+            ("lint --versions 9.0", "missing recording file"),
             ("lint a -- b", "'b' stands behind --"),
             ("lint a --port 1", "unrecognised option '--port'"),
             ("lint a --versions", "the required argument for option '--versions' is missing"),

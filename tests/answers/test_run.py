@@ -1,4 +1,6 @@
-"""What the runner makes of answers that differ. `python3 -m unittest discover tests/answers` runs it."""
+"""Tests of how the runner classifies answers that differ from MongoDB's. Run with `python3 -m
+unittest discover tests/answers`.
+"""
 import importlib.machinery
 import importlib.util
 import json
@@ -20,11 +22,11 @@ def found(entries, failed, shown=(8, 0)):
 
 
 class Differences(unittest.TestCase):
-    def test_what_nobody_decided_is_told(self):
+    def test_undecided_difference_is_reported(self):
         self.assertEqual(found([], [STAGE, OTHER]), (2, 0))
         self.assertEqual(found([{"reason": "-", "says": ["stage $new"]}], [STAGE, OTHER]), (1, 0))
 
-    def test_an_id_is_one_case_and_its_beginning_a_family(self):
+    def test_id_matches_case_and_prefix_matches_family(self):
         for case, unknown in [
             ("stages/b.py::case", 1),
             ("stages/b.py::cas", 2),
@@ -35,24 +37,24 @@ class Differences(unittest.TestCase):
             with self.subTest(case):
                 self.assertEqual(found([{"reason": "-", "cases": [case]}], [STAGE, OTHER])[0], unknown)
 
-    def test_each_mark_has_to_hold_for_a_failure(self):
+    def test_every_mark_must_match_failure(self):
         entry = {"reason": "-", "says": ["stage $new"], "cases": [STAGE["id"], OTHER["id"]]}
         self.assertEqual(found([entry], [STAGE, OTHER]), (0, 0))
         self.assertEqual(found([entry], [STAGE]), (0, 1))
         self.assertEqual(found([entry, {"reason": "-", "cases": ["stages/"]}], [STAGE, OTHER]), (0, 0))
 
-    def test_what_differs_before_a_version_is_wrong_from_it_on(self):
+    def test_before_limits_decision_to_older_versions(self):
         entry = {"reason": "-", "before": "8.2", "cases": [OTHER["id"]]}
         self.assertEqual(found([entry], [OTHER], (8, 0)), (0, 0))
         self.assertEqual(found([entry], [OTHER], (8, 2)), (1, 0))
         self.assertEqual(found([entry], [], (8, 2)), (0, 0))
 
-    def test_what_varies_may_be_right(self):
+    def test_varying_case_may_pass(self):
         entry = {"reason": "-", "varies": True, "cases": [OTHER["id"]]}
         self.assertEqual(found([entry], [OTHER]), (0, 0))
         self.assertEqual(found([entry], []), (0, 0))
 
-    def test_every_decision_has_a_reason_and_marks(self):
+    def test_every_decision_has_reason_and_marks(self):
         for one in run.decisions(run.DECIDED.read_text(), (0, 0)):
             self.assertTrue(one.reason and one.marks, one.reason)
 

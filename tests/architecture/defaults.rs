@@ -23,7 +23,7 @@ const EXEMPT: &[&str] = &["tests", "conformance", "storage/log/src/segments/memo
 
 const PATTERNS: &[&str] = &["unwrap_or_default()", "unwrap_or(0", "let _ ="];
 
-/// The file, how many lines of it match a pattern, and why they hide nothing.
+/// Entries of (file, number of matching lines, why they cannot hide a broken invariant).
 #[rustfmt::skip]
 const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/consensus/src/core.rs", 2, "Raft ignores messages that it rejects"),
@@ -31,7 +31,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/consensus/src/member/progress.rs", 1, "a peer has not reported yet"),
     ("server/consensus/src/member/repair.rs", 1, "a synthetic heartbeat"),
     ("server/consensus/src/member/snapshot_sender.rs", 1, "the last chunk is empty"),
-    ("server/consensus/src/proposal.rs", 1, "the client has gone"),
+    ("server/consensus/src/proposal.rs", 1, "the client has disconnected"),
     ("server/consensus/src/replica.rs", 1, "joins threads in Drop"),
     ("server/execution/src/concurrency/arrivals.rs", 2, "the empty key is below all keys"),
     ("server/execution/src/concurrency/capped.rs", 2, "clamps a negative limit; a ControlFlow"),
@@ -47,18 +47,18 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("storage/documents/src/machine/sizes.rs", 4, "size estimates"),
     ("storage/documents/src/machine/step/entries.rs", 1, "see stored_keys"),
     ("storage/documents/src/packs/columns.rs", 3, "a column without steps; bit padding"),
-    ("storage/documents/src/packs/encoding.rs", 1, "an empty pack is rejected when it is decoded"),
-    ("storage/documents/src/packs/placing.rs", 1, "nothing follows the last pack"),
+    ("storage/documents/src/packs/encoding.rs", 1, "an empty column block is rejected when it is decoded"),
+    ("storage/documents/src/packs/placing.rs", 1, "nothing follows the last column block"),
     ("storage/documents/src/read.rs", 1, "strips the id that the scan selected by"),
     ("storage/engine/src/rocks/maintenance.rs", 3, "statistics; cleanup in Drop"),
-    ("storage/engine/src/rocks/pages/area.rs", 1, "the maximum of nothing"),
+    ("storage/engine/src/rocks/pages/area.rs", 1, "the maximum of an empty set"),
     ("storage/engine/src/rocks/pages/area_set.rs", 1, "pads a short key"),
-    ("storage/engine/src/rocks/pages/changes.rs", 1, "the maximum of nothing"),
+    ("storage/engine/src/rocks/pages/changes.rs", 1, "the maximum of an empty set"),
     ("storage/engine/src/rocks/pages/lookup.rs", 1, "filling the cache is optional"),
     ("storage/engine/src/rocks/pages/page.rs", 3, "pads a short key; a prefetch; an empty tail"),
     ("storage/geometry/src/plane/grid.rs", 2, "a shift by 64 bits gives zero"),
     ("storage/keys/src/ordered/number.rs", 1, "the range is checked just before"),
-    ("storage/log/src/segments/acknowledged.rs", 1, "a stale note errs towards reporting a gap"),
+    ("storage/log/src/segments/acknowledged.rs", 1, "a stale record errs towards reporting a gap"),
     ("storage/log/src/segments/contents.rs", 1, "an empty range"),
     ("storage/log/src/segments/files.rs", 3, "cleanup; file systems without creation times"),
     ("storage/log/src/segments/format.rs", 1, "a frame within one sector"),

@@ -1,4 +1,5 @@
-//! What is documented is what is there: the settings table, the sample files, the top level.
+//! Checks that the documentation matches the code: the settings table, fail points, crates, the
+//! sample configuration and the top-level directory.
 
 use std::ffi::OsString;
 use std::{fs, io};
@@ -12,11 +13,11 @@ const BEGIN: &str = "<!-- settings: begin -->\n";
 const END: &str = "<!-- settings: end -->";
 
 #[test]
-fn the_page_of_settings_lists_every_one_as_it_is() {
+fn settings_table_is_up_to_date() {
     let path = root().join("docs/src/reference/settings.md");
     let readme = fs::read_to_string(&path).expect("docs/src/reference/settings.md");
-    let (before, rest) = readme.split_once(BEGIN).expect("the table's beginning");
-    let (table, after) = rest.split_once(END).expect("the table's end");
+    let (before, rest) = readme.split_once(BEGIN).expect("the table's start marker");
+    let (table, after) = rest.split_once(END).expect("the table's end marker");
     let wanted = quire_config::markdown_table();
     if std::env::var_os("QUIRE_UPDATE").is_some() {
         fs::write(&path, format!("{before}{BEGIN}{wanted}{END}{after}")).expect("written");
@@ -29,7 +30,7 @@ fn the_page_of_settings_lists_every_one_as_it_is() {
 }
 
 #[test]
-fn their_page_shows_how_to_switch_every_fail_point() {
+fn every_fail_point_has_documented_example() {
     let page = fs::read_to_string(root().join("docs/src/testing/fail-points.md")).expect("a page");
     for known in quire_failpoints::known() {
         let example = format!("point(\"{}\",", known.name);
@@ -38,7 +39,7 @@ fn their_page_shows_how_to_switch_every_fail_point() {
 }
 
 #[test]
-fn the_architecture_tells_what_every_crate_owns() {
+fn architecture_document_lists_every_crate() {
     let page = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("a page");
     for (manifest, _) in files("toml") {
         let Some(directory) = manifest.strip_suffix("/Cargo.toml") else { continue };
@@ -46,12 +47,12 @@ fn the_architecture_tells_what_every_crate_owns() {
             .iter()
             .any(|layer| directory.starts_with(layer));
         let has_words = page.contains(&format!("`{directory}`"));
-        assert!(!is_shipped || has_words, "ARCHITECTURE.md has no word about {directory}");
+        assert!(!is_shipped || has_words, "ARCHITECTURE.md does not mention {directory}");
     }
 }
 
 #[test]
-fn the_sample_configuration_is_accepted_without_a_warning() {
+fn sample_configuration_loads_without_warnings() {
     let sample = root().join("deploy/mongod.conf");
     let argv = ["quired".into(), "--config".into(), sample.into_os_string()];
     let read_file = |path: &std::path::Path| -> io::Result<String> { fs::read_to_string(path) };
@@ -64,7 +65,7 @@ fn the_sample_configuration_is_accepted_without_a_warning() {
 }
 
 #[test]
-fn the_top_level_holds_what_was_agreed_and_nothing_else() {
+fn top_level_has_only_allowed_entries() {
     const AGREED: &[&str] = &[
         "ARCHITECTURE.md",
         "CHANGELOG.md",
@@ -88,7 +89,7 @@ fn the_top_level_holds_what_was_agreed_and_nothing_else() {
         "tests",
         "wire",
     ];
-    // What building and running leave behind is not part of the house.
+    // Build output and data directories are ignored.
     const LEFT_BEHIND: &[&str] = &["data", "rs0", "target"];
     let strangers: Vec<OsString> = fs::read_dir(root())
         .expect("readable")

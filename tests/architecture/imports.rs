@@ -1,5 +1,5 @@
-//! The import matrix. A new edge between crates, or a heavy dependency in a new place, is a decision
-//! about the architecture: it is made here, in sight of a reviewer.
+//! The allowed dependencies between crates, and on heavy external crates. Adding one is an
+//! architectural decision, so it must be listed here for review.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::root;
 
-/// Each of our crates, the layer it lives in, and which of ours it may import: only rows above its
-/// own, so that there is no cycle.
+/// Each crate, its layer, and the workspace crates that it may import. A crate may import only
+/// crates listed before it, which rules out cycles.
 const EDGES: &[(&str, &str, &[&str])] = &[
     ("quire-config", "config", &[]),
     ("quire-errors", "wire", &[]),
@@ -328,7 +328,7 @@ const EDGES: &[(&str, &str, &[&str])] = &[
     ),
 ];
 
-/// Whose sources a layer may build on, besides its own.
+/// The layers that each layer may depend on, besides itself.
 const LAYERS: &[(&str, &[&str])] = &[
     ("wire", &[]),
     ("storage", &["wire"]),
@@ -337,7 +337,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("tests", &["server", "storage", "wire", "config"]),
 ];
 
-/// Heavy dependencies and the only crates that may name them. Tests may name those of the daemon.
+/// Heavy external dependencies and the only crates that may use them. Tests may use the daemon's.
 const QUARANTINE: &[(&str, &[&str])] = &[
     ("rocksdb", &["quire-engine"]),
     ("librocksdb-sys", &["quire-engine"]),
@@ -352,7 +352,8 @@ const QUARANTINE: &[(&str, &[&str])] = &[
     ("stop-words", &["quire-text"]),
     ("s2rst", &["quire-geometry"]),
     ("config", &["quire-config"]),
-    // A stock client, and those of the server's peers; only what stands beside the server may use them.
+    // Clients for MongoDB and the baseline databases; only the benchmark and chaos tools may use
+    // them.
     ("mongodb", &["quire-bench", "quire-chaos"]),
     ("postgres-protocol", &["quire-bench"]),
     ("h2", &["quire-bench"]),
@@ -370,12 +371,12 @@ fn below(layer: &str) -> &'static [&'static str] {
     LAYERS.iter().find(|(own, _)| *own == layer).expect("a layer").1
 }
 
-/// One of our packages.
+/// A workspace package.
 struct Package {
     name: String,
-    /// The first directory of its path.
+    /// The top-level directory of the package.
     layer: String,
-    /// Names of everything it imports, with whether that is for its tests alone.
+    /// The name of each dependency, and whether it is a dev-dependency.
     imports: Vec<(String, bool)>,
 }
 
@@ -409,7 +410,7 @@ fn packages() -> Vec<Package> {
 }
 
 #[test]
-fn crates_import_only_what_the_matrix_allows() {
+fn crate_dependencies_match_matrix() {
     let packages = packages();
     let mut forbidden = Vec::new();
     for package in packages.iter().filter(|package| package.layer != "tests") {
@@ -439,7 +440,7 @@ fn crates_import_only_what_the_matrix_allows() {
 }
 
 #[test]
-fn the_matrix_itself_keeps_to_the_layers_and_has_no_cycle() {
+fn matrix_respects_layers_and_is_acyclic() {
     let layer_of: BTreeMap<&str, &str> =
         EDGES.iter().map(|(name, layer, _)| (*name, *layer)).collect();
     let mut forbidden = Vec::new();
@@ -453,7 +454,7 @@ fn the_matrix_itself_keeps_to_the_layers_and_has_no_cycle() {
                 forbidden.push(format!("{name} ({layer}) may not import {import} ({target})"));
             }
             if EDGES.iter().position(|(own, _, _)| own == import) >= Some(position) {
-                forbidden.push(format!("{name} imports {import}, which does not stand above it"));
+                forbidden.push(format!("{name} imports {import}, which is not listed before it"));
             }
         }
     }
@@ -474,7 +475,7 @@ fn production_code_does_not_import_test_crates() {
 }
 
 #[test]
-fn heavy_dependencies_stay_in_their_quarantine() {
+fn heavy_dependencies_stay_in_allowed_crates() {
     let mut escaped = Vec::new();
     for package in packages() {
         for (import, for_tests) in &package.imports {
@@ -493,7 +494,7 @@ fn heavy_dependencies_stay_in_their_quarantine() {
 }
 
 #[test]
-fn every_crate_takes_the_lints_of_the_workspace() {
+fn every_crate_inherits_workspace_lints() {
     for package in packages() {
         let manifests = crate::sources::files("toml");
         let own = manifests.iter().find(|(path, text)| {

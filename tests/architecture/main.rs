@@ -1,7 +1,7 @@
-//! Checks of the house itself: who imports whom, crates and modules, where heavy dependencies live, how
-//! files look, and that what is documented is what is there.
+//! Architecture tests: dependencies between crates and modules, heavy dependencies, source file
+//! conventions, and documentation that must match the code.
 //!
-//! Reads the sources and `cargo metadata`; builds nothing but itself.
+//! They read the sources and `cargo metadata`, and build nothing else.
 
 mod cycles;
 mod defaults;
@@ -14,9 +14,9 @@ mod storage_access;
 
 use std::path::{Path, PathBuf};
 
-/// The root of the repository. Asked of cargo when the tests run: what was compiled may be another
-/// checkout's with the same target directory.
+/// Returns the repository root. It is read at run time, because the binary may have been built from
+/// another checkout that shares the target directory.
 fn root() -> PathBuf {
     let manifest = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
-    Path::new(&manifest).parent().expect("tests/ lies in the repository").to_path_buf()
+    Path::new(&manifest).parent().expect("tests/ is inside the repository").to_path_buf()
 }

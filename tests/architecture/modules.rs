@@ -1,34 +1,34 @@
-//! The modules of a crate and what each takes from which, read from the sources.
+//! Computes the dependencies between a crate's modules from the source text.
 //!
-//! Owns a reader that knows of Rust what the question needs: comments and strings, `mod`, `use` and
-//! paths. Code that is there for tests alone is left out.
+//! A minimal Rust scanner that understands comments, strings, `mod`, `use` and paths.
+//! `#[cfg(test)]` items are skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::path::Path;
 use std::vec::IntoIter;
 
-/// A module by its way from the crate's root, whose own is empty.
+/// A module's path from the crate root. The root's path is empty.
 pub(crate) type ModulePath = Vec<String>;
 
-/// What a module takes: from which other, and the names of it.
+/// The names that a module uses, grouped by the module that defines them.
 pub(crate) type TakenNames = BTreeMap<ModulePath, BTreeSet<String>>;
 
 #[derive(Default)]
 struct Module {
     imports: Vec<Import>,
-    /// The paths that stand in its code: `super::table::find`.
+    /// The qualified paths in the module's code, such as `super::table::find`.
     paths: Vec<Vec<String>>,
-    /// All single words of its code.
+    /// The identifiers in the module's code.
     words: BTreeSet<String>,
 }
 
-/// One name of a `use`.
+/// One name imported by a `use` declaration.
 struct Import {
     path: Vec<String>,
-    /// What it is called here.
+    /// The local name, after any `as`.
     name: String,
-    /// By `pub use`, which gives it on.
+    /// Whether it is re-exported with `pub use`.
     is_exported: bool,
 }
 
@@ -39,10 +39,10 @@ pub(crate) struct Crate {
 }
 
 impl Crate {
-    /// Reads a crate from its root file on, among all files by their paths.
+    /// Reads a crate, starting at its root file. `files` maps paths to contents.
     pub(crate) fn read(root: &str, files: &BTreeMap<String, String>) -> Crate {
         let mut found = Crate::default();
-        let directory = Path::new(root).parent().expect("a file lies somewhere").to_path_buf();
+        let directory = Path::new(root).parent().expect("a parent directory").to_path_buf();
         let mut open = vec![(ModulePath::new(), root.to_owned())];
         while let Some((path, file)) = open.pop() {
             let (module, children) = read_module(&files[&file]);
@@ -59,8 +59,8 @@ impl Crate {
         found
     }
 
-    /// For each module what it takes from others. A name counts where it is defined, whatever way it
-    /// came by; to give it on is not to take it.
+    /// Returns each module's dependencies. A name is attributed to its defining module, through
+    /// re-exports; a re-export alone is not a dependency.
     pub(crate) fn taken(&self) -> BTreeMap<ModulePath, TakenNames> {
         self.modules
             .iter()
@@ -75,14 +75,14 @@ impl Crate {
         let written = module.paths.iter().filter_map(|path| self.named(own, path));
         let mut taken = TakenNames::new();
         for (from, name) in imported.chain(written) {
-            // A module alone is only the beginning of a path.
+            // Importing only a module is not a dependency; paths through it are counted instead.
             let Some(name) = name.filter(|_| from != *own) else { continue };
             taken.entry(from).or_default().insert(name);
         }
         taken
     }
 
-    /// Where a path in code leads that begins with a name in sight.
+    /// Resolves a path in code that starts with a name in scope.
     fn named(&self, own: &ModulePath, path: &[String]) -> Option<(ModulePath, Option<String>)> {
         match path.first()?.as_str() {
             "crate" | "self" | "super" => self.imported(own, path),
@@ -90,7 +90,7 @@ impl Crate {
         }
     }
 
-    /// Where a `use` leads: the module that defines the name; `None` for other crates.
+    /// Resolves a `use` path to the defining module. Returns `None` for other crates.
     fn imported(&self, own: &ModulePath, path: &[String]) -> Option<(ModulePath, Option<String>)> {
         let mut rest = path;
         let mut at = own.clone();
@@ -109,7 +109,7 @@ impl Crate {
         Some(self.follow(at, rest))
     }
 
-    /// Goes on from a module, through its children and what it gives on.
+    /// Resolves a path from a module, through its children and re-exports.
     fn follow(&self, at: ModulePath, path: &[String]) -> (ModulePath, Option<String>) {
         let Some((next, rest)) = path.split_first() else { return (at, None) };
         let child = within(&at, next);
@@ -129,7 +129,7 @@ fn within(module: &ModulePath, child: &str) -> ModulePath {
     module.iter().cloned().chain([child.to_owned()]).collect()
 }
 
-/// A module's own text, and the names of its children.
+/// Parses a module's source, and returns it with the names of its child modules.
 fn read_module(text: &str) -> (Module, Vec<String>) {
     let mut module = Module::default();
     let mut children = Vec::new();
@@ -138,7 +138,7 @@ fn read_module(text: &str) -> (Module, Vec<String>) {
     while let Some(token) = tokens.next() {
         match token {
             "mod" => children.extend(tokens.next().map(str::to_owned)),
-            // Not the `use<'a>` of a return type.
+            // Skip the `use<'a>` bound of a return type.
             "use" if tokens.peek() != Some(&"<") => {
                 let is_exported = matches!(before, "pub" | ")");
                 read_use(&mut tokens, Vec::new(), is_exported, &mut module.imports);
@@ -160,7 +160,7 @@ fn read_module(text: &str) -> (Module, Vec<String>) {
     (module, children)
 }
 
-/// Reads one branch of a `use`, up to the sign that ends it.
+/// Parses one branch of a `use` tree, up to its terminator.
 fn read_use(
     tokens: &mut Peekable<IntoIter<&str>>,
     mut path: Vec<String>,
@@ -188,7 +188,7 @@ fn read_use(
     }
 }
 
-/// Leaves out each item that is marked as being there for tests.
+/// Removes the tokens of `#[cfg(test)]` items.
 fn without_tests(tokens: Vec<&str>) -> Vec<&str> {
     const MARK: [&str; 7] = ["#", "[", "cfg", "(", "test", ")", "]"];
     let mut left = Vec::new();
@@ -205,7 +205,8 @@ fn without_tests(tokens: Vec<&str>) -> Vec<&str> {
     left
 }
 
-/// An item ends with its block, or with a semicolon outside of all brackets.
+/// Returns an item's length in tokens. It ends with its block or with a semicolon outside all
+/// brackets.
 fn item_length(tokens: &[&str]) -> usize {
     let mut depth = 0;
     for (n, token) in tokens.iter().enumerate() {
@@ -225,7 +226,7 @@ fn is_word(token: &str) -> bool {
     token.starts_with(|first: char| first.is_alphanumeric() || first == '_')
 }
 
-/// The text without comments, strings and blanks.
+/// Splits source text into tokens, dropping comments, literals and whitespace.
 fn words_and_signs(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut rest = text;
@@ -265,7 +266,7 @@ fn string_length(text: &str) -> usize {
     text.len()
 }
 
-/// Of `r"…"`, `r#"…"#` and their kin.
+/// Returns the length of a raw string literal at the start of `text`, if there is one.
 fn raw_length(text: &str) -> Option<usize> {
     let behind = text.strip_prefix('b').unwrap_or(text).strip_prefix('r')?;
     let opened = behind.trim_start_matches('#').strip_prefix('"')?;
@@ -275,7 +276,7 @@ fn raw_length(text: &str) -> Option<usize> {
     Some(text.len() - opened.len() + length)
 }
 
-/// Of a character, or of the quote before a lifetime's name.
+/// Returns the length of a character literal, or 1 for the quote of a lifetime.
 fn quote_length(text: &str) -> usize {
     let mut characters = text.char_indices().skip(1);
     match (characters.next(), characters.next()) {
@@ -290,7 +291,8 @@ mod tests {
     use super::{Crate, TakenNames};
     use std::collections::BTreeMap;
 
-    /// What the module `a` of a crate takes: `b` gives on what `b::c` defines.
+    /// Returns the dependencies of a module `a` with this source, in a crate where `b` re-exports a
+    /// type from `b::c`.
     fn taken(text: &str) -> Vec<String> {
         let files = [
             ("x/lib.rs", "mod a; mod b;"),
@@ -307,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_taken_from_where_it_is_defined() {
+    fn names_resolve_to_defining_module() {
         let both = [r#"b: {"Here"}"#, r#"b::c: {"Deep"}"#];
         for text in [
             "use crate::b::{self, Deep}; fn f(_: b::Here) {}",
@@ -320,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_on_or_only_spoken_of_is_not_taken() {
+    fn reexports_comments_and_tests_are_not_dependencies() {
         for text in [
             "pub use crate::b::Deep;",
             "// crate::b::Here\n/* crate::b::Here */ const A: &str = \"\\\" crate::b::Here\";",

@@ -1,7 +1,7 @@
-//! Who searches for a type finds it: no two types that leave their modules share a name.
+//! Checks that public type names are unique across the workspace, so that a search finds one
+//! definition.
 //!
-//! A type that stays in its module may be called as shortly as one likes, since everybody who reads its
-//! name sees which it is.
+//! Private types are exempt.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,9 @@ use crate::sources::files;
 const KINDS: [&str; 5] = ["struct", "enum", "trait", "type", "union"];
 
 #[test]
-fn every_type_that_leaves_its_module_has_a_name_of_its_own() {
+fn public_type_names_are_unique() {
     let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    // Packages for others are searched by others.
+    // Published helper packages have their own namespaces.
     let ours = files("rs").into_iter().filter(|(path, _)| !path.starts_with("deploy/packages/"));
     for (path, text) in ours {
         for name in text.lines().filter_map(shared_type) {
@@ -24,10 +24,10 @@ fn every_type_that_leaves_its_module_has_a_name_of_its_own() {
         .filter(|(_, paths)| paths.len() > 1)
         .map(|(name, paths)| format!("{name}: {}", paths.join(", ")))
         .collect();
-    assert!(shared.is_empty(), "types of the same name:\n{}", shared.join("\n"));
+    assert!(shared.is_empty(), "duplicate type names:\n{}", shared.join("\n"));
 }
 
-/// The name of the type that a line defines for others than its module.
+/// Returns the name of the public type that a line defines, if any.
 fn shared_type(line: &str) -> Option<&str> {
     let rest = line.strip_prefix("pub")?;
     let rest = match rest.strip_prefix('(') {
@@ -39,7 +39,7 @@ fn shared_type(line: &str) -> Option<&str> {
 }
 
 #[test]
-fn a_definition_is_told_from_what_looks_like_one() {
+fn public_type_definitions_are_recognised() {
     for (line, name) in [
         ("pub struct Entry {", Some("Entry")),
         ("pub(super) type Position = (u64, u64);", Some("Position")),

@@ -1,17 +1,18 @@
-//! How source files look: each says what it owns, none is too long, none has what was left for later.
+//! Source file conventions: a module comment, a length limit, no placeholders and no
+//! machine-specific paths.
 
 use std::fs;
 use std::path::Path;
 
 use crate::root;
 
-/// Longer files are hard to hold in one's head; most should stay below 500 lines.
+/// Maximum file length. Most files should stay below 500 lines.
 const LINES_MAX: usize = 900;
 
-/// Directories that hold nothing of ours.
+/// Directories with generated or third-party content.
 const SKIPPED: &[&str] = &["target", "node_modules", "data", "corpus", "artifacts"];
 
-/// Every file of ours with this extension: path from the root, and text.
+/// Returns the relative path and contents of every repository file with this extension.
 pub(crate) fn files(extension: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
     collect(&root(), extension, &mut found);
@@ -37,14 +38,14 @@ fn collect(directory: &Path, extension: &str, found: &mut Vec<(String, String)>)
 }
 
 #[test]
-fn every_module_opens_with_what_it_owns() {
+fn every_module_has_doc_comment() {
     let silent: Vec<String> = files("rs")
         .into_iter()
-        // The name says it all for those.
+        // `tests.rs` files need no module comment.
         .filter(|(path, _)| !path.ends_with("/tests.rs"))
         .filter(|(_, text)| {
             let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-            // A crate's name alone says nothing.
+            // A comment that only names the crate does not count.
             !first.starts_with("//! ") || first.starts_with("//! quire")
         })
         .map(|(path, _)| path)
@@ -53,7 +54,7 @@ fn every_module_opens_with_what_it_owns() {
 }
 
 #[test]
-fn no_file_is_longer_than_one_can_hold_in_mind() {
+fn files_stay_within_line_limit() {
     let long: Vec<String> = files("rs")
         .into_iter()
         .map(|(path, text)| (path, text.lines().count()))
@@ -64,8 +65,8 @@ fn no_file_is_longer_than_one_can_hold_in_mind() {
 }
 
 #[test]
-fn nothing_is_left_for_later() {
-    // Put together here so that this file does not contain what it looks for.
+fn no_placeholders_or_ignored_tests() {
+    // Built at run time so that this file does not match its own patterns.
     let banned: Vec<String> = ["todo", "unimplemented", "dbg"]
         .iter()
         .map(|name| format!("{name}!("))
@@ -74,7 +75,7 @@ fn nothing_is_left_for_later() {
     let mut found = Vec::new();
     for (path, text) in files("rs") {
         for (number, line) in text.lines().enumerate() {
-            // A mention in a comment is not a use.
+            // Ignore comments.
             let code = line.split("//").next().unwrap_or_default();
             if banned.iter().any(|word| code.contains(word.as_str())) {
                 found.push(format!("{path}:{}: {}", number + 1, line.trim()));
@@ -85,7 +86,7 @@ fn nothing_is_left_for_later() {
 }
 
 #[test]
-fn nothing_names_the_machine_it_was_written_on() {
+fn no_machine_specific_paths() {
     let places: Vec<String> = [["/wo", "rk/"], ["/tmp/", "wt-"], ["/ho", "me/"], ["/ro", "ot/"]]
         .map(|halves| halves.concat())
         .into();
@@ -103,7 +104,7 @@ fn nothing_names_the_machine_it_was_written_on() {
 }
 
 #[test]
-fn module_names_say_what_they_hold() {
+fn module_names_are_not_generic() {
     let empty = ["utils", "util", "common", "helpers", "helper", "manager", "misc"];
     for (path, _) in files("rs") {
         let stem = Path::new(&path).file_stem().expect("a name").to_string_lossy().into_owned();
@@ -111,9 +112,9 @@ fn module_names_say_what_they_hold() {
     }
 }
 
-/// The simulator runs it as it ships, in one thread and out of one seed.
+/// The deterministic simulator runs the production concurrency control on one thread from a seed.
 #[test]
-fn what_orders_writes_knows_no_lock_no_clock_and_no_thread() {
+fn concurrency_control_is_deterministic() {
     const FOREIGN: &[&str] = &[
         "parking_lot",
         "Mutex",
@@ -142,9 +143,9 @@ fn what_orders_writes_knows_no_lock_no_clock_and_no_thread() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
-/// But for the package that others test with, which is built apart from ours.
+/// The Cargo helper package is exempt: it is built outside the workspace.
 #[test]
-fn deploy_holds_no_rust() {
+fn deploy_contains_no_rust() {
     for (path, _) in files("rs") {
         let ours = path.starts_with("deploy/") && !path.starts_with("deploy/packages/cargo/");
         assert!(!ours, "{path}");

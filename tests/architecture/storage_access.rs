@@ -59,7 +59,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
 ];
 
 #[test]
-fn commands_do_not_bypass_the_privilege_checks() {
+fn commands_do_not_bypass_privilege_checks() {
     let mut found = Vec::new();
     for (path, text) in files("rs") {
         let Some(file) = path.strip_prefix(COMMANDS) else { continue };

@@ -5,19 +5,19 @@ use quire_tests::{binary, figure};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Long enough for every kind of fault; the whole takes about half as much again.
+/// Long enough for every kind of fault. The whole test takes about 1.5 times as long.
 const TIME: Duration = Duration::from_secs(40);
 
-/// The same where little is done beside it.
+/// The duration of the run with log truncation, which has fewer workloads.
 const FORGETFUL_TIME: Duration = Duration::from_secs(20);
 
 /// A fixed fault schedule keeps the test reproducible. `make chaos` uses fresh seeds.
 const SEED: u64 = 1;
 
-/// What a round must have done to have shown anything, on a machine that is busy with other tests.
+/// The minimum number of successful operations for a meaningful run on a busy machine.
 const OPERATIONS: u64 = 500;
 
-/// Two sets at once would only be slow.
+/// Serialises the tests: running two replica sets at once would only slow both down.
 static TURN: Mutex<()> = Mutex::new(());
 
 fn run(time: Duration, log_forgets: bool, secured: bool) {
@@ -30,22 +30,22 @@ fn run(time: Duration, log_forgets: bool, secured: bool) {
         log_forgets,
         secured,
     };
-    let report = block_on(chaos.run()).unwrap_or_else(|failure| panic!("no verdict: {failure}"));
+    let report = block_on(chaos.run()).unwrap_or_else(|failure| panic!("the chaos run could not complete: {failure}"));
     assert!(report.findings.is_empty(), "{report}");
     assert_eq!(report.shortfall(1, OPERATIONS), None, "{report}");
 }
 
 #[test]
-fn a_set_under_faults_loses_nothing_doubles_nothing_and_reads_nothing_stale() {
+fn replica_set_stays_consistent_under_faults() {
     run(TIME, false, false);
 }
 
 #[test]
-fn faults_lose_nothing_with_key_file_users_and_tls() {
+fn secured_replica_set_stays_consistent_under_faults() {
     run(TIME, false, true);
 }
 
 #[test]
-fn streams_catch_up_under_faults_where_the_log_has_forgotten_their_place() {
+fn change_streams_catch_up_after_log_truncation() {
     run(FORGETFUL_TIME, true, false);
 }

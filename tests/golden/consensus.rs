@@ -1,7 +1,7 @@
-//! What members of a set say to each other: every message of a step, in the order in which it is sent.
+//! Golden tests of the Raft protocol: each script lists every message in the order sent.
 //!
-//! Three members know each other from entry 1 of their logs. Nothing moves but what a command moves, and
-//! messages are delivered first-in first-out until there are none.
+//! Three members start with the same configuration in entry 1. Only script commands advance the
+//! cluster, and messages are delivered in FIFO order until none remain.
 
 use crate::script;
 use quire_bson::DocBuf;
@@ -21,7 +21,7 @@ use std::fmt::Write;
 use std::sync::{Arc, Mutex};
 
 #[test]
-fn members_say_what_their_scripts_show() {
+fn consensus_messages_match_golden_files() {
     script::check_all("consensus", || {
         let mut set = Set::new();
         move |command| set.run(command)
@@ -30,7 +30,7 @@ fn members_say_what_their_scripts_show() {
 
 const SEGMENT_BYTES: u64 = 64 << 10;
 
-/// No script needs longer.
+/// Upper bound on the ticks that any script command needs.
 const TICKS_MAX: usize = 10 * ELECTION_TICKS;
 
 struct Node {
@@ -65,7 +65,7 @@ impl Node {
     }
 }
 
-/// What was sent and not delivered yet, oldest first: from whom, to whom, what.
+/// Undelivered messages as (from, to, message), oldest first.
 #[derive(Default)]
 struct Wire(Mutex<VecDeque<(u64, u64, Message)>>);
 
@@ -79,9 +79,9 @@ impl Transport for Sender<'_> {
 
 struct Set {
     nodes: BTreeMap<u64, Node>,
-    /// Messages to and from them are lost.
+    /// Partitioned nodes. Messages to and from them are dropped.
     cut_off: BTreeSet<u64>,
-    /// Writes that have no answer yet, with the entries that they became.
+    /// Unacknowledged writes and their log indexes.
     waiting: Vec<(LogIndex, Ticket)>,
     time: u64,
     told: String,
@@ -113,7 +113,7 @@ impl Set {
             "heartbeat" => self.tick(2),
             "catch-up" => self.catch_up(id),
             "status" => self.status(),
-            _ => panic!("{command}: there is no such command"),
+            _ => panic!("unknown script command: {command}"),
         }
         self.deliver();
         std::mem::take(&mut self.told)
@@ -123,7 +123,7 @@ impl Set {
         self.nodes.get_mut(&id).unwrap()
     }
 
-    /// Has time pass until one member, which alone may stand, has won an election.
+    /// Makes `id` the only candidate and ticks until it is elected.
     fn elect(&mut self, id: u64) {
         self.node(id).member.set_candidacy(Candidacy::default());
         for _ in 0..TICKS_MAX {
@@ -137,7 +137,7 @@ impl Set {
     }
 
     fn write(&mut self, id: u64) {
-        // An election takes some of the time between two writes.
+        // Leave room for the timestamps that an election consumes.
         self.time += 10;
         let effects = vec![Effect::Noop { note: DocBuf::new() }];
         let payload = Effects { effects, ..Effects::default() }.encode();
@@ -148,7 +148,7 @@ impl Set {
         self.waiting.push((index, ticket));
     }
 
-    /// Has time pass until a member has applied what the others have.
+    /// Ticks until the member has applied as much as any other.
     fn catch_up(&mut self, id: u64) {
         let applied = |node: &Node| node.documents.applied().index;
         for _ in 0..TICKS_MAX {
@@ -161,7 +161,7 @@ impl Set {
         self.leave_out_heartbeats();
     }
 
-    /// Where time passes there are many of them, and they say nothing new.
+    /// Removes heartbeats from the transcript, since they are numerous and uninformative.
     fn leave_out_heartbeats(&mut self) {
         let kept = self.told.lines().filter(|line| !line.contains(" Heartbeat"));
         self.told = kept.flat_map(|line| [line, "\n"]).collect();
@@ -174,7 +174,7 @@ impl Set {
         }
     }
 
-    /// Lets every member do what it has to, and delivers messages until there are none.
+    /// Runs all members and delivers messages until none remain.
     fn deliver(&mut self) {
         let wire = Wire::default();
         loop {
@@ -194,7 +194,7 @@ impl Set {
         }
     }
 
-    /// Tells which writers have their answer.
+    /// Appends the outcome of each completed write to the transcript.
     fn hear_answers(&mut self) {
         let told = &mut self.told;
         self.waiting.retain_mut(|(index, ticket)| {

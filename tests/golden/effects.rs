@@ -1,6 +1,7 @@
-//! What an effect does to the store: every key that came, changed or went, with names for the numbers.
+//! Golden tests of the storage format: each script lists the keys that an effect adds, changes or
+//! deletes.
 //!
-//! One command is one entry of the log; ` & ` puts several effects into it.
+//! One command is one log entry; ` & ` separates several effects within it.
 
 mod shown;
 
@@ -20,24 +21,24 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 #[test]
-fn effects_write_the_keys_that_their_scripts_show() {
+fn effect_keys_match_golden_files() {
     script::check_all("effects", || {
         let mut store = Store::new();
         move |command| store.run(command)
     });
 }
 
-/// All keys of a store with their values, in the order of [`KeySpace::ALL`].
+/// All keys and values of a store, in the order of [`KeySpace::ALL`].
 type Contents = BTreeMap<(u8, Vec<u8>), Vec<u8>>;
 
 struct Store {
     engine: Arc<MemoryEngine>,
     documents: Documents,
-    /// What was in the store after the last command.
+    /// The store's contents after the previous command.
     contents: Contents,
     values: ShownValues,
     entries: u64,
-    /// The leader's time: one more with every effect.
+    /// The leader's clock, incremented for each effect.
     time: u64,
 }
 
@@ -49,7 +50,7 @@ impl Store {
         Store { engine, documents, contents, values: ShownValues::new(), entries: 0, time: 0 }
     }
 
-    /// Applies the effects of one entry, and tells which keys that changed.
+    /// Applies one entry and returns a listing of the changed keys.
     fn run(&mut self, command: &str) -> String {
         let before = self.documents.view();
         if command == "open" {
@@ -91,7 +92,7 @@ impl Store {
         self.documents.apply(&[entry]).unwrap();
     }
 
-    /// The effect that a command names, as a leader would propose it.
+    /// Parses a script command into the effect that a leader would propose.
     fn effect(&mut self, command: &str) -> Effect {
         self.time += 1;
         let (verb, rest) = command.split_once(' ').unwrap();
@@ -106,7 +107,7 @@ impl Store {
             _ => {}
         }
         let found = self.documents.catalog().find(&Namespace::parse(name).unwrap()).cloned();
-        let target = found.unwrap_or_else(|| panic!("there is no {name}"));
+        let target = found.unwrap_or_else(|| panic!("unknown collection: {name}"));
         let collection = target.id;
         let index = |name: &str| target.index_by_name(name).unwrap().id;
         match verb {
@@ -153,11 +154,11 @@ impl Store {
                 let row_key = target.row_key(id.as_raw(), revision);
                 Effect::DeleteRow { collection, row_key, revision, id: Some(id), before: None }
             }
-            _ => panic!("{verb}: there is no such effect"),
+            _ => panic!("unknown effect: {verb}"),
         }
     }
 
-    /// What an update leaves that makes this document of the one that is there.
+    /// Builds the update effect that turns the stored row into the given document.
     fn update(&mut self, target: &Collection, revision: Timestamp, json: &str) -> Effect {
         let doc = self.document(json);
         let row_key = target.row_key(doc.as_raw(), revision);
@@ -166,7 +167,7 @@ impl Store {
             made = Some((row.revision, difference::between(row.doc, doc.as_raw())));
         };
         self.documents.view().get_row(target.id, &row_key, &mut see).unwrap();
-        let (seen, difference) = made.unwrap_or_else(|| panic!("{json}: there is no such row"));
+        let (seen, difference) = made.unwrap_or_else(|| panic!("row not found: {json}"));
         let (bytes, id) = (doc.as_bytes().len(), id_alone(doc.as_raw()).unwrap());
         let row = UpdatedRow::Patched { seen, bytes, id, made: None };
         let (collection, partial) = (target.id, Vec::new());
@@ -193,7 +194,7 @@ impl Store {
         document
     }
 
-    /// The keys of all rows, and when each was written.
+    /// Returns the key and revision of every row.
     fn rows(&self, collection: &Collection) -> Vec<(Vec<u8>, Timestamp)> {
         let mut rows = Vec::new();
         let mut see = |key: &[u8], row: quire_documents::Row<'_>| {
@@ -223,7 +224,8 @@ fn session(number: &str) -> SessionKey {
     SessionKey { id: [number.parse().unwrap(); 16], user: [0; 32] }
 }
 
-/// `record SESSION NUMBER STATEMENT`: an insert by this statement of the command with this number.
+/// `record SESSION NUMBER STATEMENT`: records an insert statement of the retryable write with this
+/// transaction number.
 fn record(name: &str, rest: &str, revision: Timestamp) -> Effect {
     let (number, first) = rest.split_once(' ').unwrap();
     let result = StatementResult::Inserted;
@@ -232,7 +234,8 @@ fn record(name: &str, rest: &str, revision: Timestamp) -> Effect {
     Effect::RecordStatements { session: session(name), number, revision, statements }
 }
 
-/// `stage SESSION EFFECTS`: what stands before it is a part of a transaction, behind so many effects.
+/// `stage SESSION EFFECTS`: marks the preceding effects as a transaction part that follows
+/// `EFFECTS` earlier effects.
 fn stage(name: &str, before: &str) -> Effect {
     let before = before.parse().unwrap();
     Effect::StagePart(TransactionPart {
@@ -245,7 +248,7 @@ fn stage(name: &str, before: &str) -> Effect {
     })
 }
 
-/// Whole numbers are int32 here, and the fields of a document stand in the order of their names.
+/// Converts JSON to BSON. Integers become int32, and fields are sorted by name.
 fn bson(json: &Value) -> Bson {
     match json {
         Value::Null => Bson::Null,

@@ -1,8 +1,8 @@
-//! Scripts for reading: which keys an effect writes, and what members of a set say to each other.
+//! Golden-file tests for the storage format and the Raft protocol.
 //!
-//! The commands in `effects/*.txt` and `consensus/*.txt` are written by a person, and what stands indented
-//! below each by the program. A change of the storage format or of the protocol shows as a difference there;
-//! `QUIRE_UPDATE=1` writes it down, and a reviewer reads it.
+//! The commands in `effects/*.txt` and `consensus/*.txt` are written by hand, and the indented
+//! output below each is generated. A format or protocol change appears as a diff; `QUIRE_UPDATE=1`
+//! regenerates the files for review.
 
 #![allow(clippy::unwrap_used)]
 

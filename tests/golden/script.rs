@@ -1,14 +1,14 @@
-//! Runs a script and holds what it prints against what it printed before.
+//! Runs golden scripts and compares their output with the recorded output.
 
 use std::fs;
 use std::path::Path;
 
-/// Stands before what the program wrote.
+/// Prefix of generated output lines.
 const INDENT: &str = "    ";
 
-/// Runs every script of a folder beside this file, each with an interpreter of its own.
+/// Runs every script in `folder`, each with a fresh interpreter.
 pub fn check_all<R: FnMut(&str) -> String>(folder: &str, begin: impl Fn() -> R) {
-    // Asked of cargo when the tests run: what was compiled may be another checkout's.
+    // Read at run time, because the binary may have been compiled in another checkout.
     let tests = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
     let folder = Path::new(&tests).join("golden").join(folder);
     let scripts =
@@ -27,7 +27,8 @@ pub fn check_all<R: FnMut(&str) -> String>(folder: &str, begin: impl Fn() -> R) 
         let line = differs.unwrap_or_else(|| before.lines().count().min(now.lines().count()));
         assert!(
             before == now,
-            "{}:{} is now\n{}\nIf that is meant, QUIRE_UPDATE=1 cargo test --test golden writes it down",
+            "{}:{} differs; the output is now\n{}\nTo accept the change, run QUIRE_UPDATE=1 cargo \
+             test --test golden",
             path.display(),
             line + 1,
             now.lines().skip(line.saturating_sub(2)).take(6).collect::<Vec<_>>().join("\n")
@@ -35,8 +36,8 @@ pub fn check_all<R: FnMut(&str) -> String>(folder: &str, begin: impl Fn() -> R) 
     }
 }
 
-/// The script with what its commands print now: lines that begin with `> ` are commands, indented ones
-/// are what was printed before, and all others are for the reader.
+/// Returns the script with regenerated output. Lines starting with `> ` are commands, indented
+/// lines are output, and all others are comments.
 fn written(script: &str, mut run: impl FnMut(&str) -> String) -> String {
     let mut written = String::new();
     let mut add = |indent: &str, line: &str| written.extend([indent, line, "\n"]);
@@ -50,7 +51,7 @@ fn written(script: &str, mut run: impl FnMut(&str) -> String) -> String {
 }
 
 #[test]
-fn what_was_printed_is_replaced_and_all_else_stays() {
+fn regeneration_replaces_only_output_lines() {
     let script = "# Words\n\n> a\n    old\n    older\n> b\n";
     let now = written(script, |command| format!("{command}1\n{command}2\n"));
     assert_eq!(now, "# Words\n\n> a\n    a1\n    a2\n> b\n    b1\n    b2\n");

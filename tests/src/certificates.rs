@@ -1,4 +1,4 @@
-//! Certificates for whole servers and their clients, in files of their own.
+//! Temporary TLS certificate files for test servers and clients.
 
 use quire_x509::authority::{TestAuthority, TestOwner};
 use rustls::crypto::ring::default_provider;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
 
-/// An authority, a server that it vouches for, and whom else a test wants.
+/// A test CA and a server certificate that it has signed.
 pub struct TestCertificates {
     authority: TestAuthority,
     directory: TempDir,
@@ -28,7 +28,7 @@ impl Default for TestCertificates {
 }
 
 impl TestCertificates {
-    /// The words by which a server encrypts with these.
+    /// Returns the server's command-line arguments for TLS with these certificates.
     pub fn words(&self, mode: &str) -> Vec<String> {
         let path = |name: &str| self.path().join(name).to_string_lossy().into_owned();
         [
@@ -47,7 +47,7 @@ impl TestCertificates {
         self.directory.path()
     }
 
-    /// Puts another certificate where servers look for theirs.
+    /// Replaces the server certificate file.
     pub fn renew(&self, owner: &TestOwner<'_>) {
         self.write("server.pem", &self.authority.certify(owner));
     }
@@ -58,13 +58,14 @@ impl TestCertificates {
         path
     }
 
-    /// How a client connects that has a certificate of this name, or none.
+    /// Returns a client TLS configuration, with a client certificate if `name` is given.
     pub fn client(&self, name: Option<&str>) -> Arc<ClientConfig> {
         let organisation = TestOwner::default().organisation;
         self.client_of(organisation, name)
     }
 
-    /// The same of an organisation, which members have in common.
+    /// Returns a client TLS configuration whose certificate names `organisation`. Members of a
+    /// replica set share one organisation.
     pub fn client_of(&self, organisation: &str, name: Option<&str>) -> Arc<ClientConfig> {
         let mut roots = RootCertStore::empty();
         let authority = CertificateDer::from_pem_slice(self.authority.pem.as_bytes());
@@ -79,6 +80,6 @@ impl TestCertificates {
         let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate");
         let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).expect("a key");
         let config = builder.with_client_auth_cert(vec![certificate], key);
-        Arc::new(config.expect("they belong together"))
+        Arc::new(config.expect("the key matches the certificate"))
     }
 }

@@ -1,7 +1,4 @@
-//! A client that says exactly what it is told to say.
-//!
-//! Owns one socket. Commands go through the protocol crate's own client side; anything else can be
-//! sent byte by byte.
+//! A minimal wire protocol client that can send commands or arbitrary bytes.
 
 use crate::transport::TestTransport;
 use quire_bson::{Bson, DocBuf, Document, RawDoc, doc};
@@ -14,17 +11,16 @@ use std::io::{self, Read, Write};
 use std::net::Shutdown;
 use std::sync::Arc;
 
-/// A connection to a server on this machine.
+/// A connection to a local server.
 pub struct Connection {
     stream: TestTransport,
     last_id: i32,
 }
 
 impl Connection {
-    /// Connects.
-    ///
     /// # Panics
-    /// When nobody listens.
+    ///
+    /// Panics if the connection fails.
     pub fn open(port: u16) -> Connection {
         Connection::try_open(port).expect("the server accepts")
     }
@@ -33,12 +29,12 @@ impl Connection {
         Connection::open_with(port, None)
     }
 
-    /// Connects, and encrypts where there is a configuration for it.
+    /// Connects, using TLS if a configuration is given.
     pub fn open_with(port: u16, tls: Option<&Arc<ClientConfig>>) -> io::Result<Connection> {
         Ok(Connection { stream: TestTransport::open(port, tls)?, last_id: 0 })
     }
 
-    /// The request id of the last message.
+    /// Returns the request id of the last message sent.
     pub fn last_id(&self) -> i32 {
         self.last_id
     }
@@ -48,18 +44,17 @@ impl Connection {
         self.last_id
     }
 
-    /// Sends bytes as they are.
     pub fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes)?;
         self.stream.flush()
     }
 
-    /// Sends nothing more; replies can still come.
+    /// Shuts down the write half. Replies can still be received.
     pub fn end_sending(&self) -> io::Result<()> {
         self.stream.socket().shutdown(Shutdown::Write)
     }
 
-    /// Ends it at once with a reset instead of in good order.
+    /// Aborts the connection with a TCP reset.
     pub fn reset(self) -> io::Result<()> {
         let at_once = Some(std::time::Duration::ZERO);
         rustix::net::sockopt::set_socket_linger(self.stream.socket(), at_once)?;
@@ -86,7 +81,7 @@ impl Connection {
         Ok(request_id)
     }
 
-    /// Sends a command as a driver does that knows nothing of the server yet, and returns its request
+    /// Sends a command as `OP_QUERY`, like a driver's initial handshake, and returns its request
     /// id.
     pub fn send_query(&mut self, database: &str, command: &Document) -> io::Result<i32> {
         let command = DocBuf::from(command);
@@ -103,20 +98,21 @@ impl Connection {
         Ok(request.request_id)
     }
 
-    /// The next reply, or `None` when the server has closed the connection.
+    /// Returns the next reply, or `None` if the server closed the connection.
     ///
     /// # Panics
-    /// When what comes is not a reply, or nothing comes.
+    ///
+    /// Panics on a malformed reply or a timeout.
     pub fn receive(&mut self) -> Option<ClientReply> {
         match self.read_message() {
             Ok(message) => {
                 let reply = ClientReply::decode(message, DecodeLimits::default());
-                Some(reply.unwrap_or_else(|fault| panic!("not a reply: {fault}")))
+                Some(reply.unwrap_or_else(|fault| panic!("malformed reply: {fault}")))
             }
             Err(error) => {
                 let waited =
                     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut);
-                assert!(!waited, "neither an answer nor an end");
+                assert!(!waited, "timed out waiting for a reply or for the connection to close");
                 None
             }
         }
@@ -127,14 +123,14 @@ impl Connection {
         self.stream.read_exact(&mut message)?;
         let length = message.first_chunk().map_or(0, |bytes| i32::from_le_bytes(*bytes));
         let length = usize::try_from(length).unwrap_or(0);
-        assert!((HEADER_BYTES..=MESSAGE_BYTES_MAX).contains(&length), "a reply of {length} bytes");
+        assert!((HEADER_BYTES..=MESSAGE_BYTES_MAX).contains(&length), "invalid reply length {length}");
         message.resize(length, 0);
         let (_, rest) = message.split_at_mut(HEADER_BYTES);
         self.stream.read_exact(rest)?;
         Ok(message)
     }
 
-    /// Whatever the server still sends, until it closes.
+    /// Reads until the server closes the connection.
     pub fn read_to_end(&mut self) -> Vec<u8> {
         let mut bytes = Vec::new();
         if let Err(error) = self.stream.read_to_end(&mut bytes) {
@@ -143,22 +139,22 @@ impl Connection {
         bytes
     }
 
-    /// Runs a command; `Err` when the connection breaks.
+    /// Runs a command. Returns `Err` if the connection breaks.
     pub fn command(&mut self, database: &str, command: Document) -> io::Result<Document> {
         let id = self.send(database, command, MessageFlags::NONE, None)?;
         let reply = self.receive().ok_or(io::ErrorKind::ConnectionReset)?;
-        assert_eq!(reply.header().response_to, id, "an answer to something else");
+        assert_eq!(reply.header().response_to, id, "the reply is for another request");
         Ok(reply.body().to_document())
     }
 
-    /// Runs a command that must be answered, by whatever.
+    /// Runs a command and returns its reply, successful or not. Panics if the connection breaks.
     pub fn reply(&mut self, database: &str, command: Document) -> Document {
         let shown = brief(&command);
         let reply = self.command(database, command);
         reply.unwrap_or_else(|error| panic!("{shown}: {error}"))
     }
 
-    /// Runs a command that must succeed, write errors included.
+    /// Runs a command and asserts that it succeeds without write errors.
     pub fn ok(&mut self, database: &str, command: Document) -> Document {
         let shown = brief(&command);
         let reply = self.reply(database, command);
@@ -173,7 +169,7 @@ impl Connection {
         failure(&reply).unwrap_or_else(|| panic!("{shown} did not fail: {reply}"))
     }
 
-    /// Every document that a cursor command (`find`, `aggregate`, `listIndexes`) gives.
+    /// Runs a cursor command (`find`, `aggregate`, `listIndexes`) and returns all its documents.
     pub fn documents(&mut self, database: &str, command: Document) -> Vec<Document> {
         let shown = brief(&command);
         let reply = self.reply(database, command);
@@ -181,7 +177,8 @@ impl Connection {
         found.unwrap_or_else(|(code, message)| panic!("{shown}: {code} {message}"))
     }
 
-    /// Every document behind a first reply, or how reading them failed.
+    /// Exhausts the cursor of the reply `first`. Returns its documents, or the error code and
+    /// message.
     pub fn drain(
         &mut self,
         database: &str,
@@ -209,7 +206,7 @@ impl Connection {
     }
 }
 
-/// A command as it is shown when it fails.
+/// Formats a command for failure messages, truncating it if long.
 fn brief(command: &Document) -> String {
     const SHOWN_MAX: usize = 300;
     let mut text = command.to_string();
@@ -220,7 +217,7 @@ fn brief(command: &Document) -> String {
     text
 }
 
-/// Code and message of a failed command or of its first write error.
+/// Returns the code and message of a command error, first write error or write concern error.
 pub fn failure(reply: &Document) -> Option<(i32, String)> {
     let of = |error: &Document| {
         let code = error.get_i32("code").unwrap_or_default();
@@ -239,12 +236,12 @@ fn is_ok(reply: &Document) -> bool {
     failure(reply).is_none()
 }
 
-/// `ok` is a double in every answer of the server.
+/// The server always encodes `ok` as a double.
 fn says_ok(reply: &Document) -> bool {
     reply.get_f64("ok").is_ok_and(|ok| ok == 1.0)
 }
 
-/// The bytes of a command as a message.
+/// Encodes a command as an `OP_MSG`.
 pub fn message(request_id: i32, flags: MessageFlags, body: RawDoc<'_>) -> Vec<u8> {
     let mut out = Vec::new();
     MsgRequest { request_id, flags, body, sequences: &[] }.write(&mut out);

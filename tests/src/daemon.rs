@@ -1,6 +1,6 @@
-//! One `quired` process: started, waited for, signalled, ended.
+//! Starts, signals and stops a `quired` process.
 //!
-//! Owns the process: whatever becomes of a test, it does not outlive its [`Daemon`].
+//! Dropping a [`Daemon`] kills its process.
 
 use crate::PATIENCE;
 use crate::connection::Connection;
@@ -13,10 +13,10 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// The line that says that clients may come.
+/// Log id of the "Waiting for connections" message.
 const WAITING_FOR_CONNECTIONS: i64 = 23016;
 
-/// What a line about a defect looks like.
+/// Substring that identifies a panic in the log.
 const PANIC: &str = "\"id\":7100050,";
 
 /// The server to test: `QUIRE_BIN` if it is set, otherwise the binary that Cargo built for this test.
@@ -28,14 +28,14 @@ pub fn binary() -> PathBuf {
     path.expect("no server to test: run `cargo test -p quired`, or set QUIRE_BIN").into()
 }
 
-/// A command line under construction.
+/// Builder for a server's command line and environment.
 #[derive(Clone, Debug)]
 pub struct DaemonLaunch {
     words: Vec<OsString>,
     variables: Vec<(OsString, OsString)>,
 }
 
-/// A process that ended by itself.
+/// Exit code and output of a finished process.
 #[derive(Debug)]
 pub struct FinishedProcess {
     pub code: Option<i32>,
@@ -44,12 +44,12 @@ pub struct FinishedProcess {
 }
 
 impl DaemonLaunch {
-    /// Exactly these words.
+    /// Uses exactly these arguments.
     pub fn bare<W: AsRef<OsStr>>(words: &[W]) -> DaemonLaunch {
         DaemonLaunch { words: words.iter().map(Into::into).collect(), variables: Vec::new() }
     }
 
-    /// A server for a test: its data there, any free port, no socket in the file system.
+    /// Uses test defaults: the given data directory, any free port and no Unix socket.
     pub fn on(data: &Path) -> DaemonLaunch {
         DaemonLaunch::bare(&["--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket", "--dbpath"])
             .with(&[data])
@@ -81,26 +81,27 @@ impl DaemonLaunch {
     fn spawn(&self) -> Daemon {
         let begun = Instant::now();
         let mut child = self.command().spawn().expect("the binary runs");
-        let log = Log::follow(child.stdout.take().expect("its output is piped"));
-        let errors = Log::follow(child.stderr.take().expect("its errors are piped"));
+        let log = Log::follow(child.stdout.take().expect("stdout is piped"));
+        let errors = Log::follow(child.stderr.take().expect("stderr is piped"));
         Daemon { child, log, errors, port: 0, begun, started_in: Duration::ZERO }
     }
 
-    /// Starts a server and waits until it waits for connections.
+    /// Starts a server and waits until it accepts connections.
     ///
     /// # Panics
-    /// When it ends instead.
+    ///
+    /// Panics if the server exits instead.
     pub fn start(&self) -> Daemon {
-        self.try_start().unwrap_or_else(|finished| panic!("no server: {finished:#?}"))
+        self.try_start().unwrap_or_else(|finished| panic!("the server failed to start: {finished:#?}"))
     }
 
-    /// Starts a server; `Err` tells how it ended instead of waiting for connections.
+    /// Starts a server. Returns `Err` if it exits before accepting connections.
     pub fn try_start(&self) -> Result<Daemon, FinishedProcess> {
         let mut daemon = self.spawn();
         match daemon.log.wait_for(WAITING_FOR_CONNECTIONS, 0) {
             Some(line) => {
                 let port = line.pointer("/attr/port").and_then(Value::as_u64);
-                daemon.port = port.and_then(|port| port.try_into().ok()).expect("the line's port");
+                daemon.port = port.and_then(|port| port.try_into().ok()).expect("the log line has a port");
                 daemon.started_in = daemon.begun.elapsed();
                 Ok(daemon)
             }
@@ -108,7 +109,7 @@ impl DaemonLaunch {
         }
     }
 
-    /// Runs something that ends by itself.
+    /// Runs the process until it exits.
     pub fn finish(&self) -> FinishedProcess {
         self.spawn().finish()
     }
@@ -121,7 +122,7 @@ pub struct Daemon {
     errors: Log,
     port: u16,
     begun: Instant,
-    /// From the start of the process to its first possible connection.
+    /// Time from spawning the process until it accepted connections.
     pub started_in: Duration,
 }
 
@@ -134,7 +135,7 @@ impl Daemon {
         self.child.id()
     }
 
-    /// Its standard output.
+    /// Returns the server's standard output.
     pub fn log(&self) -> &Log {
         &self.log
     }
@@ -143,27 +144,27 @@ impl Daemon {
         Connection::open(self.port)
     }
 
-    /// The first line with this id since line number `from`.
+    /// Waits for the first log line with this id, starting at line `from`.
     ///
     /// # Panics
-    /// When there is none.
+    ///
+    /// Panics if no such line is logged.
     pub fn logged_since(&self, id: i64, from: usize) -> Value {
         let found = self.log.wait_for(id, from);
-        found.unwrap_or_else(|| panic!("ended without a line {id}:\n{}", self.log.tail()))
+        found.unwrap_or_else(|| panic!("the server exited without logging id {id}:\n{}", self.log.tail()))
     }
 
-    /// The first line with this id.
+    /// Waits for the first log line with this id.
     pub fn logged(&self, id: i64) -> Value {
         self.logged_since(id, 0)
     }
 
-    /// Sends a signal.
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("the process is ours");
+        kill_process(Pid::from_child(&self.child), signal).expect("the child process exists");
     }
 
-    /// Stops it without ending it. The kernel tells one thread, and the others run on until that one
-    /// has been scheduled, so this waits until all of them stand still.
+    /// Sends `SIGSTOP` and waits until all threads have stopped. The kernel signals one thread, and
+    /// the others keep running until that thread is scheduled.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
         let tasks = format!("/proc/{}/task", self.child.id());
@@ -172,25 +173,25 @@ impl Daemon {
             stat.rsplit(") ").next().is_some_and(|state| state.starts_with('T'))
         };
         let patience = Instant::now() + PATIENCE;
-        while !std::fs::read_dir(&tasks).expect("it lives").flatten().all(stands_still) {
-            assert!(Instant::now() < patience, "it does not stop");
+        while !std::fs::read_dir(&tasks).expect("the process exists").flatten().all(stands_still) {
+            assert!(Instant::now() < patience, "the process did not stop");
             std::thread::sleep(Duration::from_millis(1));
         }
     }
 
-    /// Ends it as a supervisor does, and returns its exit code.
+    /// Sends `SIGTERM` and returns the exit code.
     pub fn stop(self) -> Option<i32> {
         self.signal(Signal::TERM);
         self.finish().code
     }
 
-    /// Ends it as a crash does.
+    /// Sends `SIGKILL` and waits for the process to exit.
     pub fn kill(self) {
         self.signal(Signal::KILL);
         self.finish();
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits for the process to exit.
     pub fn finish(mut self) -> FinishedProcess {
         let status = self.wait();
         self.log.wait_for_end();
@@ -203,7 +204,7 @@ impl Daemon {
     }
 
     fn wait(&mut self) -> ExitStatus {
-        // The standard library waits for ever or not at all, so somebody else keeps the time.
+        // `Child::wait` has no timeout, so a watchdog thread enforces one.
         let (done, ended) = mpsc::channel::<()>();
         let process = Pid::from_child(&self.child);
         let timekeeper = std::thread::spawn(move || {
@@ -213,49 +214,39 @@ impl Daemon {
             }
             late
         });
-        let status = self.child.wait().expect("the process is ours");
+        let status = self.child.wait().expect("the child process exists");
         drop(done);
         let late = timekeeper.join().unwrap_or(true);
-        assert!(!late, "the process did not end:\n{}", self.log.tail());
+        assert!(!late, "the process did not exit:\n{}", self.log.tail());
         status
     }
 
-    /// Bytes of memory it holds.
-    ///
-    /// # Panics
-    /// When it is gone.
+    /// Returns the resident set size in bytes. Panics if the process has exited.
     pub fn resident_bytes(&self) -> u64 {
         self.memory("VmRSS:")
     }
 
-    /// The most bytes of memory it held until now.
-    ///
-    /// # Panics
-    /// When it is gone.
+    /// Returns the peak resident set size in bytes. Panics if the process has exited.
     pub fn resident_bytes_max(&self) -> u64 {
         self.memory("VmHWM:")
     }
 
     fn memory(&self, name: &str) -> u64 {
         let path = format!("/proc/{}/status", self.child.id());
-        let status = std::fs::read_to_string(path).expect("the process lives");
+        let status = std::fs::read_to_string(path).expect("the process exists");
         let line = status.lines().find_map(|line| line.strip_prefix(name));
         let kibibytes =
             line.and_then(|rest| rest.trim().trim_end_matches(" kB").parse::<u64>().ok());
-        kibibytes.expect("a figure") * 1024
+        kibibytes.expect("a memory size") * 1024
     }
 
-    /// Whether it still runs.
     pub fn is_running(&mut self) -> bool {
         self.child.try_wait().is_ok_and(|status| status.is_none())
     }
 
-    /// Still runs, answers, and was not shaken by what came before.
-    ///
-    /// # Panics
-    /// When it does not, or has logged a panic.
+    /// Asserts that the server is running, responds to `ping` and has not logged a panic.
     pub fn assert_well(&mut self, after: &str) {
-        assert!(self.is_running(), "ended after {after}:\n{}", self.log.tail());
+        assert!(self.is_running(), "the server exited after {after}:\n{}", self.log.tail());
         self.connect().ok("admin", quire_bson::doc! { "ping": 1 });
         let said = self.log.lines();
         let panic = said.iter().find(|line| line.contains(PANIC));

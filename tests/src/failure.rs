@@ -1,13 +1,12 @@
-//! Why a run ended without a verdict.
+//! Error type of the benchmark and fault injection harnesses.
 //!
-//! Owns the error of programmes that measure or torment servers. What is wrong with the server is a
-//! finding, never this: a red harness is not a red product.
+//! It means that the harness itself failed. Server defects are reported as findings instead.
 
 use std::fmt;
 
 pub type TestResult<T> = std::result::Result<T, TestFailure>;
 
-/// A sentence for the one who reads it; nobody handles its kinds.
+/// A harness error, as a human-readable message.
 #[derive(Debug)]
 pub struct TestFailure(String);
 
@@ -16,7 +15,7 @@ impl TestFailure {
         TestFailure(text.into())
     }
 
-    /// An error with what was being done.
+    /// Returns an adapter that prefixes an error with the operation that failed.
     pub fn during<E: fmt::Display>(what: impl fmt::Display) -> impl FnOnce(E) -> TestFailure {
         move |error| TestFailure(format!("{what}: {error}"))
     }

@@ -1,10 +1,9 @@
-//! The few words of HTTP that asking the admin port takes.
+//! Minimal HTTP client for the admin port.
 
 use crate::PATIENCE;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-/// What was answered.
 #[derive(Debug)]
 pub struct HttpAnswer {
     pub status: u16,
@@ -12,18 +11,19 @@ pub struct HttpAnswer {
     pub body: String,
 }
 
-/// Asks for a path with a method.
+/// Sends an HTTP request without a body.
 ///
 /// # Panics
-/// When nobody answers, or not in HTTP.
+///
+/// Panics if the connection fails or the response is not HTTP.
 pub fn get(address: SocketAddr, method: &str, path: &str) -> HttpAnswer {
     let mut stream = TcpStream::connect(address).expect("the admin port accepts");
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
     let request =
         format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).expect("the request is taken");
+    stream.write_all(request.as_bytes()).expect("the request is sent");
     let mut text = String::new();
-    stream.read_to_string(&mut text).expect("an answer in UTF-8");
+    stream.read_to_string(&mut text).expect("a UTF-8 response");
     let (head, body) = text.split_once("\r\n\r\n").expect("a head and a body");
     let status = head.split(' ').nth(1).and_then(|word| word.parse().ok()).expect("a status");
     HttpAnswer { status, head: head.to_owned(), body: body.to_owned() }

@@ -1,8 +1,7 @@
-//! What the tests of whole servers stand on: real processes, raw connections, small disks.
+//! Harness for black-box system tests: server processes, raw connections and small disks.
 //!
-//! Nothing here knows how the server works inside: it starts the binary that ships and speaks to it
-//! as any client does. Everything panics with what a reader of a failed test needs to see, the
-//! server's own last words included.
+//! It starts the release binary and talks to it as a client. Failures panic with context, including
+//! the end of the server's log.
 
 mod certificates;
 mod connection;
@@ -31,18 +30,19 @@ pub use without::not_tested_without;
 
 use std::time::Duration;
 
-/// How long anything may take before it counts as hanging. Never a measure of speed: a machine that
-/// is busy with other work must not fail a test.
+/// Timeout after which an operation counts as hung. Generous, so that a loaded machine does not
+/// fail tests.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A number from the environment, to run the same test longer.
+/// Reads an integer from an environment variable, typically to run a test for longer.
 ///
 /// # Panics
-/// When the variable is not a number.
+///
+/// Panics if the variable is not an integer.
 pub fn figure(variable: &str, default: u64) -> u64 {
     match std::env::var(variable) {
         Ok(text) => {
-            text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not a whole number"))
+            text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not an integer"))
         }
         Err(_) => default,
     }

@@ -1,6 +1,4 @@
-//! What a process says, line by line, while it runs.
-//!
-//! Owns the waiting for a line: it ends with the line, with the stream, or with our patience.
+//! Captures a process's output and lets tests wait for specific log lines.
 
 use crate::PATIENCE;
 use serde_json::Value;
@@ -8,10 +6,10 @@ use std::io::{BufRead, BufReader, Read};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-/// Lines shown when a test fails.
+/// Number of lines shown when a test fails.
 const LAST_LINES: usize = 40;
 
-/// The lines of one stream so far.
+/// The lines captured from one stream.
 #[derive(Clone, Default)]
 pub struct Log {
     shared: Arc<Shared>,
@@ -30,7 +28,7 @@ struct State {
 }
 
 impl Log {
-    /// Reads a stream to its end on a thread of its own.
+    /// Captures a stream on a background thread.
     pub(crate) fn follow(stream: impl Read + Send + 'static) -> Log {
         let log = Log::default();
         let writer = log.clone();
@@ -53,12 +51,10 @@ impl Log {
         self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Every line so far.
     pub fn lines(&self) -> Vec<String> {
         self.state().lines.clone()
     }
 
-    /// How many lines there are so far.
     pub fn len(&self) -> usize {
         self.state().lines.len()
     }
@@ -67,17 +63,14 @@ impl Log {
         self.len() == 0
     }
 
-    /// The last lines, for a message of failure.
+    /// Returns the last lines, for failure messages.
     pub fn tail(&self) -> String {
         let state = self.state();
         let from = state.lines.len().saturating_sub(LAST_LINES);
         state.lines.iter().skip(from).map(String::as_str).collect::<Vec<_>>().join("\n")
     }
 
-    /// Waits for the end of the stream.
-    ///
-    /// # Panics
-    /// When it does not come.
+    /// Waits for the end of the stream. Panics on timeout.
     pub fn wait_for_end(&self) {
         let deadline = Instant::now() + PATIENCE;
         let mut state = self.state();
@@ -89,11 +82,8 @@ impl Log {
         }
     }
 
-    /// The first JSON line with this id, among the lines from number `from` on, or `None` when the
-    /// stream ends without one.
-    ///
-    /// # Panics
-    /// When neither happens.
+    /// Waits for the first JSON line with this id, starting at line `from`. Returns `None` if the
+    /// stream ends first, and panics on timeout.
     pub fn wait_for(&self, id: i64, from: usize) -> Option<Value> {
         let deadline = Instant::now() + PATIENCE;
         let mark = format!("\"id\":{id},");
@@ -119,7 +109,7 @@ impl Log {
     }
 }
 
-/// A line of the log as JSON, which every line must be.
+/// Parses a log line. Every line must be JSON.
 fn parse(line: &str) -> Value {
     match serde_json::from_str(line) {
         Ok(value) => value,

@@ -1,14 +1,14 @@
-//! Logging in as a driver does.
+//! SCRAM authentication for test connections.
 
 use crate::connection::{Connection, failure};
 use quire_auth::{ScramAsking, ScramMechanism};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use std::io;
 
-/// The name and the database by which members know each other.
+/// User name and database of the internal user that members authenticate as.
 const MEMBER: (&str, &str) = ("__system", "local");
 
-/// Who a test is to a server.
+/// Credentials of a test user.
 #[derive(Clone, Copy, Debug)]
 pub struct TestLogin {
     pub database: &'static str,
@@ -17,7 +17,7 @@ pub struct TestLogin {
 }
 
 impl TestLogin {
-    /// Who has a key of the set is a member.
+    /// Returns the internal user's credentials for a replica set key.
     pub fn of_member(key: &'static str) -> TestLogin {
         let (user, database) = MEMBER;
         TestLogin { database, user, password: key }
@@ -28,29 +28,30 @@ impl TestLogin {
     }
 }
 
-/// The code and the words of a refusal.
+/// Error code and message of a rejected login.
 type Refusal = (i32, String);
 
 impl Connection {
-    /// Logs in by SCRAM-SHA-256. The error is the one the server gives.
+    /// Authenticates with SCRAM-SHA-256, returning the server's error on rejection.
     ///
     /// # Panics
-    /// When the connection breaks, or the server says something that only somebody who does not know the password
-    /// would.
+    ///
+    /// Panics if the connection breaks or the server's signature is invalid.
     pub fn log_in(&mut self, login: TestLogin) -> Result<(), Refusal> {
-        self.try_log_in(login).expect("the connection lasts")
+        self.try_log_in(login).expect("the connection stays open")
     }
 
-    /// The same; the outer error is that of a connection that breaks.
+    /// Authenticates with SCRAM-SHA-256. The outer error is an I/O failure.
     ///
     /// # Panics
-    /// When the server says something that only somebody who does not know the password would.
+    ///
+    /// Panics if the server's signature is invalid.
     pub fn try_log_in(&mut self, login: TestLogin) -> io::Result<Result<(), Refusal>> {
         let TestLogin { database, user, password } = login;
         let mechanism = ScramMechanism::Sha256;
         let nonce = format!("{:p}{}", self, self.last_id());
         let (asking, first) =
-            ScramAsking::begin(mechanism, (user, password), &nonce).expect("a good password");
+            ScramAsking::begin(mechanism, (user, password), &nonce).expect("a valid password");
         let begin = doc! {
             "saslStart": 1,
             "mechanism": mechanism.name(),
@@ -61,10 +62,10 @@ impl Connection {
             Ok(answer) => answer,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let (proving, proof) = asking.prove(&answer).expect("an answer to it");
+        let (proving, proof) = asking.prove(&answer).expect("a valid server-first message");
         let go_on = doc! { "saslContinue": 1, "conversationId": 1, "payload": binary(proof) };
         Ok(payload(&self.command(database, go_on)?).map(|last| {
-            proving.confirm(&last).expect("a server that knows the password as well");
+            proving.confirm(&last).expect("a valid server signature");
         }))
     }
 }

@@ -1,11 +1,10 @@
-//! Choices that come again with their seed.
+//! Seeded random generator for tests with real processes.
 //!
-//! Owns the generator of tests with real processes. What these and the network make of the choices
-//! does not come again; a seed repeats what was inflicted, not how it went.
+//! A seed reproduces the injected faults, but not the timing of processes and the network.
 
 use std::time::Duration;
 
-/// SplitMix64: small, and good enough to choose what to break.
+/// SplitMix64 generator.
 #[derive(Clone, Debug)]
 pub struct Random {
     state: u64,
@@ -16,7 +15,7 @@ impl Random {
         Random { state: seed }
     }
 
-    /// Another generator, so that a worker's choices do not depend on those of others.
+    /// Returns an independent generator, so that workers do not affect each other's choices.
     pub fn branch(&mut self) -> Random {
         Random::new(self.number())
     }
@@ -29,13 +28,13 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, or zero.
+    /// Returns a number in `0..bound`, or zero if `bound` is zero.
     pub fn below(&mut self, bound: usize) -> usize {
         let bound = u64::try_from(bound).unwrap_or(u64::MAX).max(1);
         usize::try_from(self.number() % bound).unwrap_or(0)
     }
 
-    /// True so many times out of a hundred.
+    /// Returns true with the given probability in percent.
     pub fn chance(&mut self, of_hundred: usize) -> bool {
         self.below(100) < of_hundred
     }
@@ -56,7 +55,7 @@ impl Random {
         least + Duration::from_millis(u64::try_from(self.below(span + 1)).unwrap_or(0))
     }
 
-    /// Bytes that no compressor makes smaller.
+    /// Returns incompressible bytes.
     pub fn bytes(&mut self, count: usize) -> Vec<u8> {
         let mut bytes: Vec<u8> =
             (0..count.div_ceil(8)).flat_map(|_| self.number().to_le_bytes()).collect();
@@ -70,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_gives_the_same_choices_again() {
+    fn same_seed_repeats_choices() {
         let choices = |seed| {
             let mut random = Random::new(seed);
             let mut cards: Vec<u32> = (0..20).collect();
@@ -82,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn shuffling_keeps_every_card() {
+    fn shuffle_is_permutation() {
         let mut cards: Vec<u32> = (0..50).collect();
         Random::new(3).shuffle(&mut cards);
         assert_ne!(cards, (0..50).collect::<Vec<_>>());
@@ -91,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_lies_between_its_bounds() {
+    fn duration_stays_within_bounds() {
         let mut random = Random::new(1);
         let (least, most) = (Duration::from_millis(10), Duration::from_millis(12));
         for _ in 0..100 {

@@ -1,7 +1,6 @@
-//! Several `quired` processes that are, or are to become, one replica set.
+//! A test replica set of real `quired` processes.
 //!
-//! Owns their ports, directories and processes. Members go by their place, from zero on; a member
-//! that is down or paused is never asked anything.
+//! Members are addressed by zero-based slot. Members that are down or paused are never queried.
 
 mod figures;
 
@@ -18,39 +17,39 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// The election timeout, where a test does not choose one.
+/// Default election timeout for tests.
 const CALM_MILLIS: i32 = 3_000;
 
-/// The name of every set in the tests.
+/// The replica set name used by all tests.
 pub const SET_NAME: &str = "rs0";
 
-/// Above what people listen on, and below where the kernel takes ports for outgoing connections, as are
-/// those 1000 above, where the status page is.
+/// Ports above common services and below the ephemeral range, even after adding 1000 for the status
+/// page.
 const PORTS: std::ops::Range<u16> = 20_000..31_700;
 
-/// One process and what it stands on.
+/// One member's process, port and data directory.
 struct Place {
     port: u16,
     data: PathBuf,
     launch: DaemonLaunch,
-    /// Words that came later, for the next start.
+    /// Extra arguments for the next start.
     more_words: Vec<String>,
     daemon: Option<Daemon>,
     is_paused: bool,
 }
 
-/// See the module.
+/// A set of server processes that form, or will form, one replica set.
 pub struct TestReplicaSet {
     places: Vec<Place>,
-    /// How members are asked where they want it encrypted.
+    /// TLS configuration for connections to members.
     tls: Option<Arc<ClientConfig>>,
-    /// Who the tests are to all members.
+    /// Credentials for connections to members.
     login: Option<TestLogin>,
     _directory: TempDir,
 }
 
 impl TestReplicaSet {
-    /// Starts so many members of a set that is not initiated yet.
+    /// Starts `count` members without initiating the replica set.
     pub fn uninitiated(count: usize, words: &[&str]) -> TestReplicaSet {
         let directory = TempDir::with_prefix("quire-set-").expect("a temporary directory");
         let (tls, login) = (None, None);
@@ -61,12 +60,13 @@ impl TestReplicaSet {
         set
     }
 
-    /// Starts so many members and initiates them by a configuration that names them all.
+    /// Starts `count` members and initiates a replica set of all of them.
     pub fn started(count: usize) -> TestReplicaSet {
         TestReplicaSet::started_with(count, &[], |_| ())
     }
 
-    /// The same, with words for each command line and a chance to change the configuration.
+    /// Starts and initiates a replica set, with extra command-line arguments and a hook to edit the
+    /// configuration.
     pub fn started_with(
         count: usize,
         words: &[&str],
@@ -74,33 +74,34 @@ impl TestReplicaSet {
     ) -> TestReplicaSet {
         let set = TestReplicaSet::uninitiated(count, words);
         set.initiate(change);
-        // Before that the set is as large as those whose votes count, and may lose nobody.
+        // Until all votes count, the replica set cannot tolerate losing a member.
         set.wait_for_state(0, "PRIMARY");
         set.wait_until_all_vote();
         set
     }
 
-    /// Makes a set of all processes, by a configuration that may be changed before.
+    /// Runs `replSetInitiate` with all processes as members. `change` may edit the configuration
+    /// first.
     pub fn initiate(&self, change: impl FnOnce(&mut Document)) {
         let members: Vec<Document> = (0..)
             .zip(self.hosts())
             .map(|(id, host): (i32, String)| doc! { "_id": id, "host": host })
             .collect();
-        // A busy machine must not make members stand that have nothing to gain from it; the end of a
-        // process is noticed without the timeout.
+        // A long timeout avoids spurious elections on a loaded machine. A dead process is detected
+        // without it.
         let settings = doc! { "electionTimeoutMillis": CALM_MILLIS };
         let mut config = doc! { "_id": SET_NAME, "members": members, "settings": settings };
         change(&mut config);
         self.admin(0, doc! { "replSetInitiate": config });
     }
 
-    /// Starts one more process of this set; it is in no configuration yet.
+    /// Starts another process with `--replSet`, without adding it to the configuration.
     pub fn add_started(&mut self, words: &[&str]) -> usize {
         let words: Vec<&str> = [&["--replSet", SET_NAME], words].concat();
         self.add_launched(free_port(), &words)
     }
 
-    /// Starts one more process with exactly these words behind those that every one gets.
+    /// Starts another process with only the common arguments and the given ones.
     pub fn add_launched(&mut self, port: u16, words: &[&str]) -> usize {
         let place = self.places.len();
         let data = self._directory.path().join(format!("node{place}"));
@@ -141,7 +142,7 @@ impl TestReplicaSet {
     }
 
     pub fn daemon(&self, place: usize) -> &Daemon {
-        self.places[place].daemon.as_ref().expect("the member runs")
+        self.places[place].daemon.as_ref().expect("the member is running")
     }
 
     pub fn connect(&self, place: usize) -> Connection {
@@ -149,24 +150,24 @@ impl TestReplicaSet {
         let opened = Connection::open_with(self.places[place].port, self.tls.as_ref());
         let mut connection = opened.expect("the server accepts");
         while let Some(Err(refusal)) = self.login.map(|login| connection.log_in(login)) {
-            // A secondary hears of a new user a moment later.
-            assert!(Instant::now() < patience, "not let in at {}: {refusal:?}", self.host(place));
+            // A new user may not have replicated to this secondary yet.
+            assert!(Instant::now() < patience, "failed to authenticate to {}: {refusal:?}", self.host(place));
             std::thread::sleep(Duration::from_millis(100));
         }
         connection
     }
 
-    /// From here on the tests log in at all members.
+    /// Authenticates all later connections with `login`.
     pub fn log_in(&mut self, login: TestLogin) {
         self.login = Some(login);
     }
 
-    /// Encrypts from now on what members are asked.
+    /// Uses TLS for all later connections.
     pub fn encrypt(&mut self, tls: Arc<ClientConfig>) {
         self.tls = Some(tls);
     }
 
-    /// Gives a member these words more from its next start on, in place of those that it was given so before.
+    /// Replaces a member's extra arguments, effective from its next start.
     pub fn change_words(&mut self, place: usize, words: &[String]) {
         self.places[place].more_words = words.to_vec();
     }
@@ -176,41 +177,41 @@ impl TestReplicaSet {
         self.connect(place).ok("admin", command)
     }
 
-    /// Who runs and is not paused.
+    /// Returns the members that are running and not paused.
     pub fn running(&self) -> Vec<usize> {
         let is_running = |place: &Place| place.daemon.is_some() && !place.is_paused;
         (0..self.count()).filter(|place| is_running(&self.places[*place])).collect()
     }
 
-    /// Ends a member as a crash does.
+    /// Kills a member with `SIGKILL`.
     pub fn kill(&mut self, place: usize) {
         if let Some(daemon) = self.places[place].daemon.take() {
             daemon.kill();
         }
     }
 
-    /// Ends a member in good order.
+    /// Shuts a member down cleanly.
     pub fn stop(&mut self, place: usize) -> FinishedProcess {
-        let daemon = self.places[place].daemon.take().expect("the member runs");
+        let daemon = self.places[place].daemon.take().expect("the member is running");
         daemon.signal(Signal::TERM);
         daemon.finish()
     }
 
-    /// Starts a member that was ended, on what it left.
+    /// Restarts a stopped member on its existing data.
     pub fn start(&mut self, place: usize) {
         let place = &mut self.places[place];
-        assert!(place.daemon.is_none(), "the member runs");
+        assert!(place.daemon.is_none(), "the member is already running");
         place.daemon = Some(place.launch.clone().with(&place.more_words).start());
     }
 
-    /// Takes away all that an ended member had on disk.
+    /// Deletes all data of a stopped member.
     pub fn wipe(&mut self, place: usize) {
-        assert!(self.places[place].daemon.is_none(), "the member runs");
-        std::fs::remove_dir_all(self.data(place)).expect("the directory goes");
+        assert!(self.places[place].daemon.is_none(), "the member is still running");
+        std::fs::remove_dir_all(self.data(place)).expect("the data directory is removed");
         std::fs::create_dir(self.data(place)).expect("an empty directory");
     }
 
-    /// Stops a member's time.
+    /// Suspends a member with `SIGSTOP`.
     pub fn pause(&mut self, place: usize) {
         self.daemon(place).pause();
         self.places[place].is_paused = true;
@@ -225,7 +226,7 @@ impl TestReplicaSet {
         self.admin(place, doc! { "hello": 1 })
     }
 
-    /// What a member takes itself for, as its status says.
+    /// Returns a member's own `stateStr` from `replSetGetStatus`.
     pub fn state(&self, place: usize) -> String {
         let reply = self.connect(place).reply("admin", doc! { "replSetGetStatus": 1 });
         let members = reply.get_array("members").ok();
@@ -242,7 +243,7 @@ impl TestReplicaSet {
         }
     }
 
-    /// Asks until there is an answer.
+    /// Polls until the closure returns a value. Panics on timeout.
     pub fn wait_for<T>(&self, what: &str, mut ask: impl FnMut(&TestReplicaSet) -> Option<T>) -> T {
         let patience = Instant::now() + PATIENCE;
         loop {
@@ -251,13 +252,13 @@ impl TestReplicaSet {
             }
             if Instant::now() > patience {
                 let states = self.running().into_iter().map(|place| self.state(place));
-                panic!("{what}: never came; states {:?}", states.collect::<Vec<_>>());
+                panic!("timed out waiting for: {what}; member states {:?}", states.collect::<Vec<_>>());
             }
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// Waits until something holds.
+    /// Polls until the condition holds. Panics on timeout.
     pub fn wait_until(&self, what: &str, mut holds: impl FnMut(&TestReplicaSet) -> bool) {
         self.wait_for(what, |set| holds(set).then_some(()));
     }
@@ -268,7 +269,7 @@ impl TestReplicaSet {
         });
     }
 
-    /// Waits for a member that takes writes, and tells which.
+    /// Waits for a writable primary and returns its slot.
     pub fn primary(&self) -> usize {
         let leads = |set: &TestReplicaSet, place: usize| {
             set.hello(place).get_bool("isWritablePrimary").unwrap_or(false)
@@ -276,13 +277,13 @@ impl TestReplicaSet {
         self.wait_for("a primary", |set| set.running().into_iter().find(|place| leads(set, *place)))
     }
 
-    /// Members that run and are not the primary.
+    /// Returns the running members other than the primary.
     pub fn secondaries(&self) -> Vec<usize> {
         let primary = self.primary();
         self.running().into_iter().filter(|place| *place != primary).collect()
     }
 
-    /// Waits until there is a primary and all others that run are secondaries with votes.
+    /// Waits until there is a primary and all other running members are voting secondaries.
     pub fn wait_until_whole(&self) -> usize {
         let primary = self.primary();
         self.wait_until("all others are secondaries", |set| {
@@ -294,8 +295,8 @@ impl TestReplicaSet {
         self.primary()
     }
 
-    /// Waits until the votes of all whom the configuration gives one count, and all who run know it:
-    /// whoever does not yet reckons with other majorities than the rest.
+    /// Waits until every running member counts all configured voters, so that they agree on what a
+    /// majority is.
     pub fn wait_until_all_vote(&self) {
         let ask = |set: &TestReplicaSet, place: usize, command: &str| {
             let command = doc! { command: 1 };
@@ -306,7 +307,7 @@ impl TestReplicaSet {
             let members = members.iter().filter_map(quire_bson::Bson::as_document);
             Some(members.filter(|member| member.get_i32("votes").ok() == Some(1)).count())
         };
-        self.wait_until("all vote who shall, and know it", |set| {
+        self.wait_until("all members count all configured voters", |set| {
             set.running().into_iter().all(|place| {
                 let status = ask(set, place, "replSetGetStatus");
                 let voters = status.get_document("quire").and_then(|own| own.get_array("voters"));
@@ -321,7 +322,7 @@ impl TestReplicaSet {
         reply.get_document("config").expect("a configuration").clone()
     }
 
-    /// Changes the configuration, one version on, and returns the answer.
+    /// Runs `replSetReconfig` with the next version and returns the reply.
     pub fn reconfigure(&self, place: usize, change: impl FnOnce(&mut Document)) -> Document {
         let mut config = self.config(place);
         let version = config.get_i32("version").expect("a version");
@@ -330,7 +331,7 @@ impl TestReplicaSet {
         self.connect(place).reply("admin", doc! { "replSetReconfig": config })
     }
 
-    /// Inserts documents of these ids and waits until so many members have them.
+    /// Inserts documents with these ids, using write concern `w`.
     pub fn insert(&self, place: usize, ids: std::ops::Range<i32>, w: i32) {
         let documents: Vec<Document> = ids.map(|id| doc! { "_id": id }).collect();
         let concern = doc! { "w": w, "wtimeout": 60_000 };
@@ -338,7 +339,7 @@ impl TestReplicaSet {
         self.connect(place).ok("test", command);
     }
 
-    /// How many documents a member itself has.
+    /// Counts the test documents on one member.
     pub fn count_on(&self, place: usize) -> i32 {
         let command = doc! {
             "count": "kept", "$readPreference": { "mode": "secondaryPreferred" },
@@ -347,7 +348,7 @@ impl TestReplicaSet {
         reply.get_i32("n").unwrap_or(-1)
     }
 
-    /// Waits until a member has so many documents.
+    /// Waits until a member has `count` test documents.
     pub fn wait_for_count(&self, place: usize, count: i32) {
         self.wait_until(&format!("{} has {count} documents", self.host(place)), |set| {
             set.count_on(place) == count
@@ -355,18 +356,18 @@ impl TestReplicaSet {
     }
 }
 
-/// The members of a configuration, to be changed.
+/// Returns a copy of a configuration's `members` array.
 pub fn members_of(config: &Document) -> Vec<Document> {
     let members = config.get_array("members").expect("members");
     members.iter().map(|member| member.as_document().expect("a member").clone()).collect()
 }
 
-/// A port that nobody listens on, and that nobody else in the tests was given.
+/// Returns an unused port that no other test in this process has been given.
 pub fn free_port() -> u16 {
     use std::sync::atomic::{AtomicU16, Ordering};
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let span = PORTS.end - PORTS.start;
-    // Other test processes begin elsewhere.
+    // Start at a process-specific offset to avoid other test processes.
     let first = u16::try_from(std::process::id() * 97 % u32::from(span)).unwrap_or(0);
     for _ in 0..span {
         let place = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % span;

@@ -1,7 +1,6 @@
-//! A file system that is soon full.
+//! A small tmpfs mount for disk-full tests.
 //!
-//! Owns its mount and takes it away again. Mounting needs privileges that not every machine gives;
-//! who cannot have a small disk says so and goes on without.
+//! Mounting requires privileges; tests that lack them report the skip and continue.
 
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 use std::ffi::CString;
@@ -10,14 +9,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// A mounted file system of a size of its own.
+/// A size-limited tmpfs, unmounted on drop.
 pub struct SmallDisk {
     // Unmounted before its directory is removed: see `drop`.
     directory: TempDir,
 }
 
 impl SmallDisk {
-    /// Mounts one, where that is allowed.
+    /// Mounts a tmpfs of the given size. Fails without mount privileges.
     pub fn mount(megabytes: u32) -> io::Result<SmallDisk> {
         let directory = TempDir::with_prefix("quire-small-disk-")?;
         let options = CString::new(format!("size={megabytes}m")).map_err(io::Error::other)?;
@@ -30,26 +29,26 @@ impl SmallDisk {
         self.directory.path()
     }
 
-    /// From now on nothing can be written.
+    /// Remounts the file system read-only.
     pub fn make_read_only(&self) -> io::Result<()> {
         mount_remount(self.path(), MountFlags::RDONLY, "")?;
         Ok(())
     }
 
-    /// Makes it larger while it is in use.
+    /// Resizes the file system while it is in use.
     pub fn resize(&self, megabytes: u32) -> io::Result<()> {
         mount_remount(self.path(), MountFlags::empty(), format!("size={megabytes}m"))?;
         Ok(())
     }
 
-    /// Bytes that can still be written.
+    /// Returns the available space in bytes.
     pub fn free_bytes(&self) -> io::Result<u64> {
         let space = rustix::fs::statvfs(self.path())?;
         Ok(space.f_bavail.saturating_mul(space.f_frsize))
     }
 
-    /// Writes a file that leaves only so many bytes free, or makes it longer. The server goes on writing
-    /// meanwhile (a flush, a compaction): when that took the space first, the rest is looked at again.
+    /// Creates or extends a ballast file until only `free_bytes` remain. Retries if a concurrent
+    /// flush or compaction takes the space first.
     pub fn fill_to(&self, free_bytes: u64) -> io::Result<PathBuf> {
         let ballast = self.path().join("ballast");
         let file = File::options().create(true).append(true).open(&ballast)?;
@@ -70,7 +69,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Detached at once: a server that a failed test left running must not keep it.
+        // Lazy unmount, in case a failed test left a server running.
         let _ = unmount(self.directory.path(), UnmountFlags::DETACH);
     }
 }

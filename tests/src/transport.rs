@@ -1,4 +1,4 @@
-//! The bytes between a test and a server, encrypted or not.
+//! Plain TCP or TLS transport for test connections.
 
 use crate::PATIENCE;
 use rustls::pki_types::ServerName;
@@ -13,7 +13,7 @@ pub(crate) enum TestTransport {
 }
 
 impl TestTransport {
-    /// Connects to a port of this machine, with TLS where there is a configuration for it.
+    /// Connects to a local port, using TLS if a configuration is given.
     pub(crate) fn open(port: u16, tls: Option<&Arc<ClientConfig>>) -> io::Result<TestTransport> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_nodelay(true)?;

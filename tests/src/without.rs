@@ -1,20 +1,21 @@
-//! What is not tested because the machine lacks something.
+//! Reports tests that are skipped because the machine lacks a prerequisite.
 //!
-//! Owns the rule, as `tests/without` does for scripts: elsewhere a test says so and ends, in CI it fails
-//! unless `QUIRE_WITHOUT` names what is absent there. So nothing goes missing in silence.
+//! In CI a skip is a failure unless `QUIRE_WITHOUT` names the prerequisite. `tests/without` does
+//! the same for scripts.
 
 use std::fmt::Display;
 use std::io::Write;
 
-/// Says that something is not tested for want of `what`, a word.
+/// Reports that a test is skipped for lack of `what`, a single word.
 ///
 /// # Panics
-/// In CI, where nobody said that this is absent.
+///
+/// Panics in CI unless `QUIRE_WITHOUT` lists `what`.
 pub fn not_tested_without(what: &str, why: impl Display) {
     let absent = std::env::var("QUIRE_WITHOUT").unwrap_or_default();
     let is_known = absent.split_whitespace().any(|known| known == what);
     let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
-    assert!(!in_ci || is_known, "NOT TESTED without {what}: {why}; in CI that is a failure");
-    // For whoever reads the test's output.
+    assert!(!in_ci || is_known, "NOT TESTED without {what}: {why}; in CI, install it or list it in QUIRE_WITHOUT");
+    // Write to stderr directly, to bypass the test harness's output capture.
     let _ = writeln!(std::io::stderr().lock(), "NOT TESTED without {what}: {why}");
 }

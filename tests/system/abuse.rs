@@ -1,4 +1,5 @@
-//! What no driver sends: each message with its exact outcome, and a server that goes on afterwards.
+//! Malformed wire messages and misbehaving clients: each has a defined outcome, and the server
+//! stays healthy.
 
 mod messages;
 
@@ -8,16 +9,16 @@ use quire_bson::{Document, doc};
 use quire_protocol::MessageFlags;
 use quire_tests::{Connection, Random, message};
 
-/// Memory that may be held more than before, after everything here.
+/// Maximum growth in resident memory during a test.
 const GROWTH_MAX: u64 = 256 << 20;
 
 #[test]
-fn every_broken_message_has_its_outcome_and_the_next_client_is_served() {
+fn malformed_messages_have_defined_outcomes() {
     let mut fresh = Fresh::start();
     let before = fresh.daemon.resident_bytes();
     for case in CASES {
         let mut connection = fresh.daemon.connect();
-        // The server may close while the rest of a large message is still on its way.
+        // The server may close the connection before a large message is fully sent.
         let _ = connection.send_bytes(&(case.bytes)());
         match case.outcome {
             AbuseOutcome::Closed => assert_eq!(connection.receive(), None, "{}", case.name),
@@ -27,7 +28,7 @@ fn every_broken_message_has_its_outcome_and_the_next_client_is_served() {
                 let body = reply.body().to_document();
                 let code = body.get_i32("code").unwrap_or_else(|_| panic!("{}: {body}", case.name));
                 assert_eq!(code, expected, "{}: {body}", case.name);
-                // The frame was sound, so the same connection goes on.
+                // The framing was valid, so the connection stays usable.
                 connection.ok("admin", doc! { "ping": 1 });
             }
         }
@@ -38,7 +39,7 @@ fn every_broken_message_has_its_outcome_and_the_next_client_is_served() {
 }
 
 #[test]
-fn an_http_request_is_told_where_it_is() {
+fn http_request_gets_explanatory_response() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     connection.send_bytes(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("taken");
@@ -53,14 +54,14 @@ fn ping(connection: &mut Connection) -> Vec<u8> {
 }
 
 #[test]
-fn slow_half_open_and_broken_clients_disturb_nobody() {
+fn slow_and_broken_clients_do_not_affect_others() {
     let mut fresh = Fresh::start();
     let before = fresh.daemon.resident_bytes();
     let mut stalled = Vec::new();
     for number in 0..200 {
         let mut connection = fresh.daemon.connect();
         let bytes = ping(&mut connection);
-        // Announces much and sends little: nothing may be set aside for what was announced.
+        // Declare a large length but send little: the server must not allocate the declared length.
         let mut announced = bytes.clone();
         announced[..4].copy_from_slice(&47_000_000_i32.to_le_bytes());
         let cut = number % announced.len();
@@ -71,14 +72,14 @@ fn slow_half_open_and_broken_clients_disturb_nobody() {
     let after = fresh.daemon.resident_bytes();
     assert!(after < before + (64 << 20), "from {before} to {after} bytes");
 
-    // Byte by byte is slow, but it is a message.
+    // A message sent one byte at a time is still valid.
     let mut connection = fresh.daemon.connect();
     for byte in ping(&mut connection) {
         connection.send_bytes(&[byte]).expect("taken");
     }
     assert!(connection.receive().is_some());
 
-    // Many in one go are answered in their order.
+    // Pipelined requests are answered in order.
     let mut all = Vec::new();
     for _ in 0..100 {
         all.extend(ping(&mut connection));
@@ -90,7 +91,7 @@ fn slow_half_open_and_broken_clients_disturb_nobody() {
         assert_eq!(reply.header().response_to, id);
     }
 
-    // Whoever ends in the middle of a message is forgotten, in whichever way it ends.
+    // Connections that end mid-message are cleaned up, whether reset, closed or half-closed.
     for (number, mut connection) in stalled.into_iter().enumerate() {
         match number % 3 {
             0 => connection.reset().expect("ours"),
@@ -105,17 +106,17 @@ fn slow_half_open_and_broken_clients_disturb_nobody() {
 }
 
 #[test]
-fn a_half_closed_client_gets_what_it_asked_for() {
+fn half_closed_connection_does_not_hang() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     let bytes = ping(&mut connection);
     connection.send_bytes(&bytes).expect("taken");
     connection.end_sending().expect("ours");
-    // Drivers never do this; both an answer and an end are sound, hanging is not.
+    // Drivers never do this. The server may reply or close, but must not hang.
     while connection.receive().is_some() {}
 }
 
-/// Messages that are mutated; no command among them can stop the server.
+/// Returns seed messages for mutation. None of the commands can shut down the server.
 fn seeds() -> Vec<Vec<u8>> {
     let commands = [
         doc! { "hello": 1, "client": { "driver": { "name": "x", "version": "1" } }, "$db": "admin" },
@@ -137,7 +138,7 @@ fn seeds() -> Vec<Vec<u8>> {
 
 fn mutate(bytes: &mut Vec<u8>, random: &mut Random) {
     for _ in 0..1 + random.below(4) {
-        // The header is left alone: its length is set right below, and its faults are cases above.
+        // Skip the header: the length is fixed up below, and bad headers have their own cases.
         let at = 16 + random.below(bytes.len() - 16);
         let byte = u8::try_from(random.below(256)).expect("a byte");
         match random.below(5) {
@@ -159,7 +160,7 @@ fn mutate(bytes: &mut Vec<u8>, random: &mut Random) {
 }
 
 #[test]
-fn mutated_messages_are_answered_or_end_their_connection() {
+fn mutated_messages_get_reply_or_close() {
     let count = quire_tests::figure("QUIRE_MUTATIONS", 1000);
     let seed = quire_tests::figure("QUIRE_SEED", 1);
     let mut fresh = Fresh::with(&["--storageEngine", "ephemeralForTest"]);
@@ -171,7 +172,7 @@ fn mutated_messages_are_answered_or_end_their_connection() {
     for number in 0..count {
         let mut bytes = seeds[random.below(seeds.len())].clone();
         mutate(&mut bytes, &mut random);
-        // A ping behind it tells an answer that was not wanted from one that never comes.
+        // A trailing ping distinguishes a request that needs no reply from a hang.
         let end = 1000 + i32::try_from(number).expect("few");
         let ping = quire_bson::DocBuf::from(&doc! { "ping": 1, "$db": "admin" });
         bytes.extend(message(end, MessageFlags::NONE, ping.as_raw()));
@@ -191,14 +192,14 @@ fn mutated_messages_are_answered_or_end_their_connection() {
             connection = fresh.daemon.connect();
         }
     }
-    eprintln!("{count} mutated messages: {answered} answered, {closed} ended their connection");
+    eprintln!("{count} mutated messages: {answered} answered, {closed} closed the connection");
     fresh.daemon.assert_well("mutated messages");
     let after = fresh.daemon.resident_bytes();
     assert!(after < before + GROWTH_MAX, "from {before} to {after} bytes");
 }
 
 #[test]
-fn the_longest_pipelines_have_room_on_the_stack() {
+fn longest_pipelines_do_not_overflow_stack() {
     let mut fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     connection.ok("deep", doc! { "insert": "one", "documents": [{ "_id": 1 }] });
@@ -213,7 +214,7 @@ fn the_longest_pipelines_have_room_on_the_stack() {
         ("plain", adding(1000), 1),
         ("a join at the end", [adding(999), vec![join.clone()]].concat(), 1),
         ("a union at the beginning", [vec![union], adding(999)].concat(), 2),
-        ("a join behind a script", [adding(998), vec![scripted, join]].concat(), 1),
+        ("a join after a script", [adding(998), vec![scripted, join]].concat(), 1),
     ] {
         let aggregate = doc! { "aggregate": "one", "pipeline": pipeline, "cursor": {} };
         assert_eq!(connection.documents("deep", aggregate).len(), documents, "{name}");

@@ -1,4 +1,4 @@
-//! The port for health and metrics: off unless asked for, on loopback, out of the way of clients.
+//! Tests of the HTTP admin port for health checks and metrics.
 
 use crate::Fresh;
 use quire_bson::doc;
@@ -14,7 +14,7 @@ fn address(fresh: &Fresh) -> SocketAddr {
 }
 
 #[test]
-fn nothing_is_served_unless_it_is_asked_for() {
+fn admin_port_is_disabled_by_default() {
     let fresh = Fresh::start();
     fresh.daemon.connect().ok("admin", doc! { "ping": 1 });
     let said = fresh.daemon.log().lines();
@@ -22,7 +22,7 @@ fn nothing_is_served_unless_it_is_asked_for() {
 }
 
 #[test]
-fn health_readiness_and_metrics_are_told_on_loopback() {
+fn health_and_readiness_are_served_on_loopback() {
     let fresh = Fresh::with(&["--httpPort", "0"]);
     let address = address(&fresh);
     assert!(address.ip().is_loopback());
@@ -36,7 +36,7 @@ fn health_readiness_and_metrics_are_told_on_loopback() {
 }
 
 #[test]
-fn whoever_watches_needs_no_other_program() {
+fn check_health_flag_probes_server() {
     let fresh = Fresh::with(&["--httpPort", "0"]);
     let port = address(&fresh).port().to_string();
     let check =
@@ -51,7 +51,7 @@ fn whoever_watches_needs_no_other_program() {
 }
 
 #[test]
-fn the_old_flag_for_the_status_page_serves_on_loopback_too() {
+fn rest_flag_serves_on_loopback() {
     let fresh = Fresh::with(&["--rest"]);
     let address = address(&fresh);
     assert!(address.ip().is_loopback());
@@ -59,7 +59,7 @@ fn the_old_flag_for_the_status_page_serves_on_loopback_too() {
 }
 
 #[test]
-fn metrics_count_what_clients_do() {
+fn metrics_count_client_operations() {
     let fresh = Fresh::with(&["--httpPort", "0"]);
     let address = address(&fresh);
     let mut connection = fresh.daemon.connect();
@@ -90,7 +90,7 @@ fn metrics_count_what_clients_do() {
 }
 
 #[test]
-fn a_taken_admin_port_keeps_the_server_from_starting() {
+fn admin_port_in_use_fails_startup() {
     let first = Fresh::with(&["--httpPort", "0"]);
     let port = address(&first).port().to_string();
     let data = crate::directory();

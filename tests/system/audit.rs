@@ -1,5 +1,4 @@
-//! The audit log of a whole server: what is answered is in the file, whoever ends the process and whenever
-//! the file changes.
+//! Audit log tests: acknowledged operations are recorded across log rotation and restarts.
 
 use crate::directory;
 use quire_bson::doc;
@@ -8,7 +7,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// What a file says: the kind of each event and its details.
+/// Returns the `atype` and `param` of each event in an audit log.
 fn told(path: &Path) -> Vec<(String, Value)> {
     let text = std::fs::read_to_string(path).expect("an audit log");
     let record = |line: &str| {
@@ -27,7 +26,7 @@ fn create(daemon: &Daemon, collection: &str) {
 }
 
 #[test]
-fn what_was_answered_is_in_the_file_before_and_after_it_is_rotated() {
+fn audit_events_survive_rotation_and_restart() {
     let data = directory();
     let file = data.path().join("audit.json");
     let launch = DaemonLaunch::on(data.path())
@@ -52,7 +51,7 @@ fn what_was_answered_is_in_the_file_before_and_after_it_is_rotated() {
     assert_eq!(daemon.stop(), Some(0));
     let ended = ("shutdown".to_owned(), json!({}));
     assert_eq!(told(&file), [created("b"), ended.clone()]);
-    // The next start goes on in the same file.
+    // A restart appends to the same file.
     let daemon = launch.start();
     daemon.connect().ok("admin", doc! { "logApplicationMessage": "deployed" });
     let said = ("applicationMessage".to_owned(), json!({ "msg": "deployed" }));
@@ -60,7 +59,7 @@ fn what_was_answered_is_in_the_file_before_and_after_it_is_rotated() {
 }
 
 #[test]
-fn an_audit_log_that_cannot_be_kept_stops_the_server_at_its_start() {
+fn invalid_audit_settings_fail_startup() {
     let data = directory();
     let path = data.path().join("nonesuch/audit.json");
     let path = path.to_str().expect("a name");
@@ -77,9 +76,9 @@ fn an_audit_log_that_cannot_be_kept_stops_the_server_at_its_start() {
     }
 }
 
-/// Slow queries are the lines that tell the most.
+/// Uses slow query lines, which contain the most client data.
 #[test]
-fn what_clients_send_can_be_kept_out_of_the_log() {
+fn redact_client_log_data_hides_values() {
     let data = directory();
     let launch = DaemonLaunch::on(data.path()).with(&["--redactClientLogData", "--slowms", "0"]);
     let daemon = launch.start();

@@ -1,4 +1,4 @@
-//! `--fork`, log files and pid files: how init scripts run the server.
+//! Tests of `--fork`, log files and pid files, as used by init scripts.
 
 use crate::directory;
 use quire_bson::doc;
@@ -10,14 +10,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// A server that went into the background; ended when this is dropped.
+/// A forked server, killed on drop.
 struct Background {
     process: Pid,
     port: u16,
     log: PathBuf,
 }
 
-/// A place for its files.
+/// Temporary directory for a server's data, log and pid files.
 struct Place {
     directory: TempDir,
 }
@@ -57,7 +57,7 @@ impl Place {
         Background { process, port, log }
     }
 
-    /// The names that begin with `log`, in order.
+    /// Returns the sorted names of the log files.
     fn logs(&self) -> Vec<String> {
         let names = crate::listing(self.directory.path());
         names.into_iter().filter(|name| name.starts_with("log")).collect()
@@ -69,13 +69,13 @@ impl Background {
         Connection::open(self.port)
     }
 
-    /// Waits until it has ended.
+    /// Sends `SIGTERM` and waits for the process to exit.
     fn end(&self) {
         let Ok(handle) = pidfd_open(self.process, PidfdFlags::empty()) else { return };
         let _ = kill_process(self.process, Signal::TERM);
         let patience = Timespec::try_from(PATIENCE).expect("short enough");
         let ready = poll(&mut [PollFd::new(&handle, PollFlags::IN)], Some(&patience));
-        assert_eq!(ready, Ok(1), "the server does not end");
+        assert_eq!(ready, Ok(1), "the server did not exit");
     }
 }
 
@@ -92,7 +92,7 @@ fn lines(path: &Path) -> Vec<Value> {
 }
 
 #[test]
-fn a_forked_server_outlives_its_starter_and_says_where_it_is() {
+fn forked_server_outlives_parent() {
     let place = Place::new();
     let server = place.start(&[]);
     server.connect().ok("admin", doc! { "ping": 1 });
@@ -102,7 +102,7 @@ fn a_forked_server_outlives_its_starter_and_says_where_it_is() {
 }
 
 #[test]
-fn a_forked_server_that_cannot_start_hands_its_exit_code_to_its_starter() {
+fn fork_parent_reports_child_exit_code() {
     let place = Place::new();
     fs::remove_dir(place.path("db")).expect("empty");
     let finished = place.launch(&[]).finish();
@@ -112,7 +112,7 @@ fn a_forked_server_that_cannot_start_hands_its_exit_code_to_its_starter() {
 }
 
 #[test]
-fn a_new_start_moves_the_old_log_aside_unless_told_to_append() {
+fn restart_rotates_log_unless_logappend() {
     let place = Place::new();
     place.start(&[]).end();
     let count = lines(&place.path("log")).len();
@@ -124,13 +124,13 @@ fn a_new_start_moves_the_old_log_aside_unless_told_to_append() {
 }
 
 #[test]
-fn a_signal_rotates_the_log_and_no_line_is_lost() {
+fn sigusr1_rotates_log_without_losing_lines() {
     let place = Place::new();
     let server = place.start(&[]);
     let before = lines(&server.log).len();
     server.connect().ok("admin", doc! { "ping": 1 });
     kill_process(server.process, Signal::USR1).expect("it runs");
-    // The rotation is done when the new file is there under a second name beside the old one.
+    // Rotation is complete once both the renamed file and the new file exist.
     let deadline = std::time::Instant::now() + PATIENCE;
     while place.logs().len() < 2 || !server.log.exists() {
         assert!(std::time::Instant::now() < deadline, "no rotation: {:?}", place.logs());
@@ -148,7 +148,7 @@ fn a_signal_rotates_the_log_and_no_line_is_lost() {
 }
 
 #[test]
-fn the_command_rotates_the_log_too() {
+fn log_rotate_command_rotates_log() {
     let place = Place::new();
     let server = place.start(&[]);
     server.connect().ok("admin", doc! { "logRotate": 1 });
@@ -157,7 +157,7 @@ fn the_command_rotates_the_log_too() {
 }
 
 #[test]
-fn a_log_file_that_cannot_be_opened_is_told() {
+fn unopenable_log_file_fails_startup() {
     let data = directory();
     let log = data.path().join("missing").join("log");
     let finished = DaemonLaunch::on(data.path()).with(&["--logpath"]).with(&[&log]).finish();

@@ -1,7 +1,7 @@
-//! Requests that compute for hours: others are served, and they end when they are told to.
+//! CPU-bound requests must not starve other clients and must be interruptible.
 //!
-//! Each kind of expense is one that a single request, over a single document, can bring. Nobody would
-//! wait for any of them, so that whatever is answered here was not waited for.
+//! Each request would run for hours on a single document, so any reply in these tests proves that
+//! the server did not wait for it.
 
 mod expenses;
 
@@ -13,7 +13,7 @@ use quire_tests::{Connection, PATIENCE, TestReplicaSet};
 use std::thread;
 use std::time::Instant;
 
-/// As many as there are processors, and so threads that serve connections.
+/// Returns the CPU count, which is also the number of connection threads.
 fn processors() -> usize {
     thread::available_parallelism().map_or(2, usize::from).max(2)
 }
@@ -21,12 +21,12 @@ fn processors() -> usize {
 fn eventually(what: &str, mut look: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !look() {
-        assert!(Instant::now() < deadline, "{what} does not come");
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
         thread::yield_now();
     }
 }
 
-/// The numbers of the expensive operations that run right now.
+/// Returns the `opid` of each expensive operation that is running.
 fn running(connection: &mut Connection) -> Vec<i32> {
     let reply = connection.ok("admin", doc! { "currentOp": 1, "ns": { "$regex": "^expensive" } });
     let operations = reply.get_array("inprog").expect("a list").iter();
@@ -38,7 +38,7 @@ fn begin(connection: &mut Connection, expense: &Expense) {
     connection.send(DATABASE, (expense.command)(), MessageFlags::NONE, None).expect("a request");
 }
 
-/// Asks what everybody asks all day, over a new connection too.
+/// Runs ordinary reads and writes, and a handshake on a new connection.
 fn serve_others(fresh: &Fresh, known: &mut Connection) {
     for n in 0..5 {
         assert!(fresh.daemon.connect().ok("admin", doc! { "hello": 1 }).contains_key("ok"));
@@ -52,7 +52,7 @@ fn serve_others(fresh: &Fresh, known: &mut Connection) {
 }
 
 #[test]
-fn others_are_served_while_requests_compute_which_end_when_they_are_killed_or_left() {
+fn cpu_bound_requests_yield_and_can_be_killed() {
     let fresh = Fresh::start();
     let mut other = fresh.daemon.connect();
     let documents: Vec<Document> = (0..5).map(|n| doc! { "_id": n }).collect();
@@ -62,25 +62,25 @@ fn others_are_served_while_requests_compute_which_end_when_they_are_killed_or_le
         let name = expense.name;
         let mut busy: Vec<Connection> = (0..processors()).map(|_| fresh.daemon.connect()).collect();
         busy.iter_mut().for_each(|connection| begin(connection, expense));
-        eventually(&format!("{name}: a run of all"), || running(&mut other).len() == busy.len());
+        eventually(&format!("{name}: all operations to start"), || running(&mut other).len() == busy.len());
         serve_others(&fresh, &mut other);
         let operations = running(&mut other);
-        assert_eq!(operations.len(), busy.len(), "{name}: nobody waited for them");
+        assert_eq!(operations.len(), busy.len(), "{name}: the operations should still be running");
         let left = busy.split_off(1);
         drop(left);
-        eventually(&format!("{name}: an end of those left"), || running(&mut other).len() == 1);
+        eventually(&format!("{name}: disconnected operations to end"), || running(&mut other).len() == 1);
         for operation in running(&mut other) {
             other.ok("admin", doc! { "killOp": 1, "op": operation });
         }
         let reply = busy[0].receive().unwrap_or_else(|| panic!("{name}: closed"));
         let (code, words) = quire_tests::failure(&reply.body().to_document()).expect("a failure");
         assert_eq!(code, 11601, "{name}: {words}");
-        eventually(&format!("{name}: an end of all"), || running(&mut other).is_empty());
+        eventually(&format!("{name}: all operations to end"), || running(&mut other).is_empty());
     }
 }
 
 #[test]
-fn a_limit_of_time_ends_every_computation() {
+fn max_time_ms_stops_every_computation() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     prepare(&mut connection);
@@ -93,7 +93,7 @@ fn a_limit_of_time_ends_every_computation() {
 }
 
 #[test]
-fn a_primary_that_computes_stays_primary() {
+fn cpu_bound_primary_stays_primary() {
     let set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let mut other = set.connect(primary);
@@ -105,7 +105,7 @@ fn a_primary_that_computes_stays_primary() {
     let before = term(&mut other);
     let mut busy: Vec<Connection> = (0..2 * processors()).map(|_| set.connect(primary)).collect();
     busy.iter_mut().for_each(|connection| begin(connection, &EXPENSES[0]));
-    eventually("a run of all", || running(&mut other).len() == busy.len());
+    eventually("all operations to start", || running(&mut other).len() == busy.len());
     for n in 0..50 {
         let concern = doc! { "w": "majority" };
         other

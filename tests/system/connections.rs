@@ -1,4 +1,4 @@
-//! Many connections, idle connections, and connections whose client goes away.
+//! Tests of connection limits, idle connections and client disconnects.
 
 use crate::Fresh;
 use quire_bson::{Bson, Document, doc};
@@ -7,26 +7,26 @@ use quire_tests::{Connection, Daemon, PATIENCE, figure};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::time::Instant;
 
-/// What an idle connection may cost the server.
+/// Maximum server memory per idle connection.
 const IDLE_BYTES_MAX: u64 = 6 << 10;
 
-/// Descriptors this process needs for other things.
+/// File descriptors reserved for other uses in this process.
 const OTHER_DESCRIPTORS: u64 = 200;
 
-/// Looks again until it is so; what changes by itself after a while has no signal of its own.
+/// Polls until the closure succeeds. Panics with its last error on timeout.
 pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T, String>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
         match look() {
             Ok(value) => return value,
-            Err(last) => assert!(Instant::now() < deadline, "{what} does not come: {last}"),
+            Err(last) => assert!(Instant::now() < deadline, "timed out waiting for {what}: {last}"),
         }
         std::thread::yield_now();
     }
 }
 
 #[test]
-fn connections_above_the_limit_are_closed_and_those_below_it_served() {
+fn connections_over_max_conns_are_closed() {
     const MAX: usize = 5;
     let fresh = Fresh::with(&["--maxConns", "5"]);
     let mut connections: Vec<Connection> = (0..MAX).map(|_| fresh.daemon.connect()).collect();
@@ -34,7 +34,7 @@ fn connections_above_the_limit_are_closed_and_those_below_it_served() {
         connection.ok("admin", doc! { "ping": 1 });
     }
     let mut refused = fresh.daemon.connect();
-    // Refused before it has said anything, perhaps even while it does.
+    // The server may close the connection before or during the send.
     let _ = refused.send("admin", doc! { "ping": 1 }, MessageFlags::NONE, None);
     assert_eq!(refused.receive(), None);
     let line = fresh.daemon.logged(22942);
@@ -47,16 +47,16 @@ fn connections_above_the_limit_are_closed_and_those_below_it_served() {
     assert_eq!(counts.get_i32("current").ok(), Some(5), "{counts}");
     assert_eq!(counts.get_i32("available").ok(), Some(0), "{counts}");
 
-    // One that ends makes room for another.
+    // Closing a connection frees a slot.
     drop(connections.pop());
     fresh.daemon.logged(22944);
-    eventually("a place", || {
+    eventually("a free connection slot", || {
         let reply = fresh.daemon.connect().command("admin", doc! { "ping": 1 });
         reply.map_err(|error| error.to_string())
     });
 }
 
-/// A figure of `serverStatus.network`.
+/// Returns a counter from `serverStatus.network`.
 fn traffic(connection: &mut Connection, path: &[&str]) -> i64 {
     let status = connection.ok("admin", doc! { "serverStatus": 1 });
     let mut section = status.get_document("network").expect("a section");
@@ -68,13 +68,13 @@ fn traffic(connection: &mut Connection, path: &[&str]) -> i64 {
 }
 
 #[test]
-fn what_compression_saves_is_counted_by_compressor() {
+fn compression_statistics_are_per_compressor() {
     const LENGTH: usize = 100_000;
     let fresh = Fresh::with(&["--networkMessageCompressors", "zlib,snappy"]);
     let mut watching = fresh.daemon.connect();
     let mut client = fresh.daemon.connect();
     let stored = doc! { "_id": 1, "text": "z".repeat(LENGTH) };
-    // What is too short to shrink is sent as it is, and answered so.
+    // A request too short to compress is sent and answered uncompressed, so pad it.
     let find = doc! { "find": "c", "comment": "z".repeat(1000) };
     let commands = [doc! { "insert": "c", "documents": [stored] }, find];
     let physical = |connection: &mut Connection| {
@@ -90,7 +90,7 @@ fn what_compression_saves_is_counted_by_compressor() {
     }
     let after = physical(&mut watching);
     let long = i64::try_from(LENGTH).expect("a length");
-    // What came in is the insert, shrunk; what it stands for is counted beside it.
+    // `physicalBytesIn` counts compressed bytes, and `bytesIn` uncompressed bytes.
     assert!(after.0 - before.0 < long / 2, "{before:?} {after:?}");
     assert!(after.1 - before.1 > long, "{before:?} {after:?}");
     for (side, dense, plain) in
@@ -105,12 +105,12 @@ fn what_compression_saves_is_counted_by_compressor() {
     let network = unasked.get_document("network").expect("a section");
     assert!(!network.get_document("compression").expect("a section").contains_key("zstd"));
     let extra = unasked.get_document("extra_info").expect("a section");
-    assert!(extra.get_i64("page_reclaims").expect("a figure") > 0, "{extra}");
-    assert!(extra.get_i64("threads").expect("a figure") > 1, "{extra}");
+    assert!(extra.get_i64("page_reclaims").expect("a counter") > 0, "{extra}");
+    assert!(extra.get_i64("threads").expect("a counter") > 1, "{extra}");
 }
 
 #[test]
-fn an_idle_connection_costs_little() {
+fn idle_connections_use_little_memory() {
     let wanted = figure("QUIRE_IDLE_CONNECTIONS", 1000);
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
@@ -118,12 +118,12 @@ fn an_idle_connection_costs_little() {
     let possible = limit.maximum.map_or(wanted, |n| n.saturating_sub(OTHER_DESCRIPTORS));
     if possible < wanted {
         eprintln!(
-            "only {possible} of {wanted} connections: the limit of descriptors is in the way"
+            "the file descriptor limit allows only {possible} of {wanted} connections"
         );
     }
     let count = wanted.min(possible);
     let fresh = Fresh::with(&["--quiet"]);
-    // What is set up once, for whichever connection comes first, is not the price of each.
+    // Warm up, so that one-time allocations are not attributed to connections.
     fresh.daemon.connect().ok("admin", doc! { "hello": 1 });
     let before = fresh.daemon.resident_bytes();
     let mut connections = Vec::new();
@@ -134,8 +134,8 @@ fn an_idle_connection_costs_little() {
     }
     let each = |now: u64| now.saturating_sub(before) / count;
     let busy = each(fresh.daemon.resident_bytes());
-    // Buffers are given back after a while of silence.
-    let idle = eventually("a small connection", || {
+    // Buffers are released after a period of inactivity.
+    let idle = eventually("idle connections to shrink", || {
         let idle = each(fresh.daemon.resident_bytes());
         if idle <= IDLE_BYTES_MAX { Ok(idle) } else { Err(format!("{idle} bytes each")) }
     });
@@ -145,7 +145,7 @@ fn an_idle_connection_costs_little() {
     }
 }
 
-/// Operations that run with this comment.
+/// Returns the running operations that have this comment.
 fn running(daemon: &Daemon, comment: &str) -> Vec<Document> {
     let command = doc! { "currentOp": 1, "$all": true };
     let reply = daemon.connect().ok("admin", command);
@@ -158,7 +158,7 @@ fn running(daemon: &Daemon, comment: &str) -> Vec<Document> {
     operations.filter(ours).cloned().collect()
 }
 
-/// A collection, and a find over it that takes minutes.
+/// Fills a collection and returns a `find` on it that takes minutes.
 fn endless(daemon: &Daemon, comment: &str) -> Document {
     let documents: Vec<Document> = (0..20_000).map(|id| doc! { "_id": id }).collect();
     daemon.connect().ok("test", doc! { "insert": "many", "documents": documents });
@@ -170,7 +170,7 @@ fn endless(daemon: &Daemon, comment: &str) -> Document {
 }
 
 #[test]
-fn a_client_that_goes_away_stops_its_query() {
+fn client_disconnect_interrupts_query() {
     for abruptly in [false, true] {
         let fresh = Fresh::start();
         let mut connection = fresh.daemon.connect();
@@ -193,7 +193,7 @@ fn a_client_that_goes_away_stops_its_query() {
 }
 
 #[test]
-fn a_query_is_stopped_by_its_own_limit_or_by_another_client() {
+fn max_time_ms_and_kill_op_interrupt_query() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     let mut query = endless(&fresh.daemon, "limited");
@@ -213,7 +213,7 @@ fn a_query_is_stopped_by_its_own_limit_or_by_another_client() {
 }
 
 #[test]
-fn a_shutdown_does_not_wait_for_a_query_for_ever() {
+fn shutdown_interrupts_long_query() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     let query = endless(&fresh.daemon, "last");

@@ -1,5 +1,5 @@
-//! Damage to the files of a stopped server: told, with the name of the file, and never answered
-//! with wrong data.
+//! Corruption of a stopped server's files is reported with the file name and never yields wrong
+//! data.
 
 use crate::directory;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
@@ -10,16 +10,16 @@ use std::path::{Path, PathBuf};
 const DATA_CORRUPTION_DETECTED: i32 = 301;
 const DATABASE: &str = "damaged";
 const DOCUMENTS: i32 = 400;
-/// Places that are damaged, one after the other.
+/// Number of offsets to corrupt, one per trial.
 const PLACES: usize = 12;
 
-/// Its content follows from its id.
+/// Returns a document whose content is derived from its id.
 fn document(id: i32) -> Document {
     let bytes = Random::new(id.unsigned_abs().into()).bytes(1 << 10);
     doc! { "_id": id, "content": Binary { subtype: BinarySubtype::Generic, bytes } }
 }
 
-/// A stopped server's data, all of it flushed.
+/// Creates a fully flushed data directory.
 fn fill(data: &Path) {
     let daemon = DaemonLaunch::on(data).start();
     let documents: Vec<Document> = (0..DOCUMENTS).map(document).collect();
@@ -40,7 +40,7 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// The largest table file of the data.
+/// Returns the largest SST file.
 fn largest_table(data: &Path) -> PathBuf {
     let entries = fs::read_dir(data.join("data")).expect("readable");
     let paths = entries.map(|entry| entry.expect("readable").path());
@@ -54,12 +54,12 @@ fn flip_a_bit(file: &Path, at: usize, bit: usize) {
     fs::write(file, bytes).expect("written");
 }
 
-/// What became of reading everything.
+/// The outcome of reading all data from a damaged directory.
 #[derive(Debug, PartialEq)]
 enum Found {
     Refused,
     Told,
-    /// The damage lay where nobody looked; all data was right.
+    /// The damage was in unused bytes, and all data was correct.
     Whole,
 }
 
@@ -86,7 +86,7 @@ fn read_all(data: &Path, table: &str) -> Found {
             Found::Whole
         }
     };
-    // Whatever single reads give is right, or is refused with the same code.
+    // Point reads return correct data or the same corruption error.
     for id in (0..DOCUMENTS).step_by(37) {
         let first = connection.reply(DATABASE, doc! { "find": "c", "filter": { "_id": id } });
         match connection.drain(DATABASE, first) {
@@ -101,7 +101,7 @@ fn read_all(data: &Path, table: &str) -> Found {
 }
 
 #[test]
-fn a_damaged_table_file_is_named_and_never_gives_wrong_data() {
+fn corrupt_sst_is_reported_by_name() {
     let pristine = directory();
     fill(pristine.path());
     let table = largest_table(pristine.path());
@@ -112,7 +112,7 @@ fn a_damaged_table_file_is_named_and_never_gives_wrong_data() {
     for place in 0..PLACES {
         let damaged = directory();
         copy(pristine.path(), damaged.path());
-        // Spread over the whole file: data blocks first, then filters, index and footer.
+        // Cover the whole file: data blocks first, then filters, index and footer.
         let at = (length / PLACES) * place + random.below(length / PLACES);
         flip_a_bit(&damaged.path().join("data").join(&name), at, random.below(8));
         outcomes.push(read_all(damaged.path(), &name));
@@ -123,7 +123,7 @@ fn a_damaged_table_file_is_named_and_never_gives_wrong_data() {
 }
 
 #[test]
-fn a_missing_table_file_is_named() {
+fn missing_sst_is_reported_by_name() {
     let data = directory();
     fill(data.path());
     let table = largest_table(data.path());
@@ -134,7 +134,7 @@ fn a_missing_table_file_is_named() {
 }
 
 #[test]
-fn a_cut_manifest_keeps_the_server_from_starting_with_half_the_data() {
+fn truncated_manifest_never_yields_partial_data() {
     let data = directory();
     fill(data.path());
     let entries = fs::read_dir(data.path().join("data")).expect("readable");
@@ -150,7 +150,7 @@ fn a_cut_manifest_keeps_the_server_from_starting_with_half_the_data() {
 
 const UNCAUGHT: Option<i32> = Some(100);
 
-/// The segment of the log that is written to, and where what was written to it ends.
+/// Returns the active log segment and the end offset of its data.
 fn youngest_segment(data: &Path) -> (PathBuf, usize) {
     let entries = fs::read_dir(data.join("log")).expect("readable");
     let mut segments: Vec<PathBuf> = entries.map(|entry| entry.expect("readable").path()).collect();
@@ -160,12 +160,12 @@ fn youngest_segment(data: &Path) -> (PathBuf, usize) {
         let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         (path, end)
     });
-    // One that is prepared for later is zeros.
+    // Preallocated segments contain only zeros.
     ends.into_iter().find(|(_, end)| *end > 0).expect("a segment")
 }
 
 #[test]
-fn a_flipped_bit_in_the_youngest_part_of_the_log_is_named_and_never_ends_it_silently() {
+fn bit_flip_in_log_tail_is_reported() {
     let pristine = directory();
     let daemon = DaemonLaunch::on(pristine.path()).start();
     let mut connection = daemon.connect();
@@ -173,7 +173,7 @@ fn a_flipped_bit_in_the_youngest_part_of_the_log_is_named_and_never_ends_it_sile
         connection.ok(DATABASE, doc! { "insert": "c", "documents": [document(id)] });
     }
     drop(connection);
-    // The writes since the start are in the log only.
+    // Kill the server so that the writes exist only in the log.
     daemon.kill();
     let (segment, end) = youngest_segment(pristine.path());
     let name = segment.file_name().expect("a name").to_string_lossy().into_owned();
@@ -182,7 +182,7 @@ fn a_flipped_bit_in_the_youngest_part_of_the_log_is_named_and_never_ends_it_sile
     for place in 0..PLACES {
         let damaged = directory();
         copy(pristine.path(), damaged.path());
-        // Two in the last append itself, the others nearer and nearer to it.
+        // Two flips in the last append, and the rest progressively closer to it.
         let from = (end - 1_000) >> (PLACES.saturating_sub(place + 2));
         let at = if place < 2 { end - 1 - random.below(900) } else { end - 1_000 - from / 2 };
         flip_a_bit(&damaged.path().join("log").join(&name), at, random.below(8));
@@ -201,10 +201,11 @@ fn a_flipped_bit_in_the_youngest_part_of_the_log_is_named_and_never_ends_it_sile
 }
 
 #[test]
-fn an_append_that_was_cut_off_is_the_end_of_the_log() {
+fn torn_append_is_treated_as_log_end() {
     let data = directory();
     fill(data.path());
-    // As a power cut leaves it that comes before the sync: of a frame some sectors, and no head.
+    // Simulate a power failure before the sync: some sectors of a frame were written, but not its
+    // header.
     let (segment, end) = youngest_segment(data.path());
     let mut bytes = fs::read(&segment).expect("readable");
     let at = end.next_multiple_of(512) + 512;

@@ -1,7 +1,7 @@
-//! `kill -9` while clients write: whatever was acknowledged is there afterwards, whatever was not is
-//! there whole or not at all, and indexes and counts agree with the rows.
+//! Crash recovery after `kill -9` during writes: acknowledged writes survive, unacknowledged writes
+//! are atomic, and indexes and counts match the rows.
 //!
-//! `QUIRE_KILL_ROUNDS` is how often; the figures are printed.
+//! `QUIRE_KILL_ROUNDS` sets the number of kills.
 
 mod ledger;
 mod writer;
@@ -16,18 +16,17 @@ use std::time::Duration;
 use writer::CrashWriter;
 
 const DATABASE: &str = "crash";
-/// Every write goes here.
 const COLLECTION: &str = "ledger";
-/// An index that is there from the beginning, and one that comes and goes.
+/// A permanent unique index, and an index that is repeatedly built and dropped.
 const UNIQUE: &str = "unique_1";
 const SWITCHED: &str = "payload_1";
 
 const WRITERS: usize = 4;
-/// Acknowledged writes before the kill, at most.
+/// Maximum number of acknowledged writes before a kill.
 const WRITES_MAX: usize = 1500;
 
 #[test]
-fn acknowledged_writes_survive_any_number_of_kills() {
+fn acknowledged_writes_survive_repeated_kills() {
     let rounds = figure("QUIRE_KILL_ROUNDS", 5);
     let seed = figure("QUIRE_SEED", 1);
     let data = directory();
@@ -53,7 +52,7 @@ fn acknowledged_writes_survive_any_number_of_kills() {
         let daemon = launch.start();
         slowest = slowest.max(daemon.started_in);
         check(&daemon, &mut ledgers, &mut switched, &format!("round {round}, seed {seed}"));
-        // Every other round goes on with a server that was stopped in order.
+        // Alternate between a clean shutdown and a kill.
         if round % 2 == 0 {
             assert_eq!(daemon.stop(), Some(0));
         } else {
@@ -67,16 +66,17 @@ fn acknowledged_writes_survive_any_number_of_kills() {
     );
 }
 
-/// The index that comes and goes.
+/// State of the index that is repeatedly built and dropped.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Switched {
     On,
     Off,
-    /// The kill came before the answer.
+    /// Unknown, because the server was killed before it replied.
     Either,
 }
 
-/// Lets all writers write until so many writes are acknowledged, and kills the server under them.
+/// Runs the writers until `wanted` writes are acknowledged, then kills the server. Returns the
+/// total acknowledged.
 fn write_and_kill(
     daemon: Daemon,
     wanted: usize,
@@ -95,14 +95,14 @@ fn write_and_kill(
         scope.spawn(|| switch_until_the_end(Connection::open(port), switched));
         drop(acknowledge);
         let early = acknowledged.iter().take(wanted).count();
-        assert_eq!(early, wanted, "the writers gave up by themselves");
+        assert_eq!(early, wanted, "the writers stopped before the kill");
         daemon.kill();
-        // What was answered between the last count and the kill.
+        // Include writes acknowledged between the count and the kill.
         early + acknowledged.iter().count()
     })
 }
 
-/// Builds and drops an index over and over, while the rows change.
+/// Repeatedly builds and drops an index until the connection breaks.
 fn switch_until_the_end(mut connection: Connection, switched: &mut Switched) {
     loop {
         let (command, then) = match switched {
@@ -121,7 +121,7 @@ fn build_switched() -> Document {
     doc! { "createIndexes": COLLECTION, "indexes": [index] }
 }
 
-/// Compares everything with what was acknowledged, and settles what was in flight.
+/// Verifies the data against the acknowledged writes and resolves writes that were in flight.
 fn check(daemon: &Daemon, ledgers: &mut [WriteLedger], switched: &mut Switched, when: &str) {
     let mut connection = daemon.connect();
     let all = connection.documents(DATABASE, doc! { "find": COLLECTION, "sort": { "_id": 1 } });
@@ -129,24 +129,24 @@ fn check(daemon: &Daemon, ledgers: &mut [WriteLedger], switched: &mut Switched, 
     for ledger in ledgers.iter_mut() {
         known += ledger.settle(&all, when);
     }
-    assert_eq!(all.len(), known, "{when}: rows that nobody wrote");
+    assert_eq!(all.len(), known, "{when}: found rows that no client wrote");
 
     if *switched == Switched::Either {
-        // A build that the kill interrupted is finished by whoever asks for the index again.
+        // Repeating `createIndexes` completes a build that the kill interrupted.
         connection.ok(DATABASE, build_switched());
         *switched = Switched::On;
     }
     let names = index_names(&mut connection);
     let is_on = names.contains(SWITCHED);
     assert!(names.contains(UNIQUE), "{when}: {names:?}");
-    assert_eq!(is_on, *switched == Switched::On, "{when}: an index is gone, or back: {names:?}");
+    assert_eq!(is_on, *switched == Switched::On, "{when}: an index was lost or reappeared: {names:?}");
     for index in names {
         let through = doc! { "find": COLLECTION, "hint": index.as_str() };
         let count = connection.documents(DATABASE, through).len();
         assert_eq!(count, all.len(), "{when}: {index} and the rows disagree");
     }
     let counted = connection.ok(DATABASE, doc! { "count": COLLECTION });
-    let count = counted.get_i32("n").expect("a figure");
+    let count = counted.get_i32("n").expect("a count");
     assert_eq!(usize::try_from(count), Ok(all.len()), "{when}: the count and the rows disagree");
     let report = connection.ok(DATABASE, doc! { "validate": COLLECTION, "full": true });
     assert_eq!(report.get_bool("valid").ok(), Some(true), "{when}: {report}");
@@ -158,9 +158,10 @@ fn index_names(connection: &mut Connection) -> BTreeSet<String> {
     indexes.iter().map(name).collect()
 }
 
-/// Who proposes an update holds its document, so only a replay shows whether the log has enough to make it.
+/// The proposer already has the updated document, so only a replay proves that the logged diff is
+/// sufficient.
 #[test]
-fn a_lone_server_logs_only_what_differs_of_a_kilobyte_and_makes_it_again_after_a_kill() {
+fn single_node_replays_update_diffs_after_kill() {
     let data = directory();
     let launch = DaemonLaunch::on(data.path());
     let daemon = launch.start();

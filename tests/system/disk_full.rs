@@ -1,7 +1,7 @@
-//! A disk that fills up: writes are refused, reads go on, nothing acknowledged is lost, and when
-//! space returns so do writes, without a restart.
+//! Disk-full tests: writes are rejected, reads continue, no acknowledged write is lost, and writes
+//! resume without a restart once space is freed.
 //!
-//! Needs a small file system of its own, which only root may mount; who may not skips this aloud.
+//! These tests mount a tmpfs, which requires root; otherwise they report a skip.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::{
@@ -11,15 +11,15 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const OUT_OF_DISK_SPACE: i32 = 14031;
-/// The lines that tell of either turn.
+/// Log ids for the disk becoming full and for space becoming available.
 const FULL: i64 = 7_100_010;
 const SPACE_AGAIN: i64 = 7_100_011;
 
 const DATABASE: &str = "small";
 const MEGABYTES: u32 = 160;
-/// What the ballast leaves: less than the server wants to keep in reserve.
+/// Free space left by the ballast file: less than the server's reserve.
 const LEFT_BYTES: u64 = 4 << 20;
-/// A file of the log; the first of a new one is shorter.
+/// Size of a log segment. The first segment of a new log is smaller.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
 fn small_disk() -> Option<SmallDisk> {
@@ -40,7 +40,7 @@ fn start(disk: &SmallDisk) -> Daemon {
     DaemonLaunch::on(&data).start()
 }
 
-/// Waits until the log has its next file, so that nothing more takes space unasked.
+/// Waits until the next log segment is preallocated, so that free space is stable.
 fn wait_until_prepared(disk: &SmallDisk) {
     let since = Instant::now();
     let is_whole = |path: PathBuf| path.metadata().is_ok_and(|file| file.len() == SEGMENT_BYTES);
@@ -50,12 +50,12 @@ fn wait_until_prepared(disk: &SmallDisk) {
         if whole.count() == 1 {
             return;
         }
-        assert!(since.elapsed() < quire_tests::PATIENCE, "no file was prepared");
+        assert!(since.elapsed() < quire_tests::PATIENCE, "no log segment was preallocated");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-/// A document that no compressor makes smaller.
+/// Returns an incompressible document.
 fn bulky(id: i32, random: &mut Random) -> Document {
     let bytes = random.bytes(64 << 10);
     doc! { "_id": id, "bulk": Binary { subtype: BinarySubtype::Generic, bytes } }
@@ -66,7 +66,7 @@ fn insert(connection: &mut Connection, document: Document) -> Result<(), (i32, S
     failure(&reply).map_or(Ok(()), Err)
 }
 
-/// The ids that can be read, in order, each with its whole document.
+/// Asserts that the collection contains exactly these ids.
 fn assert_holds(connection: &mut Connection, ids: &[i32]) {
     let find = doc! { "find": "c", "sort": { "_id": 1 }, "projection": { "_id": 1 } };
     let found = connection.documents(DATABASE, find);
@@ -75,7 +75,7 @@ fn assert_holds(connection: &mut Connection, ids: &[i32]) {
 }
 
 #[test]
-fn a_full_disk_refuses_writes_and_space_brings_them_back_without_a_restart() {
+fn writes_resume_after_space_is_freed() {
     let Some(disk) = small_disk() else { return };
     let daemon = start(&disk);
     let mut random = Random::new(1);
@@ -103,7 +103,7 @@ fn a_full_disk_refuses_writes_and_space_brings_them_back_without_a_restart() {
 }
 
 #[test]
-fn writing_until_the_disk_is_full_loses_nothing_and_a_restart_still_works() {
+fn full_disk_loses_no_acknowledged_writes() {
     let Some(disk) = small_disk() else { return };
     let mut daemon = start(&disk);
     let mut random = Random::new(2);
@@ -123,9 +123,9 @@ fn writing_until_the_disk_is_full_loses_nothing_and_a_restart_still_works() {
     assert_holds(&mut connection, &acknowledged);
     daemon.assert_well("a full disk");
 
-    // Somebody else takes the reserve too: what is not flushed stays in the log.
+    // Consume the reserve too, so that unflushed writes stay in the log.
     disk.fill_to(LEFT_BYTES).expect("ours");
-    // In order and by a crash: both find everything again.
+    // All data must survive both a clean shutdown and a crash.
     assert_eq!(daemon.stop(), Some(0));
     let daemon = start(&disk);
     daemon.logged(FULL);
@@ -149,7 +149,7 @@ fn writing_until_the_disk_is_full_loses_nothing_and_a_restart_still_works() {
 }
 
 #[test]
-fn what_is_deleted_and_dropped_on_a_full_disk_gives_its_space_back() {
+fn drop_on_full_disk_frees_space() {
     let Some(disk) = small_disk() else { return };
     let daemon = start(&disk);
     let mut random = Random::new(3);
@@ -165,9 +165,9 @@ fn what_is_deleted_and_dropped_on_a_full_disk_gives_its_space_back() {
     assert_eq!(daemon.stop(), Some(0));
 }
 
-/// Only the directory of the data is full, which is on a disk of its own.
+/// Only the data directory is on the full disk; the log is elsewhere.
 #[test]
-fn data_on_a_full_disk_of_its_own_makes_no_primary_that_stepped_down() {
+fn full_data_disk_does_not_cause_step_down() {
     let Some(disk) = small_disk() else { return };
     let directory = crate::directory();
     let data = disk.path().join("data");
@@ -179,7 +179,7 @@ fn data_on_a_full_disk_of_its_own_makes_no_primary_that_stepped_down() {
     let refused = (0..).find_map(|id| insert(&mut connection, bulky(id, &mut random)).err());
     assert_eq!(refused.map(|(code, _)| code), Some(OUT_OF_DISK_SPACE));
     daemon.logged(FULL);
-    // What a flush or a compaction gives back meanwhile is taken too.
+    // Also consume any space that a flush or compaction frees.
     let refused = (1..100).find_map(|id| {
         disk.fill_to(0).expect("ours");
         insert(&mut connection, bulky(-id, &mut random)).err()

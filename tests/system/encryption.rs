@@ -1,4 +1,4 @@
-//! Encrypted connections: who gets in, and what changes under those who are in.
+//! TLS tests: modes, client certificates, certificate rotation and X.509 member authentication.
 
 use crate::{Fresh, directory};
 use quire_bson::doc;
@@ -7,7 +7,7 @@ use quire_x509::authority::TestOwner;
 use rustls::ClientConfig;
 use std::sync::Arc;
 
-/// The line about a connection that does not encrypt as it has to.
+/// Log id for a connection whose use of TLS does not match the server's mode.
 const NOT_ENCRYPTED: i64 = 22988;
 
 pub(crate) fn encrypted(certificates: &TestCertificates, mode: &str, more: &[&str]) -> Fresh {
@@ -16,14 +16,14 @@ pub(crate) fn encrypted(certificates: &TestCertificates, mode: &str, more: &[&st
     Fresh::with(&words)
 }
 
-/// Whether a client gets an answer.
+/// Returns whether a `ping` succeeds.
 fn is_served(port: u16, tls: Option<&Arc<ClientConfig>>) -> bool {
     let opened = Connection::open_with(port, tls);
     opened.and_then(|mut opened| opened.command("admin", doc! { "ping": 1 })).is_ok()
 }
 
 #[test]
-fn clients_encrypt_as_the_mode_wants_it() {
+fn tls_mode_is_enforced() {
     let certificates = TestCertificates::default();
     let (known, nameless) = (certificates.client(Some("client")), certificates.client(None));
     for (mode, more, plain, without_certificate) in [
@@ -37,7 +37,7 @@ fn clients_encrypt_as_the_mode_wants_it() {
         assert_eq!(is_served(port, None), plain, "{mode}");
         assert_eq!(is_served(port, Some(&nameless)), without_certificate, "{mode}");
     }
-    // Nobody waits for the rest of what looks like the length of a message.
+    // A server without TLS must reject a handshake, not misread it as a message length and wait.
     let fresh = Fresh::start();
     assert!(!is_served(fresh.daemon.port(), Some(&known)));
     let line = fresh.daemon.logged(NOT_ENCRYPTED);
@@ -45,7 +45,7 @@ fn clients_encrypt_as_the_mode_wants_it() {
 }
 
 #[test]
-fn long_messages_and_answers_pass_and_are_counted_as_encrypted() {
+fn large_messages_pass_over_tls() {
     let certificates = TestCertificates::default();
     let fresh = encrypted(&certificates, "requireTLS", &[]);
     let client = certificates.client(Some("client"));
@@ -63,7 +63,7 @@ fn long_messages_and_answers_pass_and_are_counted_as_encrypted() {
 }
 
 #[test]
-fn certificates_are_changed_under_clients_that_stay() {
+fn certificate_rotation_keeps_connections_open() {
     let certificates = TestCertificates::default();
     let fresh = encrypted(&certificates, "requireTLS", &[]);
     let client = certificates.client(Some("client"));
@@ -84,7 +84,7 @@ fn certificates_are_changed_under_clients_that_stay() {
 }
 
 #[test]
-fn what_cannot_be_encrypted_with_stops_the_server_before_anything_is_touched() {
+fn expired_certificate_fails_startup() {
     let certificates = TestCertificates::default();
     let data = directory();
     let ended = TestOwner { until: 2020, ..TestOwner::default() };
@@ -97,7 +97,7 @@ fn what_cannot_be_encrypted_with_stops_the_server_before_anything_is_touched() {
 }
 
 #[test]
-fn members_know_each_other_by_their_certificates_and_nobody_else_is_one() {
+fn x509_cluster_auth_admits_only_members() {
     let certificates = TestCertificates::default();
     let mut words = certificates.words("requireTLS");
     words.extend(["--clusterAuthMode", "x509"].map(str::to_owned));

@@ -1,4 +1,4 @@
-//! Fail points on the binary that ships: what happens to the connection itself.
+//! Connection-level behaviour of `failCommand` on the release binary.
 
 use crate::Fresh;
 use quire_bson::{Document, doc};
@@ -14,7 +14,7 @@ fn blocking() -> Document {
     doc! { "blockConnection": true, "blockTimeMS": i64::try_from(BLOCK.as_millis()).unwrap_or(0) }
 }
 
-/// Switches `failCommand` on for the next request of these commands.
+/// Enables `failCommand` for the next request of any of these commands.
 fn once(fresh: &Fresh, commands: &[&str], mut data: Document) {
     data.insert("failCommands", commands.to_vec());
     let mode = doc! { "times": 1 };
@@ -22,7 +22,7 @@ fn once(fresh: &Fresh, commands: &[&str], mut data: Document) {
     fresh.daemon.connect().ok("admin", command);
 }
 
-/// The first words of a driver whose application has a name.
+/// Builds a driver handshake with the given application name.
 fn handshake(command: &str, application: &str) -> Document {
     let os = doc! { "type": "Linux" };
     let driver = doc! { "name": "d", "version": "1" };
@@ -31,7 +31,7 @@ fn handshake(command: &str, application: &str) -> Document {
 }
 
 #[test]
-fn there_are_none_without_test_commands() {
+fn fail_points_require_test_commands() {
     let fresh = Fresh::start();
     let command = doc! { "configureFailPoint": "failCommand", "mode": "off" };
     let refused = fresh.daemon.connect().fails("admin", command);
@@ -39,7 +39,7 @@ fn there_are_none_without_test_commands() {
 }
 
 #[test]
-fn a_connection_is_closed_without_a_word_and_others_go_on() {
+fn close_connection_affects_only_one_client() {
     let fresh = Fresh::with(TEST_COMMANDS);
     let (mut victim, mut other) = (fresh.daemon.connect(), fresh.daemon.connect());
     once(&fresh, &["insert"], doc! { "closeConnection": true });
@@ -50,7 +50,7 @@ fn a_connection_is_closed_without_a_word_and_others_go_on() {
     other.ok("test", doc! { "ping": 1 });
     assert_eq!(other.documents("test", doc! { "find": "c" }), [], "nothing ran");
 
-    // Nor does a request live on that wants no answer.
+    // The same applies to a request that expects no reply.
     once(&fresh, &["insert"], doc! { "closeConnection": true });
     let mut silent = fresh.daemon.connect();
     silent.send("test", insert, MessageFlags::MORE_TO_COME, None).expect("taken");
@@ -58,7 +58,7 @@ fn a_connection_is_closed_without_a_word_and_others_go_on() {
 }
 
 #[test]
-fn the_very_first_words_of_an_application_may_fail_in_every_way() {
+fn fail_command_applies_to_handshake_by_app_name() {
     let fresh = Fresh::with(TEST_COMMANDS);
     for command in ["hello", "isMaster", "ismaster"] {
         let of_app = |more: Document| {
@@ -78,7 +78,7 @@ fn the_very_first_words_of_an_application_may_fail_in_every_way() {
         connection.send_query("admin", &hello).expect("taken");
         let reply = connection.receive().expect("an answer").body().to_document();
         assert_eq!(failure(&reply).map(|(code, _)| code), Some(91), "{reply}");
-        // It has not introduced itself yet, and may do so now.
+        // The failed handshake did not set the client metadata, so it can be sent again.
         connection.ok("admin", hello.clone());
 
         of_app(blocking());
@@ -89,7 +89,7 @@ fn the_very_first_words_of_an_application_may_fail_in_every_way() {
 }
 
 #[test]
-fn a_blocked_command_holds_its_own_connection_only_and_ends_with_it() {
+fn block_connection_ends_on_disconnect() {
     let fresh = Fresh::with(TEST_COMMANDS);
     once(&fresh, &["find"], blocking());
     let mut blocked = fresh.daemon.connect();
@@ -118,7 +118,7 @@ fn a_blocked_command_holds_its_own_connection_only_and_ends_with_it() {
 }
 
 #[test]
-fn each_round_of_a_stream_of_hellos_may_be_the_one_that_fails() {
+fn streaming_hello_can_fail_midstream() {
     let fresh = Fresh::with(TEST_COMMANDS);
     for (data, code) in
         [(doc! { "errorCode": 91 }, Some(91)), (doc! { "closeConnection": true }, None)]
@@ -147,7 +147,7 @@ fn each_round_of_a_stream_of_hellos_may_be_the_one_that_fails() {
 }
 
 #[test]
-fn a_point_may_be_on_from_the_start() {
+fn fail_point_can_be_set_at_startup() {
     let point = r#"failpoint.failCommand={"mode": {"times": 1},
         "data": {"failCommands": ["ping"], "errorCode": 1234}}"#;
     let stapling = r#"failpoint.disableStapling={"mode": "alwaysOn"}"#;

@@ -1,4 +1,4 @@
-//! Fail points whose faults strike below the commands, on real processes.
+//! Fail points that inject faults in replication, storage and the network, on real processes.
 
 use crate::Fresh;
 use quire_bson::{Bson, Document, doc};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 const WORDS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
 
-/// Three members with test commands, of which the first result leads.
+/// Starts three members with test commands enabled. Returns the replica set and its primary.
 fn started() -> (TestReplicaSet, usize) {
     let set = TestReplicaSet::started_with(3, &WORDS, |_| ());
     let primary = set.wait_until_whole();
@@ -16,7 +16,7 @@ fn started() -> (TestReplicaSet, usize) {
     (set, primary)
 }
 
-/// Switches a point on one member.
+/// Enables a fail point on one member.
 fn switch(set: &TestReplicaSet, place: usize, name: &str, data: Document) {
     let command = doc! { "configureFailPoint": name, "mode": "alwaysOn", "data": data };
     set.admin(place, command);
@@ -26,13 +26,13 @@ fn switch_off(set: &TestReplicaSet, place: usize, name: &str) {
     set.admin(place, doc! { "configureFailPoint": name, "mode": "off" });
 }
 
-/// The two members that do not lead.
+/// Returns the two members other than `primary`.
 fn others(set: &TestReplicaSet, primary: usize) -> [usize; 2] {
     let others: Vec<usize> = (0..set.count()).filter(|place| *place != primary).collect();
     others.try_into().expect("three members")
 }
 
-/// Switches a point of a standalone.
+/// Configures a fail point over an existing connection.
 fn strike(connection: &mut Connection, name: &str, mode: impl Into<Bson>, data: Document) {
     connection.ok("admin", doc! { "configureFailPoint": name, "mode": mode.into(), "data": data });
 }
@@ -42,7 +42,7 @@ fn insert(id: i32) -> Document {
 }
 
 #[test]
-fn a_hanging_step_down_leaves_clients_connected_to_a_secondary_until_it_ends() {
+fn hung_step_down_keeps_connections_until_released() {
     const POINT: &str = "stepdownHangBeforePerformingPostMemberStateUpdateActions";
     let (set, old) = started();
     let mut client = set.connect(old);
@@ -60,14 +60,14 @@ fn a_hanging_step_down_leaves_clients_connected_to_a_secondary_until_it_ends() {
     client.ok("admin", doc! { "ping": 1 });
 
     switch_off(&set, old, POINT);
-    assert!(ordering.receive().is_none(), "the order's own connection ends too");
-    assert!(client.receive().is_none(), "nobody asked, and the connection ends");
+    assert!(ordering.receive().is_none(), "the step-down connection is closed too");
+    assert!(client.receive().is_none(), "an idle connection is closed");
     set.wait_for_count(old, 3);
     set.admin(old, doc! { "ping": 1 });
 }
 
 #[test]
-fn a_primary_that_is_cut_off_resigns_and_follows_who_led_meanwhile() {
+fn partitioned_primary_steps_down_and_rejoins() {
     const POINT: &str = "quirePeerTraffic";
     let (set, old) = started();
     switch(&set, old, POINT, doc! { "action": "cut" });
@@ -78,14 +78,14 @@ fn a_primary_that_is_cut_off_resigns_and_follows_who_led_meanwhile() {
     });
     set.wait_for_state(old, "SECONDARY");
     set.insert(new, 1..2, 2);
-    assert_eq!(set.count_on(old), 1, "it heard of nothing");
+    assert_eq!(set.count_on(old), 1, "the partitioned member received no entries");
     switch_off(&set, old, POINT);
     set.wait_for_count(old, 2);
     set.insert(set.primary(), 2..3, 3);
 }
 
 #[test]
-fn messages_one_way_to_one_member_are_lost_and_sent_again() {
+fn dropped_and_delayed_entries_are_delivered_eventually() {
     const POINT: &str = "quirePeerTraffic";
     let (set, primary) = started();
     let [deaf, other] = others(&set, primary);
@@ -110,7 +110,7 @@ fn messages_one_way_to_one_member_are_lost_and_sent_again() {
 }
 
 #[test]
-fn a_member_that_takes_no_entries_holds_up_who_waits_for_it_and_nobody_else() {
+fn stopped_secondary_blocks_only_w_all() {
     const POINT: &str = "stopReplProducer";
     let (set, primary) = started();
     let [stopped, _] = others(&set, primary);
@@ -121,7 +121,7 @@ fn a_member_that_takes_no_entries_holds_up_who_waits_for_it_and_nobody_else() {
     let (code, message) = set.connect(primary).fails("test", waiting);
     assert_eq!(code, 64, "{message}");
     assert_eq!(set.count_on(stopped), 1);
-    // It has heard of the primary all the while.
+    // The stopped member kept receiving heartbeats.
     assert_eq!(set.state(stopped), "SECONDARY");
     assert_eq!(set.figure(primary, "quire_replica_set_term"), term);
     switch_off(&set, stopped, POINT);
@@ -129,7 +129,7 @@ fn a_member_that_takes_no_entries_holds_up_who_waits_for_it_and_nobody_else() {
 }
 
 #[test]
-fn writes_that_no_member_takes_are_answered_in_time_and_come_through_later() {
+fn timed_out_writes_commit_later() {
     const POINT: &str = "stopReplProducer";
     let (set, primary) = started();
     let stopped = others(&set, primary);
@@ -165,7 +165,7 @@ fn writes_that_no_member_takes_are_answered_in_time_and_come_through_later() {
         }
         last = command;
     }
-    assert_eq!(set.count_on(primary), 4, "nobody sees what is not committed");
+    assert_eq!(set.count_on(primary), 4, "uncommitted writes are invisible");
     stopped.iter().for_each(|place| switch_off(&set, *place, POINT));
     last.insert("writeConcern", doc! { "w": 3, "wtimeout": 60_000 });
     let retried = client.ok("test", last);
@@ -177,7 +177,7 @@ fn writes_that_no_member_takes_are_answered_in_time_and_come_through_later() {
 }
 
 #[test]
-fn a_write_that_waits_while_its_primary_steps_down_is_not_told_that_its_time_is_over() {
+fn step_down_interrupts_write_concern_wait() {
     const POINT: &str = "stopReplProducer";
     let (set, primary) = started();
     let stopped = others(&set, primary);
@@ -198,7 +198,7 @@ fn a_write_that_waits_while_its_primary_steps_down_is_not_told_that_its_time_is_
 }
 
 #[test]
-fn a_member_that_applies_nothing_has_it_on_disk_and_shows_what_was_before() {
+fn stopped_apply_replicates_but_serves_old_data() {
     const POINT: &str = "rsSyncApplyStop";
     let (set, primary) = started();
     let [stopped, _] = others(&set, primary);
@@ -215,7 +215,7 @@ fn a_member_that_applies_nothing_has_it_on_disk_and_shows_what_was_before() {
 }
 
 #[test]
-fn a_member_stands_for_election_when_it_is_forced_to_and_never_when_it_is_forbidden() {
+fn election_fail_point_forces_and_forbids_candidacy() {
     const POINT: &str = "quireElection";
     let (set, primary) = started();
     let [one, other] = others(&set, primary);
@@ -232,7 +232,7 @@ fn a_member_stands_for_election_when_it_is_forced_to_and_never_when_it_is_forbid
 }
 
 #[test]
-fn a_disk_is_slow_or_full_for_as_long_as_a_test_wants() {
+fn disk_fail_point_delays_and_fills_log() {
     const POINT: &str = "quireDisk";
     let fresh = Fresh::with(&WORDS);
     let mut connection = fresh.daemon.connect();
@@ -247,7 +247,8 @@ fn a_disk_is_slow_or_full_for_as_long_as_a_test_wants() {
     strike(&mut connection, POINT, doc! { "times": 1 }, full.clone());
     assert_eq!(connection.fails("test", insert(3)).0, 14031);
 
-    // While the log cannot even be cut back nobody knows what is in it, and nobody is answered.
+    // While the log cannot be truncated, the write's outcome is unknown, so the client gets no
+    // reply.
     strike(&mut connection, POINT, "alwaysOn", full);
     let mut waiting = fresh.daemon.connect();
     waiting.send("test", insert(3), MessageFlags::NONE, None).expect("taken");
@@ -265,14 +266,14 @@ fn a_disk_is_slow_or_full_for_as_long_as_a_test_wants() {
     assert_eq!(fresh.daemon.stop(), Some(0));
 }
 
-/// Ids of all documents.
+/// Returns the ids of all documents.
 fn kept(connection: &mut Connection) -> Vec<i32> {
     let found = connection.documents("test", doc! { "find": "kept", "sort": { "_id": 1 } });
     found.iter().map(|document| document.get_i32("_id").expect("a number")).collect()
 }
 
 #[test]
-fn a_log_that_failed_takes_nothing_more_until_the_node_starts_again() {
+fn failed_log_rejects_writes_until_restart() {
     const POINT: &str = "quireDisk";
     let Fresh { daemon, directory } = Fresh::with(&WORDS);
     let mut connection = daemon.connect();
@@ -282,7 +283,7 @@ fn a_log_that_failed_takes_nothing_more_until_the_node_starts_again() {
         let (code, message) = connection.fails("test", insert(id));
         assert!(code == 1 && message.contains("the log failed"), "{code} {message}");
     }
-    assert_eq!(kept(&mut connection), [1], "what was answered can be read");
+    assert_eq!(kept(&mut connection), [1], "acknowledged writes stay readable");
     assert_eq!(daemon.stop(), Some(0));
     let daemon = DaemonLaunch::on(directory.path()).start();
     let mut connection = daemon.connect();
@@ -292,13 +293,13 @@ fn a_log_that_failed_takes_nothing_more_until_the_node_starts_again() {
 }
 
 #[test]
-fn what_cannot_be_applied_is_in_the_log_and_there_when_the_disk_is_well_again() {
+fn apply_resumes_after_data_disk_recovers() {
     const POINT: &str = "quireDisk";
     let fresh = Fresh::with(&WORDS);
     let mut connection = fresh.daemon.connect();
     connection.ok("test", insert(0));
     let mut wanted = vec![0];
-    // No primary of a set that changed, after which drivers would look for another.
+    // The error must not carry `topologyVersion`, which would make drivers look for a new primary.
     for (action, told) in [("fail", 1), ("full", 14031)] {
         strike(&mut connection, POINT, "alwaysOn", doc! { "target": "data", "action": action });
         let (first, second) = (wanted.len(), wanted.len() + 1);
@@ -308,7 +309,7 @@ fn what_cannot_be_applied_is_in_the_log_and_there_when_the_disk_is_well_again() 
             assert_eq!(code, Some(told), "{refused}");
             assert!(!refused.contains_key("topologyVersion"), "{refused}");
         }
-        assert_eq!(kept(&mut connection), wanted, "nothing is read that is not applied");
+        assert_eq!(kept(&mut connection), wanted, "unapplied writes are invisible");
         strike(&mut connection, POINT, "off", doc! {});
         wanted.extend([first, second].map(|id| i32::try_from(id).expect("a few")));
         let since = Instant::now();
@@ -321,7 +322,7 @@ fn what_cannot_be_applied_is_in_the_log_and_there_when_the_disk_is_well_again() 
 }
 
 #[test]
-fn a_primary_whose_log_failed_makes_place_for_another() {
+fn log_failure_on_primary_causes_failover() {
     const POINT: &str = "quireDisk";
     let (mut set, old) = started();
     switch(&set, old, POINT, doc! { "target": "log", "action": "fail" });
@@ -339,7 +340,7 @@ fn a_primary_whose_log_failed_makes_place_for_another() {
 }
 
 #[test]
-fn a_message_breaks_off_on_its_way_and_only_a_request_is_not_run_then() {
+fn only_truncated_requests_are_not_executed() {
     const POINT: &str = "quireClientBytes";
     let fresh = Fresh::with(&WORDS);
     let mut ordering = fresh.daemon.connect();
@@ -354,7 +355,7 @@ fn a_message_breaks_off_on_its_way_and_only_a_request_is_not_run_then() {
         assert_eq!(found.len(), 1, "{direction}");
     }
 
-    // Of one application only, and never the command that ends it.
+    // `appName` limits the fault to one application, and `configureFailPoint` itself is exempt.
     let os = doc! { "type": "Linux" };
     let driver = doc! { "name": "d", "version": "1" };
     let client = doc! { "application": { "name": "app" }, "driver": driver, "os": os };
@@ -367,14 +368,14 @@ fn a_message_breaks_off_on_its_way_and_only_a_request_is_not_run_then() {
     assert!(begun.elapsed() >= Duration::from_millis(300), "both ways: {:?}", begun.elapsed());
     let begun = Instant::now();
     fresh.daemon.connect().ok("admin", hello);
-    assert!(begun.elapsed() >= Duration::from_millis(300), "its greeting: {:?}", begun.elapsed());
+    assert!(begun.elapsed() >= Duration::from_millis(300), "handshake: {:?}", begun.elapsed());
     strike(&mut ordering, POINT, "alwaysOn", doc! { "dropAfterBytes": 0 });
     strike(&mut ordering, POINT, "off", doc! {});
     ordering.ok("admin", doc! { "ping": 1 });
 }
 
 #[test]
-fn a_reply_comes_in_pieces_when_its_command_says_so() {
+fn proxy_test_splits_and_delays_reply() {
     let actions = [doc! { "sendBytes": 20 }, doc! { "delayMs": 200 }, doc! { "sendAll": true }];
     let ping = doc! { "ping": 1, "proxyTest": { "actions": actions } };
     let fresh = Fresh::with(&WORDS);
@@ -384,7 +385,7 @@ fn a_reply_comes_in_pieces_when_its_command_says_so() {
     assert!(begun.elapsed() >= Duration::from_millis(200), "{:?}", begun.elapsed());
     connection.ok("admin", doc! { "ping": 1 });
 
-    // Nobody but a test is to have his replies held back.
+    // `proxyTest` requires test commands.
     let refused = Fresh::start().daemon.connect().fails("admin", ping);
     assert_eq!(refused.0, 40_415, "{refused:?}");
 }

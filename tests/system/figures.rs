@@ -1,18 +1,18 @@
-//! Figures by which operators judge a server: they have to mean what they say.
+//! Tests that statistics and diagnostic data are accurate.
 
 use crate::Fresh;
 use quire_bson::{Bson, Document, doc};
 use quire_tests::{Connection, TestReplicaSet};
 use std::time::Duration;
 
-/// How long a set is left alone that is not to write by itself; notes come every ten seconds at most.
+/// Idle period longer than the 10-second interval of periodic no-op writes.
 const IDLE: Duration = Duration::from_secs(12);
 
 #[test]
-fn a_small_collection_takes_little_whatever_else_is_in_memory() {
+fn small_collection_size_ignores_other_memtable_data() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
-    // More than is counted one by one, and nothing of it is in a file yet.
+    // Too many rows for exact counting, and none of them flushed yet.
     let other: Vec<Document> =
         (0..2_000).map(|n| doc! { "_id": n, "a": "x".repeat(1_000) }).collect();
     connection.ok("test", doc! { "insert": "other", "documents": other });
@@ -36,7 +36,7 @@ fn diagnosis(connection: &mut Connection) -> Document {
 }
 
 #[test]
-fn diagnostic_data_have_the_parts_that_exporters_read() {
+fn diagnostic_data_has_exporter_sections() {
     let fresh = Fresh::with(&["--standalone"]);
     let data = diagnosis(&mut fresh.daemon.connect());
     let parts: Vec<&String> = data.keys().collect();
@@ -53,7 +53,7 @@ fn diagnostic_data_have_the_parts_that_exporters_read() {
 }
 
 #[test]
-fn an_idle_primary_writes_nothing_by_itself_when_it_is_told_not_to() {
+fn disabling_periodic_noops_keeps_log_idle() {
     let set = TestReplicaSet::uninitiated(
         1,
         &["--httpPort", "0", "--setParameter", "writePeriodicNoops=false"],
@@ -66,7 +66,7 @@ fn an_idle_primary_writes_nothing_by_itself_when_it_is_told_not_to() {
 }
 
 #[test]
-fn what_an_election_was_like_stays_as_it_was() {
+fn election_metrics_do_not_change_after_writes() {
     let set = TestReplicaSet::started(1);
     let election = || {
         let status = set.admin(0, doc! { "replSetGetStatus": 1 });

@@ -1,4 +1,4 @@
-//! How the server is started, and every way it declines: exit codes and one line that says why.
+//! Startup tests: command-line handling, exit codes and one-line error messages.
 
 use crate::{Fresh, directory, listing};
 use quire_tests::{DaemonLaunch, FinishedProcess, SmallDisk, not_tested_without};
@@ -11,7 +11,7 @@ const BAD_OPTIONS: Option<i32> = Some(2);
 const NET_ERROR: Option<i32> = Some(48);
 const UNCAUGHT: Option<i32> = Some(100);
 
-/// Ends at once with this code and says why in one line on its standard error.
+/// Asserts that the server exits with `code` and one line on stderr that contains `says`.
 fn assert_declines(launch: &DaemonLaunch, code: Option<i32>, says: &str) -> FinishedProcess {
     let finished = launch.finish();
     assert_eq!(finished.code, code, "{launch:?}: {finished:#?}");
@@ -21,7 +21,7 @@ fn assert_declines(launch: &DaemonLaunch, code: Option<i32>, says: &str) -> Fini
 }
 
 #[test]
-fn the_version_is_told_as_mongod_tells_it() {
+fn version_output_matches_mongod_format() {
     let finished = DaemonLaunch::bare(&["--version"]).finish();
     assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""));
     let first = finished.stdout.lines().next().unwrap_or_default();
@@ -32,7 +32,7 @@ fn the_version_is_told_as_mongod_tells_it() {
 }
 
 #[test]
-fn the_help_lists_the_flags_and_starts_nothing() {
+fn help_lists_flags_and_exits() {
     let finished = DaemonLaunch::bare(&["--help"]).finish();
     assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""));
     for flag in ["--port", "--dbpath", "--replSet", "--setParameter", "--fork"] {
@@ -41,7 +41,7 @@ fn the_help_lists_the_flags_and_starts_nothing() {
 }
 
 #[test]
-fn what_cannot_be_honoured_is_declined_in_one_line() {
+fn invalid_options_fail_with_one_line() {
     let cases: &[(&[&str], &str)] = &[
         (&["--unheardOf"], "--unheardOf"),
         (&["--port"], "--port"),
@@ -65,7 +65,7 @@ fn what_cannot_be_honoured_is_declined_in_one_line() {
     ];
     let data = directory();
     for (words, says) in cases {
-        // A dbpath and the port come last, so that cases may give their own first.
+        // Append the common arguments last, so that each case's own come first.
         let launch =
             DaemonLaunch::bare(words).with(&["--nounixsocket", "--dbpath"]).with(&[data.path()]);
         assert_declines(&launch, BAD_OPTIONS, says);
@@ -74,7 +74,7 @@ fn what_cannot_be_honoured_is_declined_in_one_line() {
 }
 
 #[test]
-fn a_configuration_file_with_an_unknown_key_or_bad_text_is_declined() {
+fn invalid_config_file_is_rejected() {
     let cases = [
         ("net: { prot: 1 }", "prot"),
         ("net: { port: much }", "net.port"),
@@ -91,13 +91,13 @@ fn a_configuration_file_with_an_unknown_key_or_bad_text_is_declined() {
 }
 
 #[test]
-fn a_misspelled_variable_of_ours_is_declined() {
+fn unknown_environment_variable_is_rejected() {
     let launch = DaemonLaunch::bare(&["--port", "0"]).variable("QUIRE_NET_PROT", "1");
     assert_declines(&launch, BAD_OPTIONS, "QUIRE_NET_PROT");
 }
 
 #[test]
-fn a_taken_port_is_told_and_no_data_is_touched() {
+fn port_in_use_fails_without_touching_data() {
     let holder = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
     let port = holder.local_addr().expect("bound").port().to_string();
     let data = directory();
@@ -110,7 +110,7 @@ fn a_taken_port_is_told_and_no_data_is_touched() {
 }
 
 #[test]
-fn a_missing_data_directory_is_told_and_not_made() {
+fn missing_dbpath_fails_and_is_not_created() {
     let parent = directory();
     let missing = parent.path().join("not here");
     let finished = assert_declines(&DaemonLaunch::on(&missing), UNCAUGHT, "NonExistentPath");
@@ -121,7 +121,7 @@ fn a_missing_data_directory_is_told_and_not_made() {
 }
 
 #[test]
-fn a_file_in_place_of_the_data_directory_is_told_and_kept() {
+fn file_as_dbpath_fails_and_is_preserved() {
     let parent = directory();
     let file = parent.path().join("file");
     std::fs::write(&file, "precious").expect("written");
@@ -130,7 +130,7 @@ fn a_file_in_place_of_the_data_directory_is_told_and_kept() {
 }
 
 #[test]
-fn a_data_directory_in_use_is_left_to_who_has_it() {
+fn dbpath_in_use_fails_second_server() {
     let mut first = Fresh::start();
     assert_declines(&DaemonLaunch::on(first.path()), UNCAUGHT, "DBPathInUse");
     first.daemon.assert_well("a second server on its data");
@@ -141,9 +141,9 @@ fn a_data_directory_in_use_is_left_to_who_has_it() {
 }
 
 #[test]
-fn a_data_directory_that_cannot_be_written_is_told() {
+fn read_only_dbpath_fails_startup() {
     if rustix::process::geteuid().is_root() {
-        // Permissions do not hold root back; a read-only file system does.
+        // Root ignores permissions, so use a read-only file system.
         let disk = match SmallDisk::mount(8) {
             Ok(disk) => disk,
             Err(error) => return not_tested_without("mounts", error),
@@ -165,7 +165,7 @@ fn assert_unwritable(data: &Path) {
 }
 
 #[test]
-fn a_stranger_s_files_are_not_taken_for_a_store() {
+fn foreign_files_in_dbpath_are_preserved() {
     let data = directory();
     let inner = data.path().join("data");
     std::fs::create_dir(&inner).expect("made");
@@ -176,24 +176,24 @@ fn a_stranger_s_files_are_not_taken_for_a_store() {
 }
 
 #[test]
-fn the_server_of_a_data_directory_is_stopped_by_its_name() {
+fn shutdown_flag_stops_server_by_dbpath() {
     let mut fresh = Fresh::start();
     let shutdown = DaemonLaunch::bare(&["--shutdown", "--dbpath"]).with(&[fresh.path()]);
     let finished = shutdown.finish();
     assert_eq!(finished.code, Some(0), "{finished:#?}");
     let process = fresh.daemon.process_id();
     assert_eq!(finished.stdout, format!("killing process with pid: {process}"));
-    assert!(!fresh.daemon.is_running(), "it is waited for");
+    assert!(!fresh.daemon.is_running(), "--shutdown waits for the server to exit");
     let finished = assert_declines(&shutdown, Some(1), "doesn't seem to be a server running");
     assert_eq!(finished.stdout, "");
 }
 
 #[test]
-fn supervisors_can_read_whom_to_watch() {
+fn pid_file_is_written_and_world_readable() {
     let data = directory();
     let pid_file = data.path().join("pid");
     let daemon = DaemonLaunch::on(data.path()).with(&["--pidfilepath"]).with(&[&pid_file]).start();
-    // It is written once clients are served.
+    // The pid file is written after the server starts accepting connections.
     let patience = Instant::now() + quire_tests::PATIENCE;
     let expected = format!("{}\n", daemon.process_id());
     while std::fs::read_to_string(&pid_file).ok().as_ref() != Some(&expected) {
@@ -205,14 +205,14 @@ fn supervisors_can_read_whom_to_watch() {
 }
 
 #[test]
-fn two_servers_asked_for_any_port_get_different_ones() {
+fn port_zero_picks_distinct_ports() {
     let (one, other) = (Fresh::start(), Fresh::start());
     assert_ne!(one.daemon.port(), other.daemon.port());
     assert_ne!(one.daemon.port(), 0);
 }
 
 #[test]
-fn a_unix_socket_is_served_and_its_leftover_replaced_and_removed() {
+fn unix_socket_is_created_replaced_and_removed() {
     let sockets = directory();
     let data = directory();
     let launch =
@@ -236,5 +236,5 @@ fn a_unix_socket_is_served_and_its_leftover_replaced_and_removed() {
     let daemon = launch.start();
     std::os::unix::net::UnixStream::connect(&path).expect("it accepts again");
     assert_eq!(daemon.stop(), Some(0));
-    assert!(!path.exists(), "a clean end takes it away");
+    assert!(!path.exists(), "a clean shutdown removes the socket");
 }

@@ -1,11 +1,11 @@
-//! What is logged: the lines that supervisors and harnesses look for, and how to ask for them.
+//! Tests of the structured log lines that supervisors and test harnesses rely on, and of `getLog`.
 
 use crate::Fresh;
 use quire_bson::{Bson, doc};
 use quire_tests::Daemon;
 use serde_json::Value;
 
-/// The lines of a finished server, each of which is one JSON object.
+/// Stops the server and parses each log line as JSON.
 fn every_line(daemon: Daemon) -> Vec<Value> {
     daemon.signal(rustix::process::Signal::TERM);
     let finished = daemon.finish();
@@ -20,7 +20,7 @@ fn line(lines: &[Value], id: i64) -> &Value {
 }
 
 #[test]
-fn every_line_is_json_with_the_fields_in_their_order() {
+fn log_lines_are_json_with_ordered_fields() {
     let fresh = Fresh::start();
     fresh.daemon.connect().ok("admin", doc! { "ping": 1 });
     fresh.daemon.logged(22944);
@@ -38,7 +38,7 @@ fn every_line_is_json_with_the_fields_in_their_order() {
 }
 
 #[test]
-fn starting_and_serving_log_what_harnesses_wait_for() {
+fn startup_and_connection_lines_match_mongod() {
     let fresh = Fresh::start();
     let port = fresh.daemon.port();
     let process = fresh.daemon.process_id();
@@ -72,7 +72,7 @@ fn starting_and_serving_log_what_harnesses_wait_for() {
 }
 
 #[test]
-fn a_quiet_server_leaves_connections_out() {
+fn quiet_omits_connection_lines() {
     let fresh = Fresh::with(&["--quiet"]);
     fresh.daemon.connect().ok("admin", doc! { "ping": 1 });
     let lines = every_line(fresh.daemon);
@@ -80,7 +80,7 @@ fn a_quiet_server_leaves_connections_out() {
 }
 
 #[test]
-fn the_log_can_be_asked_for() {
+fn get_log_returns_recent_lines() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     let reply = connection.ok("admin", doc! { "getLog": "*" });
@@ -89,7 +89,7 @@ fn the_log_can_be_asked_for() {
     assert_eq!(names, ["global", "startupWarnings"]);
     let reply = connection.ok("admin", doc! { "getLog": "global" });
     let lines = reply.get_array("log").expect("lines");
-    let total = reply.get_i32("totalLinesWritten").expect("a figure");
+    let total = reply.get_i32("totalLinesWritten").expect("a count");
     assert!(usize::try_from(total).is_ok_and(|total| total >= lines.len()));
     assert!(lines.iter().filter_map(Bson::as_str).any(|line| line.contains("\"id\":23016,")));
     let reply = connection.ok("admin", doc! { "getLog": "startupWarnings" });
@@ -98,11 +98,11 @@ fn the_log_can_be_asked_for() {
         warnings.iter().filter_map(Bson::as_str).all(|line| line.contains("startupWarnings")),
         "{reply}"
     );
-    assert!(!warnings.is_empty(), "access control is off, and that is said");
+    assert!(!warnings.is_empty(), "a startup warning reports that access control is off");
 }
 
 #[test]
-fn a_slow_command_is_logged_with_what_it_was() {
+fn slow_command_is_logged() {
     let fresh = Fresh::with(&["--slowms", "0"]);
     let mut connection = fresh.daemon.connect();
     connection.ok("test", doc! { "insert": "slow", "documents": [{ "_id": 1 }] });

@@ -1,4 +1,4 @@
-//! Servers that were started without a replica set: what clients take them for, and what they get.
+//! Servers started without `--replSet`: the single-node replica set and standalone mode.
 
 use crate::{Fresh, directory};
 use quire_bson::{Document, doc};
@@ -19,7 +19,7 @@ fn watch() -> Document {
     doc! { "aggregate": "kept", "pipeline": [{ "$changeStream": {} }], "cursor": {} }
 }
 
-/// Commits two documents beside each other, one of them in a transaction that a change stream tells of.
+/// Asserts that plain writes, transactions and change streams work.
 fn assert_serves(connection: &mut Connection) {
     connection.ok("test", doc! { "insert": "kept", "documents": [{ "_id": 100 }] });
     let opened = connection.ok("test", watch());
@@ -37,7 +37,7 @@ fn assert_serves(connection: &mut Connection) {
 }
 
 #[test]
-fn clients_are_shown_a_set_where_they_find_it_and_served_the_same_elsewhere() {
+fn replica_set_is_advertised_only_when_addressable() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     let told = hello(&mut connection);
@@ -53,14 +53,15 @@ fn clients_are_shown_a_set_where_they_find_it_and_served_the_same_elsewhere() {
     assert_eq!(told.get_str("setName").ok(), Some("rs0"), "{told}");
     assert_serves(&mut connection);
 
-    // Its name outlives the host's, which is another one whenever a container is made again.
+    // The replica set name must not depend on the host name, which changes when a container is
+    // recreated.
     for (address, name) in [("db.example:27018", "db.example"), ("127.0.0.1:27018", "quire-")] {
         let fresh = Fresh::with(&["--advertise", address]);
         let told = hello(&mut fresh.daemon.connect());
         assert!(told.get_str("setName").is_ok_and(|own| own.starts_with(name)), "{told}");
     }
 
-    // Who comes from elsewhere may know it by any name.
+    // Remote clients may know the server by any name, so it advertises no replica set.
     let data = directory();
     let words = ["--port", "0", "--bind_ip_all", "--nounixsocket", "--dbpath"];
     let open = DaemonLaunch::bare(&words).with(&[data.path()]).start();
@@ -75,7 +76,7 @@ fn clients_are_shown_a_set_where_they_find_it_and_served_the_same_elsewhere() {
 }
 
 #[test]
-fn a_standalone_refuses_what_mongodb_has_on_sets_alone() {
+fn standalone_rejects_replica_set_features() {
     let fresh = Fresh::with(&["--standalone"]);
     let mut connection = fresh.daemon.connect();
     assert!(!hello(&mut connection).contains_key("setName"));
@@ -94,7 +95,7 @@ fn a_standalone_refuses_what_mongodb_has_on_sets_alone() {
 }
 
 #[test]
-fn the_only_member_of_a_set_keeps_its_name_without_it() {
+fn sole_member_keeps_set_name_without_repl_set() {
     let mut set = TestReplicaSet::started(1);
     set.insert(0, 0..1, 1);
     let before = set.hello(0);
@@ -103,7 +104,7 @@ fn the_only_member_of_a_set_keeps_its_name_without_it() {
     let mut connection = daemon.connect();
     let told = hello(&mut connection);
     assert_eq!(told.get_str("setName").ok(), Some(SET_NAME), "{told}");
-    // Drivers that knew the set take a primary without an election, or of an earlier one, for one that is over.
+    // Drivers treat a primary with a missing or older `electionId` as stale.
     let election = |hello: &Document| hello.get_object_id("electionId").expect("an election");
     assert!(election(&told) >= election(&before), "{before}\n{told}");
     assert_eq!(told.get("setVersion"), before.get("setVersion"), "{told}");

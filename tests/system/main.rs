@@ -4,7 +4,7 @@
 //! tests run in parallel, and none asserts a duration. `QUIRE_BIN` selects another binary than the one
 //! Cargo built; `QUIRE_KILL_ROUNDS` sets the number of rounds of the crash test.
 
-// Figures and skipped tests are told to whoever runs the suite.
+// Tests print statistics and skip notices.
 #![allow(clippy::print_stderr)]
 
 mod abuse;
@@ -47,7 +47,7 @@ use quire_tests::{Daemon, DaemonLaunch};
 use std::path::Path;
 use tempfile::TempDir;
 
-/// A server with an empty store.
+/// A server on a new, empty data directory.
 struct Fresh {
     daemon: Daemon,
     directory: TempDir,
@@ -73,7 +73,7 @@ fn directory() -> TempDir {
     TempDir::with_prefix("quire-system-").expect("a temporary directory")
 }
 
-/// What stands in a directory: names from it on, directories with a slash, in order.
+/// Returns the sorted relative paths under a directory. Directories end with a slash.
 fn listing(directory: &Path) -> Vec<String> {
     let mut names = Vec::new();
     collect(directory, directory, &mut names);

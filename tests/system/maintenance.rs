@@ -1,4 +1,4 @@
-//! The data of a replica set's member, looked after without its set.
+//! Maintenance mode: opening a replica set member's data without `--replSet`.
 
 use quire_bson::{Bson, doc};
 use quire_tests::{Connection, DaemonLaunch, TestReplicaSet};
@@ -11,7 +11,7 @@ fn count(connection: &mut Connection) -> i32 {
 }
 
 #[test]
-fn a_members_data_are_read_and_checked_without_its_set_and_never_written() {
+fn member_data_is_read_only_without_repl_set() {
     let mut set = TestReplicaSet::started(3);
     let member = set.secondaries()[0];
     set.insert(set.primary(), 0..5, 3);
@@ -38,17 +38,17 @@ fn a_members_data_are_read_and_checked_without_its_set_and_never_written() {
     assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""), "{finished:#?}");
     assert!(finished.stdout.contains("\"test.kept\""), "{finished:#?}");
 
-    // Its set knows nothing of all that.
+    // The member rejoins its replica set unaffected.
     set.start(member);
     set.insert(set.wait_until_whole(), 5..7, 3);
     assert_eq!(set.count_on(member), 7);
 }
 
 #[test]
-fn the_only_member_of_a_set_takes_writes_without_it_too() {
+fn sole_member_accepts_writes_without_repl_set() {
     let mut set = TestReplicaSet::started(1);
     set.insert(0, 0..1, 1);
-    // A crash leaves what was committed last in the log alone.
+    // After a crash, the last commit exists only in the log.
     set.kill(0);
     let daemon = DaemonLaunch::on(set.data(0)).start();
     assert_eq!(count(&mut daemon.connect()), 1);

@@ -1,25 +1,25 @@
-//! The memory that requests take together: what many clients ask for at once in a small server.
+//! Tests of the server-wide request memory limit under many concurrent clients.
 
 use crate::Fresh;
 use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, doc};
 use quire_protocol::{MessageFlags, MsgRequest};
 use quire_tests::{Connection, failure};
 
-/// The least that both settings take.
+/// The minimum value of both memory settings.
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];
 
-/// What such a server may take more than when it began, at its worst: both settings, and half of them for
-/// allocators and what has not been given back yet. Each test asks for a multiple.
+/// Maximum growth in peak resident memory: both settings plus 50% for allocator overhead. Each test
+/// requests several times this.
 const GROWTH_MAX: u64 = 768 << 20;
 
-/// The code for a request that there is no memory for.
+/// Error code of a request rejected for lack of memory.
 const REFUSED: i32 = 462;
 
 fn small_server() -> Fresh {
     Fresh::with(SMALL)
 }
 
-/// Documents with numbers in no order, each with so many bytes beside.
+/// Inserts documents with shuffled numbers, each padded with `bytes` bytes.
 fn fill(connection: &mut Connection, documents: i32, bytes: usize) {
     let beside = Binary { subtype: BinarySubtype::Generic, bytes: vec![7; bytes] };
     for n in 0..documents {
@@ -32,12 +32,13 @@ fn numbers(documents: &[Document]) -> Vec<i32> {
     documents.iter().map(|document| document.get_i32("n").expect("a number")).collect()
 }
 
-/// A sort from which nothing is read but the first document.
+/// Returns a sorting aggregation with a first batch of one document.
 fn sorted() -> Document {
     doc! { "aggregate": "c", "pipeline": [{ "$sort": { "n": 1 } }], "cursor": { "batchSize": 1 } }
 }
 
-/// Whether a request was refused for want of memory, in words that drivers understand.
+/// Returns whether a request was rejected for lack of memory, and asserts its retryable error
+/// labels.
 #[track_caller]
 fn was_refused(reply: &Document) -> bool {
     let Some((code, message)) = failure(reply) else { return false };
@@ -52,18 +53,18 @@ fn was_refused(reply: &Document) -> bool {
 #[track_caller]
 fn assert_grew_little(fresh: &mut Fresh, before: u64, after: &str) {
     let peak = fresh.daemon.resident_bytes_max();
-    eprintln!("after {after}: {} MiB more than at first", peak.saturating_sub(before) >> 20);
+    eprintln!("after {after}: peak memory grew by {} MiB", peak.saturating_sub(before) >> 20);
     assert!(peak < before + GROWTH_MAX, "after {after}: from {before} to {peak} bytes");
     fresh.daemon.assert_well(after);
 }
 
 #[test]
-fn ten_thousand_cursors_rest_behind_sorts() {
+fn ten_thousand_idle_sort_cursors_stay_bounded() {
     const CURSORS: usize = 10_000;
     const DOCUMENTS: i32 = 30;
     let mut fresh = small_server();
     let mut connection = fresh.daemon.connect();
-    // Together the cursors have 1.2 GB before them.
+    // The cursors hold 1.2 GB of results in total.
     fill(&mut connection, DOCUMENTS, 4000);
     let before = fresh.daemon.resident_bytes();
     let port = fresh.daemon.port();
@@ -80,7 +81,7 @@ fn ten_thousand_cursors_rest_behind_sorts() {
     let status = connection.ok("admin", doc! { "serverStatus": 1 });
     let open = status.get_document("metrics").and_then(|metrics| metrics.get_document("cursor"));
     let open = open.and_then(|cursor| cursor.get_document("open")).expect("figures");
-    assert_eq!(open.get_i64("total").expect("a figure"), CURSORS as i64);
+    assert_eq!(open.get_i64("total").expect("a count"), CURSORS as i64);
     assert_grew_little(&mut fresh, before, "ten thousand cursors");
     for first in [&opened[0], &opened[CURSORS / 2], &opened[CURSORS - 1]] {
         let all = connection.drain("db", first.clone()).expect("they are all there");
@@ -89,7 +90,7 @@ fn ten_thousand_cursors_rest_behind_sorts() {
 }
 
 #[test]
-fn many_large_sorts_at_once_are_carried_out_or_refused() {
+fn concurrent_large_sorts_complete_or_are_rejected() {
     const DOCUMENTS: i32 = 800;
     let mut fresh = small_server();
     // 40 MB, sorted by forty clients.
@@ -103,7 +104,7 @@ fn many_large_sorts_at_once_are_carried_out_or_refused() {
             if was_refused(&first) {
                 return None;
             }
-            // Only the numbers: it is the server's memory that is looked at.
+            // Check the sequence without keeping the documents.
             let mut found = 0;
             let (mut reply, mut last) = (first, -1);
             loop {
@@ -129,13 +130,13 @@ fn many_large_sorts_at_once_are_carried_out_or_refused() {
         })
     };
     let clients: Vec<_> = (0..40).map(sort).collect();
-    let ends: Vec<_> = clients.into_iter().map(|client| client.join().expect("an end")).collect();
+    let ends: Vec<_> = clients.into_iter().map(|client| client.join().expect("the client thread finishes")).collect();
     assert!(ends.iter().flatten().all(|found| *found == DOCUMENTS), "{ends:?}");
-    assert!(ends.iter().flatten().count() > 0, "all were refused");
+    assert!(ends.iter().flatten().count() > 0, "all requests were rejected");
     assert_grew_little(&mut fresh, before, "forty sorts");
 }
 
-/// A command of 45 MB that does nothing.
+/// Builds a 45 MB message with an unknown command.
 fn long_message() -> Vec<u8> {
     let bytes = vec![7; 15_000_000];
     let part = DocBuf::from(&doc! { "b": Binary { subtype: BinarySubtype::Generic, bytes } });
@@ -149,7 +150,7 @@ fn long_message() -> Vec<u8> {
 }
 
 #[test]
-fn many_long_messages_at_once_are_taken_in_one_after_the_other() {
+fn concurrent_large_messages_stay_bounded() {
     let mut fresh = small_server();
     let before = fresh.daemon.resident_bytes();
     let port = fresh.daemon.port();
@@ -158,25 +159,25 @@ fn many_long_messages_at_once_are_taken_in_one_after_the_other() {
         let message = message.clone();
         std::thread::spawn(move || {
             let mut connection = Connection::open(port);
-            connection.send_bytes(&message).expect("taken, or let go");
+            connection.send_bytes(&message).expect("the message is read or discarded");
             let reply = connection.receive().expect("an answer").body().to_document();
             let carried_out = failure(&reply).is_some_and(|(code, _)| code == 59);
             assert!(carried_out || was_refused(&reply), "{reply}");
-            // The connection goes on either way.
+            // The connection stays usable in both cases.
             connection.ok("admin", doc! { "ping": 1 });
             carried_out
         })
     };
     let clients: Vec<_> = (0..60).map(send).collect();
-    let ends = clients.into_iter().map(|client| client.join().expect("an end"));
+    let ends = clients.into_iter().map(|client| client.join().expect("the client thread finishes"));
     let carried_out = ends.filter(|carried_out| *carried_out).count();
-    assert!(carried_out > 0, "all were refused");
-    eprintln!("{carried_out} of 60 long messages were carried out");
+    assert!(carried_out > 0, "all requests were rejected");
+    eprintln!("{carried_out} of 60 large messages were executed");
     assert_grew_little(&mut fresh, before, "sixty long messages");
 }
 
 #[test]
-fn replies_that_nobody_reads_leave_room_for_others() {
+fn unread_replies_do_not_starve_other_clients() {
     const CLIENTS: usize = 100;
     let mut fresh = small_server();
     let mut other = fresh.daemon.connect();
@@ -186,7 +187,7 @@ fn replies_that_nobody_reads_leave_room_for_others() {
     for connection in &mut silent {
         connection.send("db", doc! { "find": "c" }, MessageFlags::NONE, None).expect("taken");
     }
-    // As soon as all of them are asked for, others are served as ever.
+    // Other clients are still served while the replies are unread.
     for _ in 0..100 {
         other.ok("admin", doc! { "ping": 1 });
     }
@@ -202,11 +203,11 @@ fn replies_that_nobody_reads_leave_room_for_others() {
         assert!(!batch.expect("a batch").is_empty());
         answered += 1;
     }
-    eprintln!("{answered} of {CLIENTS} that read late were answered");
+    eprintln!("{answered} of {CLIENTS} slow readers got results");
     assert!(answered > 0);
-    assert_grew_little(&mut fresh, before, "a hundred replies that nobody reads");
+    assert_grew_little(&mut fresh, before, "a hundred unread replies");
     let status = other.ok("admin", doc! { "serverStatus": 1 });
     let memory = status.get_document("requestMemory").expect("a section");
     let replies = memory.get_document("replies").expect("figures");
-    assert_eq!(replies.get_i64("bytes").expect("a figure"), 0, "{memory}");
+    assert_eq!(replies.get_i64("bytes").expect("a byte count"), 0, "{memory}");
 }

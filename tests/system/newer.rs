@@ -1,4 +1,4 @@
-//! Data of a newer version: left to who can read it, with the exit code that says so.
+//! Data in an unsupported format fails startup with exit code 62 and is left unchanged.
 
 use crate::Fresh;
 use quire_tests::{DaemonLaunch, FinishedProcess};
@@ -7,13 +7,13 @@ use std::path::Path;
 
 const NEED_DOWNGRADE: Option<i32> = Some(62);
 
-/// Adds a key to a stopped store by hand: as one record of a write-ahead log that the store finds
-/// when it opens, which is the only part of its files that is simple enough to be written here.
+/// Adds a key to a stopped RocksDB store by writing a one-record WAL file, the only format simple
+/// enough to write by hand.
 fn put(store: &Path, column_family: u8, key: &[u8], value: &[u8]) {
     const FULL_RECORD: u8 = 1;
     const PUT_INTO_FAMILY: u8 = 5;
     let short = |bytes: &[u8]| u8::try_from(bytes.len()).expect("fits into one byte");
-    // Later than everything that is there.
+    // A sequence number above all existing ones.
     let mut batch = (1_u64 << 40).to_le_bytes().to_vec();
     batch.extend(1_u32.to_le_bytes());
     batch.extend([PUT_INTO_FAMILY, column_family, short(key)]);
@@ -28,7 +28,7 @@ fn put(store: &Path, column_family: u8, key: &[u8], value: &[u8]) {
     fs::write(store.join("900000.log"), record).expect("written");
 }
 
-/// How the store keeps checksums of data that may hold checksums itself.
+/// RocksDB's CRC masking.
 fn masked(crc: u32) -> u32 {
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
@@ -44,12 +44,12 @@ fn crc32c(bytes: &[u8]) -> u32 {
     !crc
 }
 
-/// The key spaces behind the one that every store has unused.
+/// The first column family after the unused default one.
 const META: u8 = 1;
 const FORMAT_VERSION: &[u8] = &[0];
 
 fn declined(data: &Path, says: &str) {
-    // Twice: the refusal must not have changed what is there.
+    // Start twice, to verify that the rejection does not modify the data.
     for _ in 0..2 {
         let finished: FinishedProcess = DaemonLaunch::on(data).finish();
         assert_eq!(finished.code, NEED_DOWNGRADE, "{finished:#?}");
@@ -67,15 +67,15 @@ fn stopped_store() -> tempfile::TempDir {
 }
 
 #[test]
-fn data_of_a_newer_format_is_left_to_the_version_that_wrote_it() {
+fn newer_data_format_fails_startup() {
     let directory = stopped_store();
     put(&directory.path().join("data"), META, FORMAT_VERSION, &77_u32.to_le_bytes());
     declined(directory.path(), "format 77");
 }
 
 #[test]
-fn a_log_of_a_newer_format_is_left_to_the_version_that_wrote_it() {
-    /// Where the head of a segment says its format.
+fn newer_log_format_fails_startup() {
+    /// Offset of the format version in a segment header.
     const FORMAT_OFFSET: usize = 7;
     let directory = stopped_store();
     let segment = directory.path().join("log").join("0000000000000001.segment");
@@ -86,7 +86,7 @@ fn a_log_of_a_newer_format_is_left_to_the_version_that_wrote_it() {
 }
 
 #[test]
-fn what_is_written_by_hand_is_found_and_the_present_format_is_served() {
+fn handwritten_current_format_is_accepted() {
     let directory = stopped_store();
     put(&directory.path().join("data"), META, FORMAT_VERSION, &3_u32.to_le_bytes());
     assert_eq!(DaemonLaunch::on(directory.path()).start().stop(), Some(0));

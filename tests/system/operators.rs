@@ -1,4 +1,4 @@
-//! A replica set as its operators meet it: real processes on one machine.
+//! Replica set operations, tested with real processes on one machine.
 
 mod concerns;
 mod copying;

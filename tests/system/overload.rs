@@ -1,4 +1,4 @@
-//! More than the server is to take: who is refused, who still gets in, and what is told of it.
+//! Overload protection: connection and request rate limits, and their exemptions.
 
 use crate::Fresh;
 use crate::encryption::encrypted;
@@ -13,7 +13,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// So many connections are let in per second, and so many wait.
+/// Returns the command that sets the connection rate limit and queue depth.
 fn limited(per_second: i32, waiting: i32) -> Document {
     doc! {
         "setParameter": 1,
@@ -24,7 +24,7 @@ fn limited(per_second: i32, waiting: i32) -> Document {
     }
 }
 
-/// Whether a new connection is served.
+/// Returns whether a new connection gets a reply to `hello`.
 fn is_served(port: u16) -> bool {
     let mut connection = Connection::open(port);
     let _ = connection.send("admin", doc! { "hello": 1 }, MessageFlags::NONE, None);
@@ -32,7 +32,7 @@ fn is_served(port: u16) -> bool {
 }
 
 #[test]
-fn connections_beyond_the_rate_are_closed_before_they_are_greeted() {
+fn connections_over_rate_limit_are_closed() {
     let fresh = Fresh::with(&["--httpPort", "0"]);
     let mut early = fresh.daemon.connect();
     early.ok("admin", limited(20, 1));
@@ -41,13 +41,13 @@ fn connections_beyond_the_rate_are_closed_before_they_are_greeted() {
     let served = attempts.into_iter().map(|attempt| attempt.join());
     let served = served.filter(|served| matches!(served, Ok(true))).count();
     assert!(served >= 20, "{served} of 100 were served");
-    // Slow machines let more seconds pass, and with them more connections in.
+    // A slow machine admits more connections, so check only loose bounds.
     let status = early.ok("admin", doc! { "serverStatus": 1 });
     let figures = status.get_document("connections").expect("a section");
     let limit = figures.get_document("establishmentRateLimit").expect("figures");
-    let rejected = limit.get_i64("rejected").expect("a figure");
+    let rejected = limit.get_i64("rejected").expect("a count");
     assert_eq!(rejected, 100 - i64::try_from(served).expect("few"), "{figures}");
-    assert!(rejected >= 10, "{rejected} of 100 were refused");
+    assert!(rejected >= 10, "{rejected} of 100 were rejected");
     let line = fresh.daemon.logged(7_100_041);
     let address = line.pointer("/attr/address").and_then(|a| a.as_str()).expect("an address");
     let metrics = get(address.parse().expect("an address"), "GET", "/metrics").body;
@@ -59,9 +59,9 @@ fn connections_beyond_the_rate_are_closed_before_they_are_greeted() {
     assert!((0..30).all(|_| is_served(port)));
 }
 
-/// The server has to hear whether a client encrypts before it can hear anything else.
+/// The server must wait for a client's first bytes to detect TLS.
 #[test]
-fn a_client_that_says_nothing_keeps_nobody_out_of_the_queue() {
+fn silent_client_does_not_block_connection_queue() {
     let certificates = TestCertificates::default();
     let fresh = encrypted(&certificates, "allowTLS", &[]);
     let mut operator = fresh.daemon.connect();
@@ -70,23 +70,23 @@ fn a_client_that_says_nothing_keeps_nobody_out_of_the_queue() {
     let mut waiting = || {
         let status = operator.ok("admin", doc! { "serverStatus": 1 });
         let figures = status.get_document("connections").expect("a section");
-        figures.get_i64("queuedForEstablishment").expect("a figure")
+        figures.get_i64("queuedForEstablishment").expect("a count")
     };
     let deadline = Instant::now() + PATIENCE;
     let mut silent = Vec::new();
     while waiting() == 0 {
-        assert!(Instant::now() < deadline, "nobody has to wait");
+        assert!(Instant::now() < deadline, "no connection was queued");
         silent.push(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).expect("connected"));
     }
     while waiting() > 0 {
-        assert!(Instant::now() < deadline, "the place is never free again");
+        assert!(Instant::now() < deadline, "the queue slot was never released");
         std::thread::sleep(Duration::from_millis(5));
     }
     drop(silent);
 }
 
 #[test]
-fn requests_beyond_the_rate_are_refused_with_the_labels_by_which_drivers_wait() {
+fn rate_limited_requests_have_retry_labels() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     let exempt = doc! { "ranges": ["127.0.0.2"] };
@@ -105,19 +105,19 @@ fn requests_beyond_the_rate_are_refused_with_the_labels_by_which_drivers_wait() 
         .collect();
     let (refused, taken): (Vec<_>, Vec<_>) =
         replies.iter().partition(|reply| reply.contains_key("code"));
-    assert!(!refused.is_empty() && taken.len() >= 5, "{} were taken", taken.len());
+    assert!(!refused.is_empty() && taken.len() >= 5, "{} were admitted", taken.len());
     for reply in refused {
         let labels = reply.get_array("errorLabels").expect("labels");
         assert_eq!(reply.get_i32("code").ok(), Some(462), "{reply}");
         assert_eq!(labels, &["SystemOverloadedError".into(), "RetryableError".into()], "{reply}");
     }
-    // Whoever watches the server must not take it for dead.
+    // `hello` is exempt, so that monitors do not consider the server down.
     for _ in 0..50 {
         connection.ok("admin", doc! { "hello": 1 });
     }
 }
 
-/// Runs one command over a socket in the file system.
+/// Runs one command over a Unix domain socket.
 fn over_unix_socket(path: &Path, command: Document) -> std::io::Result<Document> {
     let mut stream = UnixStream::connect(path)?;
     stream.set_read_timeout(Some(PATIENCE))?;
@@ -135,7 +135,7 @@ fn over_unix_socket(path: &Path, command: Document) -> std::io::Result<Document>
 }
 
 #[test]
-fn an_operator_gets_in_when_nobody_else_does() {
+fn unix_socket_bypasses_connection_limits() {
     let directory = crate::directory();
     let prefix = directory.path().join("sockets");
     std::fs::create_dir(&prefix).expect("a directory");
@@ -164,7 +164,7 @@ fn an_operator_gets_in_when_nobody_else_does() {
 }
 
 #[test]
-fn members_find_each_other_when_clients_are_refused() {
+fn peers_bypass_connection_limits() {
     let mut set = TestReplicaSet::started_with(3, &["--maxConns", "8"], |_| ());
     let primary = set.wait_until_whole();
     let away = set.secondaries()[0];
@@ -175,7 +175,7 @@ fn members_find_each_other_when_clients_are_refused() {
         }
     }
     set.kill(away);
-    // The bucket is emptied, and then no place is left either.
+    // Drain the token bucket, then fill all connection slots.
     let port = set.daemon(primary).port();
     while is_served(port) {}
     let off = doc! { "setParameter": 1, "ingressConnectionEstablishmentRateLimiterEnabled": false };

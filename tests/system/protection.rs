@@ -1,5 +1,5 @@
-//! Protection that is asked for: what is not there stops the server, a secret that cannot be used does so
-//! too, and what is written is nobody else's to read.
+//! Security settings: startup validation, file permissions, key files, the first user and init
+//! scripts.
 
 use crate::connections::eventually;
 use crate::operators::keys::key_file;
@@ -14,7 +14,7 @@ const WAITING_FOR_CONNECTIONS: &str = "\"id\":23016,";
 const NO_EFFECT: &str = "\"id\":7100030,";
 const UNAUTHORIZED: i32 = 13;
 
-/// What a shell shows its user.
+/// Returns the startup warnings that a shell would display.
 fn startup_warnings(daemon: &Daemon) -> Vec<String> {
     let reply = daemon.connect().ok("admin", doc! { "getLog": "startupWarnings" });
     let lines = reply.get_array("log").expect("lines");
@@ -24,12 +24,12 @@ fn startup_warnings(daemon: &Daemon) -> Vec<String> {
 fn lines_before_clients(daemon: &Daemon, id: &str) -> Vec<String> {
     let said = daemon.log().lines();
     let end = said.iter().position(|line| line.contains(WAITING_FOR_CONNECTIONS));
-    let said = &said[..end.expect("it waits")];
+    let said = &said[..end.expect("the server accepts connections")];
     said.iter().filter(|line| line.contains(id)).cloned().collect()
 }
 
 #[test]
-fn protection_that_is_not_there_stops_the_server_before_anything_is_touched() {
+fn incomplete_security_settings_fail_startup() {
     let cases: [(&[&str], &str); 6] = [
         (&["--auth", "--replSet", "rs0"], "security.keyFile is required"),
         (&["--transitionToAuth"], "--transitionToAuth must be used with keyFile"),
@@ -47,12 +47,12 @@ fn protection_that_is_not_there_stops_the_server_before_anything_is_touched() {
     assert_eq!(listing(data.path()), [""; 0]);
 }
 
-/// Files and directories under `root` that somebody else than their owner may use.
+/// Returns the paths under `root` that grant group or other permissions.
 fn open_to_others(root: &Path) -> Vec<PathBuf> {
     let mut open = Vec::new();
     for entry in fs::read_dir(root).expect("a directory") {
         let path = entry.expect("an entry").path();
-        // A compaction may have taken it away meanwhile.
+        // A compaction may have deleted the file.
         let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
         if metadata.permissions().mode() & 0o077 != 0 {
             open.push(path.clone());
@@ -65,13 +65,13 @@ fn open_to_others(root: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn what_a_server_writes_is_its_owners_alone() {
+fn data_files_are_owner_only() {
     let data = directory();
     let daemon = DaemonLaunch::on(data.path()).start();
     daemon.connect().ok("test", doc! { "insert": "c", "documents": [{ "_id": 1 }] });
     assert_eq!(open_to_others(data.path()), Vec::<PathBuf>::new());
     assert_eq!(daemon.stop(), Some(0));
-    // As a version before this one, or somebody who copied it, may have left it.
+    // Loosen the permissions, as an older version or a copy might have.
     for directory in [data.path().join("data"), data.path().join("log")] {
         for entry in fs::read_dir(&directory).expect("ours") {
             let file = entry.expect("an entry").path();
@@ -86,7 +86,7 @@ fn what_a_server_writes_is_its_owners_alone() {
 }
 
 #[test]
-fn an_operator_may_let_the_group_read() {
+fn process_umask_allows_group_access() {
     let data = directory();
     let daemon =
         DaemonLaunch::on(data.path()).with(&["--setParameter", "processUmask=027"]).start();
@@ -96,7 +96,7 @@ fn an_operator_may_let_the_group_read() {
     };
     assert_eq!(mode(), 0o750);
     assert_eq!(daemon.stop(), Some(0));
-    // And they stay as he wants them.
+    // `honorSystemUmask` leaves existing permissions unchanged.
     let daemon =
         DaemonLaunch::on(data.path()).with(&["--setParameter", "honorSystemUmask=1"]).start();
     assert_eq!(mode(), 0o750);
@@ -104,7 +104,7 @@ fn an_operator_may_let_the_group_read() {
 }
 
 #[test]
-fn a_setting_that_changes_nothing_is_told_in_the_log_and_bothers_no_shell() {
+fn no_op_settings_log_without_startup_warning() {
     for words in [&["--shardsvr"][..], &["--configsvr"]] {
         let fresh = Fresh::with(words);
         let logged = lines_before_clients(&fresh.daemon, NO_EFFECT);
@@ -116,7 +116,7 @@ fn a_setting_that_changes_nothing_is_told_in_the_log_and_bothers_no_shell() {
 }
 
 #[test]
-fn a_key_file_that_cannot_be_used_stops_the_server_before_anything_is_touched() {
+fn invalid_key_file_fails_startup() {
     let cases: [(&str, u32, &str); 4] = [
         ("secret", 0o644, "too open"),
         ("short", 0o600, "has length 5"),
@@ -144,7 +144,7 @@ fn a_key_file_that_cannot_be_used_stops_the_server_before_anything_is_touched() 
 }
 
 #[test]
-fn who_knows_the_key_is_let_in_and_it_is_never_shown() {
+fn key_authenticates_and_is_never_logged() {
     let (data, keys) = (directory(), directory());
     let file = keys.path().join("key");
     fs::write(&file, "- c2VjcmV0\n- b2xkZXI=\n").expect("written");
@@ -167,7 +167,7 @@ fn who_knows_the_key_is_let_in_and_it_is_never_shown() {
 }
 
 #[test]
-fn the_first_user_is_made_at_the_machine_and_from_then_on_everybody_logs_in() {
+fn localhost_exception_ends_with_first_user() {
     const PASSWORD: &str = "correct horse";
     const FAILED: i32 = 18;
     let root = TestLogin::of_user("root", PASSWORD);
@@ -180,7 +180,7 @@ fn the_first_user_is_made_at_the_machine_and_from_then_on_everybody_logs_in() {
     first.ok("admin", doc! { "hello": 1 });
     assert_eq!(first.fails("test", look()).0, UNAUTHORIZED);
     first.ok("admin", user("root"));
-    assert_eq!(first.fails("admin", user("second")).0, UNAUTHORIZED, "there is somebody to ask");
+    assert_eq!(first.fails("admin", user("second")).0, UNAUTHORIZED, "the localhost exception has ended");
     assert_eq!(first.log_in(TestLogin::of_user("root", "guess")).expect_err("wrong").0, FAILED);
     assert_eq!(first.fails("test", look()).0, UNAUTHORIZED);
     assert_eq!(first.log_in(root), Ok(()));
@@ -197,7 +197,7 @@ fn the_first_user_is_made_at_the_machine_and_from_then_on_everybody_logs_in() {
 }
 
 #[test]
-fn a_server_can_be_started_with_its_first_user() {
+fn root_user_is_created_from_environment() {
     let data = directory();
     let named = |name: &str, password: &str| {
         DaemonLaunch::on(data.path())
@@ -212,15 +212,15 @@ fn a_server_can_be_started_with_its_first_user() {
     root.ok("test", doc! { "find": "c" });
     assert!(!daemon.log().lines().iter().any(|line| line.contains("correct horse")));
     assert_eq!(daemon.stop(), Some(0));
-    // He is made once; from then on his password is his own affair.
+    // The variables apply only on the first start.
     let daemon = named("other", "another").start();
     assert!(daemon.connect().log_in(TestLogin::of_user("other", "another")).is_err());
     assert_eq!(daemon.connect().log_in(first), Ok(()));
 }
 
-/// As testcontainers and many compose files do it with MongoDB's image.
+/// Testcontainers and many Compose files do this with MongoDB's image.
 #[test]
-fn the_first_user_initiates_his_set_and_stays_logged_in() {
+fn root_user_stays_authenticated_after_initiate() {
     let (data, keys) = (directory(), directory());
     let file = key_file(keys.path(), "key", "c2VjcmV0");
     let daemon = DaemonLaunch::on(data.path())
@@ -243,14 +243,14 @@ fn the_first_user_initiates_his_set_and_stays_logged_in() {
             .then_some(())
             .ok_or(reply.to_string())
     });
-    // Most likely before the server has made him.
+    // This probably runs before the server has stored the root user.
     root.ok("admin", doc! { "createUser": "other", "pwd": "another", "roles": ["root"] });
-    eventually("his document", || {
+    eventually("the root user's document", || {
         let reply = root.ok("admin", doc! { "usersInfo": "root" });
         reply.get_array("users").expect("users").first().map(drop).ok_or(reply.to_string())
     });
     assert_eq!(daemon.connect().log_in(first), Ok(()));
-    // From here on he is a user like any other.
+    // The root user is now an ordinary user.
     let mut other = daemon.connect();
     assert_eq!(other.log_in(TestLogin::of_user("other", "another")), Ok(()));
     other.ok("admin", doc! { "dropUser": "root" });
@@ -259,7 +259,7 @@ fn the_first_user_initiates_his_set_and_stays_logged_in() {
 }
 
 #[test]
-fn a_new_server_runs_the_scripts_that_set_it_up_once() {
+fn init_scripts_run_once_on_first_start() {
     let (data, scripts) = (directory(), directory());
     let write = |name: &str, text: &str| fs::write(scripts.path().join(name), text).expect("ours");
     write(
@@ -284,7 +284,8 @@ fn a_new_server_runs_the_scripts_that_set_it_up_once() {
         assert_eq!(found, [doc! { "_id": 1, "n": 1 }, doc! { "_id": 2, "n": 3 }]);
         assert_eq!(daemon.stop(), Some(0));
     }
-    // One that fails leaves no server that is half set up and looks well.
+    // A failed script fails this start and the next, so that a half-initialised server never
+    // serves.
     let elsewhere = directory();
     write("3.js", "db.runCommand({ nonesuch: 1 })");
     let launch =

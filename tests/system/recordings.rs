@@ -1,4 +1,4 @@
-//! `--record`, and what `quired replay`, `quired lint` and `quired matrix` make of it.
+//! Tests of `--record` and of `quired replay`, `quired lint` and `quired matrix`.
 
 use crate::{Fresh, directory};
 use quire_bson::{Document, ObjectId, doc};
@@ -10,13 +10,13 @@ use tempfile::TempDir;
 
 const TEST_COMMANDS: [&str; 2] = ["--setParameter", "enableTestCommands=1"];
 
-/// A stage that there is from 8.1 on.
+/// Returns an aggregation that uses an operator added in MongoDB 8.1.
 fn newer() -> Document {
     doc! { "aggregate": "orders", "pipeline": [{ "$project": { "s": { "$sigmoid": "$sheets" } } }], "cursor": {} }
 }
 
-/// What a driver does: sessions, ids of its own and of the server, cursors, writes that are numbered, and such that
-/// want no answer.
+/// Runs a driver-like workload: sessions, client and server ObjectIds, cursors, retryable and
+/// unacknowledged writes.
 fn shop(client: &mut Connection) {
     let session = client.ok("admin", doc! { "startSession": 1 });
     let lsid = doc! { "id": session.get_document("id").expect("one").get("id").expect("a UUID") };
@@ -45,7 +45,7 @@ fn recordings(directory: &Path) -> Vec<PathBuf> {
     entries.map(|entry| entry.expect("readable").path()).collect()
 }
 
-/// A recording of the shop and of these commands, whatever is answered.
+/// Records the shop workload followed by `commands`, ignoring their results.
 fn record(commands: &[Document]) -> TempDir {
     let kept = directory();
     let path = kept.path().to_str().expect("UTF-8");
@@ -63,14 +63,14 @@ fn tool(words: &[&str], recordings: &Path) -> FinishedProcess {
 }
 
 #[test]
-fn a_recording_is_answered_alike_whenever_it_is_played() {
+fn replay_matches_recording_every_time() {
     let kept = record(&[]);
     for _ in 0..2 {
         let finished = tool(&["replay"], kept.path());
         assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""), "{finished:#?}");
         assert!(finished.stdout.contains("answers all"), "{finished:#?}");
     }
-    // The same server twice: its sessions are others at the second time.
+    // Replay twice on one server, which assigns different session ids each time.
     let fresh = Fresh::with(&TEST_COMMANDS);
     let address = format!("127.0.0.1:{}", fresh.daemon.port());
     for _ in 0..2 {
@@ -81,13 +81,13 @@ fn a_recording_is_answered_alike_whenever_it_is_played() {
 }
 
 #[test]
-fn what_another_version_answers_differently_is_named() {
+fn lint_reports_version_differences() {
     let scalars = doc! { "insert": "orders", "documents": [{ "lines": [1] }] };
     let of_null = doc! { "find": "orders", "filter": { "lines.code": null } };
     let missing = doc! { "drop": "nothing" };
     let kept = record(&[missing, newer(), scalars, of_null]);
     let finished = tool(&["lint", "--versions", "6.0,7.0,8.1,8.2"], kept.path());
-    assert_eq!(finished.code, Some(2), "8.1 cannot be shown: {finished:#?}");
+    assert_eq!(finished.code, Some(2), "8.1 cannot be emulated: {finished:#?}");
     let finished = tool(&["lint", "--versions", "6.0,7.0,8.2,9.0"], kept.path());
     assert_eq!(finished.code, Some(1), "{finished:#?}");
     let told = &finished.stdout;
@@ -104,7 +104,7 @@ fn what_another_version_answers_differently_is_named() {
 }
 
 #[test]
-fn passwords_and_what_is_kept_of_them_are_never_recorded() {
+fn credentials_are_never_recorded() {
     let kept = directory();
     let path = kept.path().to_str().expect("UTF-8");
     let fresh = Fresh::with(&[&TEST_COMMANDS[..], &["--record", path]].concat());
@@ -129,7 +129,7 @@ fn passwords_and_what_is_kept_of_them_are_never_recorded() {
 }
 
 #[test]
-fn a_recording_is_for_tests_and_ends_when_it_is_full() {
+fn recording_requires_test_commands_and_is_bounded() {
     let kept = directory();
     let finished = tool(
         &["--nounixsocket", "--port", "0", "--storageEngine", "inMemory", "--record"],
@@ -153,10 +153,10 @@ fn a_recording_is_for_tests_and_ends_when_it_is_full() {
 }
 
 #[test]
-fn a_suite_runs_against_each_version_and_its_questions_are_compared() {
+fn matrix_runs_suite_against_each_version() {
     let directory = directory();
     let kept = directory.path().join("kept");
-    // The suite: this program itself, which asks its server what it was recorded to ask.
+    // The test suite is `quired replay` of a recording.
     let recorded = record(&[newer()]);
     let program = quire_tests::binary();
     let script = r#"address=${MONGODB_URI#mongodb://}; "$0" replay --against "${address%/}" "$1""#;

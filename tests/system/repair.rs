@@ -1,4 +1,5 @@
-//! `--repair`: recovers, checks, ends, and says what cannot be made whole.
+//! Tests of `--repair`, which recovers and validates the data, reports unrepairable damage, and
+//! exits.
 
 use crate::directory;
 use quire_bson::doc;
@@ -25,7 +26,7 @@ fn fill(data: &Path, kill: bool) {
 }
 
 #[test]
-fn a_store_that_crashed_is_recovered_and_checked_and_nobody_is_served() {
+fn repair_recovers_and_validates_without_serving() {
     let data = directory();
     fill(data.path(), true);
     let finished = DaemonLaunch::on(data.path()).with(&["--repair"]).finish();
@@ -39,14 +40,14 @@ fn a_store_that_crashed_is_recovered_and_checked_and_nobody_is_served() {
 }
 
 #[test]
-fn an_empty_store_is_whole() {
+fn repair_accepts_empty_store() {
     let data = directory();
     let finished = DaemonLaunch::on(data.path()).with(&["--repair"]).finish();
     assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""), "{finished:#?}");
 }
 
 #[test]
-fn damage_that_cannot_be_repaired_ends_with_an_error_that_names_it() {
+fn repair_reports_unrepairable_damage() {
     let data = directory();
     fill(data.path(), false);
     let tables = fs::read_dir(data.path().join("data")).expect("readable");
@@ -56,7 +57,7 @@ fn damage_that_cannot_be_repaired_ends_with_an_error_that_names_it() {
     tables.sort_by_key(|path| path.metadata().expect("there").len());
     let table = tables.last().expect("a table file");
     let mut bytes = fs::read(table).expect("readable");
-    // The first block of the file: rows or index entries.
+    // Corrupt the first data block, which holds rows or index entries.
     bytes[64] ^= 1;
     fs::write(table, bytes).expect("written");
     let finished = DaemonLaunch::on(data.path()).with(&["--repair"]).finish();

@@ -1,5 +1,5 @@
-//! Three servers of one replica set: how they become one, what large writes and one that cannot apply do,
-//! and what they remember of writes and transactions that are sent again.
+//! Three-member replica set tests: initiation, large writes, sessions, retryable writes,
+//! transactions and change streams.
 
 mod bulk;
 mod exploding;

@@ -1,5 +1,5 @@
-//! A running set whose protection changes step by step, as the runbook says it, while an application writes to
-//! it: nothing that was acknowledged is lost, and nothing is refused but with the word by which drivers try again.
+//! Rolling security upgrades from the runbook, under write load. No acknowledged write is lost, and
+//! every error is retryable.
 
 use crate::directory;
 use crate::operators::keys::key_file;
@@ -19,33 +19,33 @@ const ROOT: TestLogin = TestLogin { database: "admin", user: "root", password: "
 const UNAUTHORIZED: i32 = 13;
 const AUTHENTICATION_FAILED: i32 = 18;
 
-/// How long an application rests that has found no primary.
+/// Delay before the application looks for a primary again.
 const BETWEEN_TRIES: Duration = Duration::from_millis(10);
 
-/// How an application connects.
+/// The application's credentials and TLS configuration.
 #[derive(Clone, Default)]
 struct ClientSettings {
     login: Option<TestLogin>,
     tls: Option<Arc<ClientConfig>>,
 }
 
-/// Somebody who writes all the time.
+/// A client that writes continuously.
 struct Application {
     ports: Vec<u16>,
     settings: Mutex<ClientSettings>,
-    /// It has other settings now than those of its connection.
+    /// Set when the settings have changed and the client must reconnect.
     is_told: AtomicBool,
     ends: AtomicBool,
 }
 
 impl Application {
-    /// Has it connect anew in this way.
+    /// Makes the client reconnect with new settings.
     fn connect_with(&self, settings: ClientSettings) {
-        *self.settings.lock().expect("nobody fails with them") = settings;
+        *self.settings.lock().expect("the mutex is not poisoned") = settings;
         self.is_told.store(true, Ordering::Release);
     }
 
-    /// Writes until it is told to stop, and gives how many documents were acknowledged.
+    /// Writes until stopped and returns the number of acknowledged documents.
     fn write(&self) -> i32 {
         let (mut connection, mut written) = (None, 0);
         while !self.ends.load(Ordering::Acquire) {
@@ -55,11 +55,11 @@ impl Application {
         written
     }
 
-    /// Sends one write until a majority has it.
+    /// Retries one write until a majority acknowledges it.
     fn write_one(&self, connection: &mut Option<Connection>, id: i32) {
         let patience = Instant::now() + PATIENCE;
         loop {
-            assert!(Instant::now() < patience, "nobody takes document {id}");
+            assert!(Instant::now() < patience, "timed out writing document {id}");
             if self.is_told.swap(false, Ordering::AcqRel) {
                 *connection = None;
             }
@@ -72,17 +72,17 @@ impl Application {
             };
             match open.command("test", upsert(id)) {
                 Ok(reply) if failure(&reply).is_none() => return,
-                Ok(reply) => assert!(is_retryable(&reply), "document {id} is refused: {reply}"),
+                Ok(reply) => assert!(is_retryable(&reply), "document {id} failed with a non-retryable error: {reply}"),
                 Err(_) => {}
             }
             *connection = None;
         }
     }
 
-    /// A connection to the member that takes writes, where there is one now.
+    /// Connects to the primary, if there is one.
     fn connect(&self) -> Option<Connection> {
         let ClientSettings { login, tls } =
-            self.settings.lock().expect("nobody fails with them").clone();
+            self.settings.lock().expect("the mutex is not poisoned").clone();
         self.ports.iter().find_map(|port| {
             let mut opened = Connection::open_with(*port, tls.as_ref()).ok()?;
             let hello = opened.command("admin", doc! { "hello": 1 }).ok()?;
@@ -101,7 +101,7 @@ impl Application {
     }
 }
 
-/// A write as drivers send it: the same again is the same write.
+/// Builds a retryable upsert.
 fn upsert(id: i32) -> Document {
     let session = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     let update = doc! { "q": { "_id": id }, "u": { "_id": id }, "upsert": true };
@@ -119,7 +119,7 @@ fn is_retryable(reply: &Document) -> bool {
     labels.is_ok_and(|labels| labels.contains(&Bson::from("RetryableWriteError")))
 }
 
-/// Has an application write while its set is changed, and looks whether all is there that it was promised.
+/// Runs `change` under write load, then verifies that all members have every acknowledged write.
 fn under_a_writer(
     set: &mut TestReplicaSet,
     settings: ClientSettings,
@@ -144,12 +144,12 @@ fn under_a_writer(
     }
 }
 
-/// Starts each member anew, with these words more than it was made with.
+/// Performs a rolling restart with the given extra arguments.
 fn restart_each(set: &mut TestReplicaSet, words: &[String]) {
     let mut left: Vec<usize> = (0..set.count()).collect();
     while !left.is_empty() {
         let primary = set.wait_until_whole();
-        // The primary comes last, and hands over as it goes.
+        // Restart the primary last; it transfers leadership on shutdown.
         left.sort_by_key(|place| *place == primary);
         let next = left.remove(0);
         set.stop(next);
@@ -163,14 +163,14 @@ fn owned(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-/// Makes the operator, as whom the test asks members from then on.
+/// Creates the `root` user and authenticates as it from then on.
 fn make_root(set: &mut TestReplicaSet) {
     let primary = set.wait_until_whole();
     set.admin(primary, doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     set.log_in(ROOT);
 }
 
-/// A set with [`KEY`] and an operator.
+/// Starts a replica set secured with [`KEY`] and a `root` user.
 fn guarded(words: &[&str], tls: Option<Arc<ClientConfig>>) -> TestReplicaSet {
     let mut set = TestReplicaSet::uninitiated(3, words);
     if let Some(tls) = tls {
@@ -183,7 +183,7 @@ fn guarded(words: &[&str], tls: Option<Arc<ClientConfig>>) -> TestReplicaSet {
 }
 
 #[test]
-fn a_running_set_goes_over_to_authentication_and_then_to_tls() {
+fn rolling_upgrade_enables_auth_then_tls() {
     let (directory, certificates) = (directory(), TestCertificates::default());
     let client = certificates.client(Some("client"));
     let file = key_file(directory.path(), "key", KEY);
@@ -191,7 +191,7 @@ fn a_running_set_goes_over_to_authentication_and_then_to_tls() {
     let with_tls = |mode: &str| [&key[..], &certificates.words(mode)].concat();
     let mut set = TestReplicaSet::started(3);
     under_a_writer(&mut set, ClientSettings::default(), |set, application| {
-        // Whoever has a name can use it before he has to.
+        // Clients can authenticate before it is required.
         make_root(set);
         application.connect_with(ClientSettings { login: Some(ROOT), tls: None });
         restart_each(set, &[&key[..], &owned(&["--transitionToAuth"])].concat());
@@ -205,21 +205,21 @@ fn a_running_set_goes_over_to_authentication_and_then_to_tls() {
                 set.admin(place, doc! { "setParameter": 1, "tlsMode": mode });
             }
         }
-        // Links that were there before stayed as they were.
+        // Existing connections stay unencrypted until a restart.
         restart_each(set, &with_tls("requireTLS"));
     });
     for place in 0..set.count() {
         let port = set.daemon(place).port();
         let plain = Connection::open_with(port, None);
         let answered = plain.and_then(|mut plain| plain.command("admin", doc! { "ping": 1 }));
-        assert!(answered.is_err(), "{} takes plain connections", set.host(place));
-        let mut stranger = Connection::open_with(port, Some(&client)).expect("it encrypts");
+        assert!(answered.is_err(), "{} accepts connections without TLS", set.host(place));
+        let mut stranger = Connection::open_with(port, Some(&client)).expect("the TLS handshake succeeds");
         assert_eq!(stranger.fails("test", doc! { "find": "kept" }).0, UNAUTHORIZED);
     }
 }
 
 #[test]
-fn a_running_set_is_given_another_key() {
+fn rolling_restart_rotates_key_file() {
     let directory = directory();
     let write = |text: &str| key_file(directory.path(), "key", text);
     let file = write(KEY);
@@ -240,7 +240,7 @@ fn a_running_set_is_given_another_key() {
 }
 
 #[test]
-fn the_members_of_a_running_set_go_over_from_a_key_to_certificates() {
+fn rolling_upgrade_switches_key_file_to_x509() {
     let (directory, certificates) = (directory(), TestCertificates::default());
     let client = certificates.client_of("Elsewhere", Some("application"));
     let file = key_file(directory.path(), "key", KEY);
@@ -256,7 +256,7 @@ fn the_members_of_a_running_set_go_over_from_a_key_to_certificates() {
     });
     for place in 0..set.count() {
         let opened = Connection::open_with(set.daemon(place).port(), Some(&client));
-        let refused = opened.expect("it encrypts").log_in(TestLogin::of_member(KEY));
-        assert!(refused.is_err(), "the key is worth nothing any more");
+        let refused = opened.expect("the TLS handshake succeeds").log_in(TestLogin::of_member(KEY));
+        assert!(refused.is_err(), "the key must no longer be accepted");
     }
 }

@@ -1,4 +1,5 @@
-//! Scripts beside other work: they spin, everybody else is served, and they end with their clients.
+//! Server-side JavaScript that never finishes must not block other clients, and stops when its
+//! client disconnects.
 
 use crate::Fresh;
 use quire_bson::{Document, doc};
@@ -7,24 +8,24 @@ use quire_tests::{Connection, Daemon, PATIENCE};
 use std::fs;
 use std::time::Instant;
 
-/// More than there are threads that serve connections.
+/// More than the number of connection threads.
 const SPINNING: usize = 8;
 
 fn eventually(what: &str, mut look: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !look() {
-        assert!(Instant::now() < deadline, "{what} does not come");
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
         std::thread::yield_now();
     }
 }
 
-/// The finds that run right now.
+/// Counts the running `find` operations.
 fn finds(connection: &mut Connection) -> usize {
     let reply = connection.ok("admin", doc! {"currentOp": 1, "command.find": "c"});
     reply.get_array("inprog").expect("a list").len()
 }
 
-/// The threads that scripts run on.
+/// Counts the server's script threads.
 fn threads(daemon: &Daemon) -> usize {
     let tasks = fs::read_dir(format!("/proc/{}/task", daemon.process_id())).expect("threads");
     let names =
@@ -40,7 +41,7 @@ fn scripted() -> Fresh {
 }
 
 #[test]
-fn scripts_that_spin_leave_others_alone_and_end_with_their_clients() {
+fn endless_scripts_yield_and_stop_on_disconnect() {
     let fresh = scripted();
     let mut other = fresh.daemon.connect();
     let spinning: Vec<Connection> = (0..SPINNING)
@@ -52,7 +53,7 @@ fn scripts_that_spin_leave_others_alone_and_end_with_their_clients() {
             connection
         })
         .collect();
-    eventually("a run of all scripts", || finds(&mut other) == SPINNING);
+    eventually("all scripts to start", || finds(&mut other) == SPINNING);
     assert_eq!(threads(&fresh.daemon), SPINNING);
     for n in 10..20 {
         other.ok("db", doc! {"insert": "c", "documents": [{"_id": n}]});
@@ -60,24 +61,24 @@ fn scripts_that_spin_leave_others_alone_and_end_with_their_clients() {
         assert_eq!(found.len(), 1);
     }
     drop(spinning);
-    eventually("an end of all scripts", || finds(&mut other) == 0);
-    eventually("an end of their threads", || threads(&fresh.daemon) == 0);
+    eventually("all scripts to end", || finds(&mut other) == 0);
+    eventually("the script threads to exit", || threads(&fresh.daemon) == 0);
 }
 
 #[test]
-fn a_server_that_goes_down_takes_its_scripts_along() {
+fn shutdown_interrupts_scripts() {
     let fresh = Fresh::with(&["--setParameter", "shutdownTimeoutMillisForSignaledShutdown=1"]);
     let mut other = fresh.daemon.connect();
     other.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
     let mut spinning = fresh.daemon.connect();
     let find = doc! {"find": "c", "filter": {"$where": "while (true) {}"}};
     spinning.send("db", find, MessageFlags::NONE, None).expect("a request");
-    eventually("a run of the script", || finds(&mut other) == 1);
+    eventually("the script to start", || finds(&mut other) == 1);
     assert_eq!(fresh.daemon.stop(), Some(0));
 }
 
 #[test]
-fn scripts_run_unless_an_operator_wants_none() {
+fn scripting_can_be_disabled() {
     let scripted = doc! {"find": "c", "filter": {"$where": "true"}};
     Fresh::start().daemon.connect().ok("db", scripted.clone());
     let directory = crate::directory();

@@ -1,4 +1,4 @@
-//! Where a setting comes from, on a running server: flags over environment over file over defaults.
+//! Configuration precedence on a running server: flags, then environment, then file, then defaults.
 
 use crate::directory;
 use quire_bson::{Document, doc};
@@ -8,7 +8,7 @@ fn options(daemon: &Daemon) -> Document {
     daemon.connect().ok("admin", doc! { "getCmdLineOpts": 1 })
 }
 
-/// A server with this configuration file.
+/// Starts a server with this configuration file.
 fn with_file(
     text: &str,
     launch: impl FnOnce(DaemonLaunch) -> DaemonLaunch,
@@ -30,7 +30,7 @@ operationProfiling: { slowOpThresholdMs: 111 }
 ";
 
 #[test]
-fn the_file_alone_is_enough() {
+fn config_file_alone_starts_server() {
     let (daemon, directory) = with_file(FILE, |launch| launch);
     let reply = options(&daemon);
     let parsed = reply.get_document("parsed").expect("what was parsed");
@@ -42,7 +42,7 @@ fn the_file_alone_is_enough() {
 }
 
 #[test]
-fn a_flag_wins_over_a_variable_and_that_over_the_file() {
+fn flag_overrides_environment_overrides_file() {
     let slow = |launch: fn(DaemonLaunch) -> DaemonLaunch| {
         let (daemon, _directory) = with_file(FILE, launch);
         let reply = options(&daemon);
@@ -66,7 +66,7 @@ fn a_flag_wins_over_a_variable_and_that_over_the_file() {
 }
 
 #[test]
-fn the_command_line_is_shown_as_it_was_given() {
+fn get_cmd_line_opts_returns_argv() {
     let fresh = crate::Fresh::with(&["--quiet"]);
     let reply = options(&fresh.daemon);
     let argv = reply.get_array("argv").expect("an array");
@@ -78,7 +78,7 @@ fn the_command_line_is_shown_as_it_was_given() {
 }
 
 #[test]
-fn a_parameter_of_the_command_line_is_in_force() {
+fn set_parameter_flag_takes_effect() {
     let fresh = crate::Fresh::with(&["--setParameter", "cursorTimeoutMillis=12345"]);
     let reply =
         fresh.daemon.connect().ok("admin", doc! { "getParameter": 1, "cursorTimeoutMillis": 1 });

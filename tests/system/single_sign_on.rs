@@ -1,4 +1,4 @@
-//! Logging in by the tokens of an identity provider that the server asks for its keys.
+//! OIDC authentication against an identity provider whose keys the server fetches.
 
 use crate::directory;
 use quire_auth::provider::TestProvider;
@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 
 const REFUSED: i32 = 18;
 
-/// A provider that answers over HTTP, and can change its key.
+/// An HTTP identity provider whose signing key can be rotated.
 struct Website {
     issuer: String,
     provider: Arc<Mutex<TestProvider>>,
@@ -24,18 +24,18 @@ impl Website {
         let issuer = format!("http://127.0.0.1:{port}");
         let provider = Arc::new(Mutex::new(TestProvider::new("first")));
         let (own, published) = (issuer.clone(), provider.clone());
-        // Ends with the process of the test.
+        // The thread runs until the test process exits.
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let keys = locked(&published).keys();
-                // Who leaves without an answer has his reasons.
+                // Ignore clients that disconnect early.
                 let _ = answer(stream, &own, &keys);
             }
         });
         Website { issuer, provider }
     }
 
-    /// A login with a token that holds for an hour.
+    /// Returns a `saslStart` command with a token that is valid for one hour.
     fn login(&self) -> Document {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("a clock");
         let until = (now + Duration::from_secs(3600)).as_secs();
@@ -54,7 +54,7 @@ fn locked(provider: &Mutex<TestProvider>) -> MutexGuard<'_, TestProvider> {
 fn answer(mut stream: TcpStream, issuer: &str, keys: &str) -> std::io::Result<()> {
     let mut lines = BufReader::new(stream.try_clone()?).lines();
     let asked = lines.next().transpose()?.unwrap_or_default();
-    // The request has come to its end with an empty line.
+    // Read the headers up to the blank line.
     while lines.next().transpose()?.is_some_and(|line| !line.is_empty()) {}
     let page = match asked.contains("/.well-known/openid-configuration") {
         true => format!(r#"{{"issuer": "{issuer}", "jwks_uri": "{issuer}/keys"}}"#),
@@ -65,7 +65,7 @@ fn answer(mut stream: TcpStream, issuer: &str, keys: &str) -> std::io::Result<()
 }
 
 #[test]
-fn a_provider_vouches_for_users_and_may_change_its_key() {
+fn oidc_login_survives_key_rotation() {
     let website = Website::open();
     let providers = format!(
         r#"[{{"issuer": "{}", "audience": "db", "authNamePrefix": "id", "supportsHumanFlows": false,
@@ -82,8 +82,8 @@ fn a_provider_vouches_for_users_and_may_change_its_key() {
     daemon.connect().ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     let mut root = daemon.connect();
     assert_eq!(root.log_in(TestLogin::of_user("root", "secret")), Ok(()));
-    assert_eq!(daemon.connect().fails("$external", website.login()).0, REFUSED, "not known yet");
-    // What he may do is said here, and not by his provider.
+    assert_eq!(daemon.connect().fails("$external", website.login()).0, REFUSED, "the user does not exist yet");
+    // Roles come from the database user, not from the token.
     let reads = doc! { "role": "read", "db": "test" };
     root.ok("$external", doc! { "createUser": "id/ada", "roles": [reads] });
     let enter = || {
@@ -95,5 +95,5 @@ fn a_provider_vouches_for_users_and_may_change_its_key() {
     let stolen = website.login();
     *locked(&website.provider) = TestProvider::new("second");
     enter();
-    assert_eq!(daemon.connect().fails("$external", stolen).0, REFUSED, "that key was taken back");
+    assert_eq!(daemon.connect().fails("$external", stolen).0, REFUSED, "the signing key was revoked");
 }

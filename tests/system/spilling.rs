@@ -1,19 +1,18 @@
-//! Queries that are too much for the memory: they use the disk, and nobody else notices.
+//! Queries that exceed the memory limit spill to disk without affecting other clients.
 
 use crate::{Fresh, directory, listing};
 use quire_bson::{Bson, Document, doc};
 use quire_tests::{Connection, DaemonLaunch};
 
-/// The least that both settings take.
+/// The minimum value of both memory settings.
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];
 
-/// What such a server may take more than when it began: both settings, and half of them for allocators and
-/// what has not been given back yet.
+/// Maximum growth in peak resident memory: both settings plus 50% for allocator overhead.
 const GROWTH_MAX: u64 = 768 << 20;
 
 const NUMBERS: i32 = 800_000;
 
-/// Every number below [`NUMBERS`] in a document of its own with 200 bytes beside, and what is made of them.
+/// Builds an aggregation that runs `stages` on one 200-byte document per number below [`NUMBERS`].
 fn of_numbers(stages: &[Document]) -> Document {
     const AT_ONCE: i32 = 50_000;
     let first = (0..NUMBERS / AT_ONCE)
@@ -38,7 +37,7 @@ fn groups() -> Document {
 }
 
 fn sorted() -> Document {
-    // Of what nobody looks at behind the sort it would keep nothing.
+    // Use the padding after the sort, or the optimiser would drop it.
     let ends = doc! {
         "_id": null, "n": { "$sum": 1 }, "a": { "$first": "$n" }, "b": { "$last": "$n" },
         "bytes": { "$sum": { "$strLenBytes": "$beside" } },
@@ -46,18 +45,18 @@ fn sorted() -> Document {
     of_numbers(&[doc! { "$sort": { "n": -1 } }, doc! { "$group": ends }])
 }
 
-/// How often stages of each kind had to use the disk.
+/// Returns the spill counters of `$group` and `$sort`.
 fn spills(connection: &mut Connection) -> [i64; 2] {
     let status = connection.ok("admin", doc! { "serverStatus": 1 });
     let query = status.get_document("metrics").and_then(|metrics| metrics.get_document("query"));
     let query = query.expect("a section");
     [("group", "spills"), ("sort", "spillToDisk")].map(|(stage, name)| {
-        query.get_document(stage).and_then(|stage| stage.get_i64(name)).expect("a figure")
+        query.get_document(stage).and_then(|stage| stage.get_i64(name)).expect("a counter")
     })
 }
 
 #[test]
-fn what_is_too_much_for_the_memory_uses_the_disk_while_others_are_served() {
+fn large_queries_spill_while_others_are_served() {
     let mut fresh = Fresh::with(SMALL);
     let before = fresh.daemon.resident_bytes();
     let mut other = fresh.daemon.connect();
@@ -90,14 +89,14 @@ fn what_is_too_much_for_the_memory_uses_the_disk_while_others_are_served() {
     });
     assert!(spills(&mut other).iter().all(|spills| *spills > 0));
     let peak = fresh.daemon.resident_bytes_max();
-    eprintln!("{} MiB more than at first", peak.saturating_sub(before) >> 20);
+    eprintln!("peak memory grew by {} MiB", peak.saturating_sub(before) >> 20);
     assert!(peak < before + GROWTH_MAX, "from {before} to {peak} bytes");
-    assert_eq!(listing(&fresh.path().join("_tmp")), [""; 0], "files go with their queries");
+    assert_eq!(listing(&fresh.path().join("_tmp")), [""; 0], "spill files are deleted with their queries");
     fresh.daemon.assert_well("queries that used the disk");
 }
 
 #[test]
-fn who_does_not_allow_the_disk_is_refused() {
+fn spilling_requires_allow_disk_use() {
     let fresh = Fresh::with(SMALL);
     let mut connection = fresh.daemon.connect();
     for mut command in [groups(), sorted()] {
@@ -112,7 +111,7 @@ fn who_does_not_allow_the_disk_is_refused() {
 }
 
 #[test]
-fn a_crash_leaves_nothing_of_the_files_of_queries() {
+fn restart_removes_spill_files() {
     let data = directory();
     let files = data.path().join("_tmp");
     let launch = DaemonLaunch::on(data.path()).with(SMALL);
@@ -122,7 +121,7 @@ fn a_crash_leaves_nothing_of_the_files_of_queries() {
     let reply = daemon.connect().ok("db", command);
     let cursor = reply.get_document("cursor").expect("a cursor");
     assert_ne!(cursor.get("id"), Some(&Bson::Int64(0)));
-    assert!(!listing(&files).is_empty(), "it fits into memory");
+    assert!(!listing(&files).is_empty(), "the sort did not spill");
     daemon.kill();
     assert!(!listing(&files).is_empty());
     let daemon = launch.start();

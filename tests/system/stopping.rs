@@ -1,4 +1,4 @@
-//! How the server ends, and what it finds when it comes back.
+//! Shutdown behaviour and the data found after a restart.
 
 use crate::{Fresh, directory, listing};
 use quire_bson::{Document, doc};
@@ -19,7 +19,7 @@ fn ids(daemon: &Daemon) -> Vec<i32> {
 }
 
 #[test]
-fn either_signal_ends_it_cleanly_and_all_data_is_there_again() {
+fn data_survives_every_termination_signal() {
     let data = directory();
     let mut expected = Vec::new();
     for (id, signal) in [(1, Signal::TERM), (2, Signal::INT), (3, Signal::KILL)] {
@@ -37,14 +37,14 @@ fn either_signal_ends_it_cleanly_and_all_data_is_there_again() {
         assert_eq!(finished.code, Some(0), "{finished:#?}");
         assert!(finished.stdout.contains("\"id\":23138,"), "{finished:#?}");
         let lock = std::fs::read(data.path().join("mongod.lock")).expect("the lock file");
-        assert_eq!(lock, b"", "an empty lock file tells of a clean end");
+        assert_eq!(lock, b"", "a clean shutdown empties the lock file");
     }
     let daemon = DaemonLaunch::on(data.path()).start();
     assert_eq!(ids(&daemon), expected);
 }
 
 #[test]
-fn monitors_that_wait_for_a_change_do_not_hold_up_the_end() {
+fn awaiting_monitors_do_not_delay_shutdown() {
     let fresh = Fresh::with(&["--setParameter", "shutdownTimeoutMillisForSignaledShutdown=600000"]);
     let mut monitor = fresh.daemon.connect();
     let first = monitor.ok("admin", doc! { "hello": 1 });
@@ -58,31 +58,31 @@ fn monitors_that_wait_for_a_change_do_not_hold_up_the_end() {
 }
 
 #[test]
-fn a_member_that_goes_down_lets_clients_in_and_tells_them_so_while_something_runs() {
+fn quiesce_mode_is_reported_while_operations_run() {
     let set = TestReplicaSet::started_with(1, &["--setParameter", "enableTestCommands=1"], |_| ());
     let primary = set.wait_until_whole();
     let mut busy = set.connect(primary);
     let sleep = doc! { "sleep": 1, "secs": 600, "lock": "none" };
     busy.send("admin", sleep, MessageFlags::NONE, None).expect("taken");
-    set.wait_until("it runs", |set| {
+    set.wait_until("the operation is running", |set| {
         let current = set.admin(primary, doc! { "currentOp": 1 });
         format!("{current}").contains("\"sleep\"")
     });
     set.connect(primary).ok("admin", doc! { "shutdown": 1, "force": true, "timeoutSecs": 600 });
-    let left = set.wait_for("word of the end", |set| {
+    let left = set.wait_for("hello to report quiesce mode", |set| {
         let told = set.connect(primary).reply("admin", doc! { "hello": 1 });
         let is_leaving = failure(&told).is_some_and(|(code, _)| code == 91);
         is_leaving.then(|| told.get_i64("remainingQuiesceTimeMillis").expect("a time"))
     });
     assert!((1..=600_000).contains(&left), "{left}");
     set.connect(primary).ok("admin", doc! { "ping": 1 });
-    // Nothing runs any more, and that is the end.
+    // The server exits once no operation is running.
     drop(busy);
-    set.wait_until("the end", |set| Connection::try_open(set.daemon(primary).port()).is_err());
+    set.wait_until("the server to exit", |set| Connection::try_open(set.daemon(primary).port()).is_err());
 }
 
 #[test]
-fn a_primary_goes_down_at_once_where_nobody_could_take_over() {
+fn primary_without_successor_shuts_down_immediately() {
     let mut set = TestReplicaSet::started_with(3, &[], |config| {
         let mut members = members_of(config);
         for member in &mut members[1..] {
@@ -93,18 +93,18 @@ fn a_primary_goes_down_at_once_where_nobody_could_take_over() {
     assert_eq!(set.wait_until_whole(), 0);
     let since = Instant::now();
     set.stop(0);
-    // For a successor it would wait ten seconds.
+    // Waiting for a successor would take ten seconds.
     assert!(since.elapsed() < Duration::from_secs(8), "{:?}", since.elapsed());
 }
 
 #[test]
-fn the_shutdown_command_ends_it_with_zero() {
+fn shutdown_command_exits_with_zero() {
     let commands =
         [doc! { "shutdown": 1 }, doc! { "shutdown": 1, "force": true, "timeoutSecs": 0 }];
     for command in commands {
         let fresh = Fresh::start();
         let mut connection = fresh.daemon.connect();
-        // The connection may end before the answer; anything but a refusal will do.
+        // The connection may close before the reply; only an error reply is a failure.
         if let Ok(reply) = connection.command("admin", command) {
             assert_eq!(failure(&reply), None, "{reply}");
         }
@@ -114,15 +114,15 @@ fn the_shutdown_command_ends_it_with_zero() {
 }
 
 #[test]
-fn shutdown_is_for_the_admin_database_alone() {
+fn shutdown_requires_admin_database() {
     let mut fresh = Fresh::start();
     let (code, _) = fresh.daemon.connect().fails("test", doc! { "shutdown": 1 });
     assert_eq!(code, 13);
-    fresh.daemon.assert_well("a refused shutdown");
+    fresh.daemon.assert_well("a rejected shutdown");
 }
 
 #[test]
-fn engines_in_memory_leave_the_data_directory_alone_and_forget() {
+fn in_memory_engines_persist_nothing() {
     for engine in ["inMemory", "ephemeralForTest"] {
         let data = directory();
         for _ in 0..2 {
@@ -139,7 +139,7 @@ fn engines_in_memory_leave_the_data_directory_alone_and_forget() {
 }
 
 #[test]
-fn an_engine_in_memory_needs_no_data_directory() {
+fn in_memory_engine_needs_no_dbpath() {
     let parent = directory();
     let missing = parent.path().join("not here");
     let daemon = DaemonLaunch::on(&missing).with(&["--storageEngine", "ephemeralForTest"]).start();
@@ -149,7 +149,7 @@ fn an_engine_in_memory_needs_no_data_directory() {
 }
 
 #[test]
-fn idle_connections_do_not_hold_up_the_end() {
+fn idle_connections_do_not_delay_shutdown() {
     let fresh = Fresh::start();
     let mut connections: Vec<_> = (0..10).map(|_| fresh.daemon.connect()).collect();
     for connection in &mut connections {
@@ -162,7 +162,7 @@ fn idle_connections_do_not_hold_up_the_end() {
 }
 
 #[test]
-fn a_server_that_was_paused_goes_on() {
+fn server_resumes_after_sigstop() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     connection.ok("test", doc! { "insert": "c", "documents": [{ "_id": 1 }] });
@@ -176,9 +176,9 @@ fn a_server_that_was_paused_goes_on() {
 }
 
 #[test]
-fn it_ends_with_its_input_when_told_to() {
+fn end_with_input_exits_on_stdin_eof() {
     let data = directory();
-    // The input that these tests give it is at its end.
+    // The harness connects stdin to `/dev/null`, so it is at EOF.
     let finished = DaemonLaunch::on(data.path()).with(&["--endWithInput"]).finish();
     assert_eq!(finished.code, Some(0), "{finished:#?}");
     assert!(finished.stdout.contains("\"id\":7100112,"), "{finished:#?}");

@@ -1,5 +1,5 @@
-//! The wire beyond one request and one answer: compression, checksums, streams of replies, requests
-//! without a reply, and the handshake of old drivers.
+//! Wire protocol features: compression, checksums, exhaust replies, unacknowledged writes and the
+//! legacy handshake.
 
 use crate::Fresh;
 use quire_bson::{Document, doc};
@@ -15,14 +15,14 @@ fn fill(connection: &mut Connection, count: i32) {
 }
 
 #[test]
-fn every_compressor_is_agreed_on_and_used_both_ways() {
+fn each_compressor_is_negotiated_and_used() {
     let fresh = Fresh::start();
     fill(&mut fresh.daemon.connect(), 100);
     for compressor in [Compressor::Snappy, Compressor::Zlib, Compressor::Zstd] {
         let mut connection = fresh.daemon.connect();
         let offer = doc! { "hello": 1, "compression": [compressor.name(), "unheardOf"] };
         let agreed = connection.ok("admin", offer);
-        let names = agreed.get_array("compression").expect("an agreement");
+        let names = agreed.get_array("compression").expect("negotiated compressors");
         assert_eq!(names.as_slice(), [compressor.name().into()], "{agreed}");
         let filler = "x".repeat(2000);
         let find = doc! { "find": "c", "batchSize": 1000, "comment": filler };
@@ -31,14 +31,14 @@ fn every_compressor_is_agreed_on_and_used_both_ways() {
         assert_eq!(reply.compressor(), Some(compressor));
         let found = connection.drain("test", reply.body().to_document()).expect("found");
         assert_eq!(found.len(), 100);
-        // Uncompressed requests go on being answered uncompressed.
+        // An uncompressed request still gets an uncompressed reply.
         connection.send("admin", doc! { "ping": 1 }, MessageFlags::NONE, None).expect("taken");
         assert_eq!(connection.receive().expect("an answer").compressor(), None);
     }
 }
 
 #[test]
-fn compressors_that_are_switched_off_are_not_agreed_on() {
+fn disabled_compressors_are_not_negotiated() {
     let fresh = Fresh::with(&["--networkMessageCompressors", "zlib"]);
     let offer = doc! { "hello": 1, "compression": ["snappy", "zlib", "zstd"] };
     let agreed = fresh.daemon.connect().ok("admin", offer);
@@ -50,7 +50,7 @@ fn compressors_that_are_switched_off_are_not_agreed_on() {
 }
 
 #[test]
-fn a_request_with_a_checksum_is_served() {
+fn request_with_checksum_is_served() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     connection
@@ -61,7 +61,7 @@ fn a_request_with_a_checksum_is_served() {
 }
 
 #[test]
-fn the_handshake_of_old_drivers_is_answered() {
+fn legacy_op_query_handshake_is_answered() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     for name in ["isMaster", "ismaster", "hello"] {
@@ -79,7 +79,7 @@ fn the_handshake_of_old_drivers_is_answered() {
 }
 
 #[test]
-fn a_monitor_is_told_again_and_again_in_one_stream() {
+fn exhaust_hello_streams_replies() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     let first = connection.ok("admin", doc! { "hello": 1 });
@@ -95,13 +95,13 @@ fn a_monitor_is_told_again_and_again_in_one_stream() {
         let body = reply.body().to_document();
         assert_eq!(body.get_document("topologyVersion").ok(), Some(&version));
     }
-    // A monitor ends its stream by closing; nobody else notices.
+    // A monitor ends the stream by closing its connection.
     drop(connection);
     fresh.daemon.connect().ok("admin", doc! { "ping": 1 });
 }
 
 #[test]
-fn a_stream_of_batches_ends_with_the_cursor() {
+fn exhaust_get_more_ends_with_cursor() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     fill(&mut connection, 10);
@@ -136,7 +136,7 @@ fn a_stream_of_batches_ends_with_the_cursor() {
 }
 
 #[test]
-fn a_write_that_wants_no_answer_gets_none_and_is_done() {
+fn unacknowledged_write_executes_without_reply() {
     let fresh = Fresh::start();
     let mut connection = fresh.daemon.connect();
     for id in 0..10 {
@@ -147,14 +147,14 @@ fn a_write_that_wants_no_answer_gets_none_and_is_done() {
         };
         connection.send("test", unanswered, MessageFlags::MORE_TO_COME, None).expect("taken");
     }
-    // A failing one is just as silent.
+    // A failed unacknowledged write gets no reply either.
     let twice = doc! {
         "insert": "quiet",
         "documents": [{ "_id": 0 }],
         "writeConcern": { "w": 0 },
     };
     connection.send("test", twice, MessageFlags::MORE_TO_COME, None).expect("taken");
-    // The next answer is the next question's, and sees what came before.
+    // The next reply belongs to the next request, which sees the earlier writes.
     let found = connection.documents("test", doc! { "find": "quiet" });
     assert_eq!(found.len(), 10);
 }

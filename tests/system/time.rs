@@ -1,5 +1,5 @@
-//! Time and chance in the hand of a test, on the binary that ships: all parts of the process go by one clock, and a set
-//! elects whom a seed says.
+//! Controlling the clock and randomness of the release binary: `quireClock` affects the whole
+//! process, and `quireSeed` decides elections.
 
 use crate::Fresh;
 use quire_bson::{Bson, DateTime, Document, doc};
@@ -15,7 +15,7 @@ fn in_transaction(mut command: Document) -> Document {
 }
 
 #[test]
-fn documents_transactions_and_the_log_go_by_the_clock_that_a_test_has_set() {
+fn test_clock_drives_ttl_transactions_and_timestamps() {
     let fresh = Fresh::with(&["--setParameter", "enableTestCommands=1"]);
     let mut connection = fresh.daemon.connect();
     let index = doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 3600 };
@@ -26,29 +26,30 @@ fn documents_transactions_and_the_log_go_by_the_clock_that_a_test_has_set() {
     connection.ok("test", in_transaction(write));
 
     let told = connection.ok("admin", doc! { "quireClock": 1, "advanceMS": 500 * DAY });
-    // The server's own pass comes once a minute.
+    // Advancing the clock must run the TTL monitor, which otherwise runs once a minute.
     assert_eq!(connection.documents("test", doc! { "find": "c" }), []);
     let commit = in_transaction(doc! { "commitTransaction": 1 });
-    assert_eq!(connection.fails("admin", commit).0, 251, "it was open for too long");
+    assert_eq!(connection.fails("admin", commit).0, 251, "the transaction has expired");
     let written = connection.ok("test", doc! { "insert": "c", "documents": [{ "_id": 2 }] });
     let seconds = told.get_datetime("now").expect("a time").timestamp_millis() / 1000;
-    let time = written.get_timestamp("operationTime").expect("a time of the log").time;
+    let time = written.get_timestamp("operationTime").expect("an operationTime").time;
     assert!(i64::from(time) >= seconds, "{told} {written}");
 
-    // A driver goes on to say which time it has seen.
+    // After the reset, drivers still gossip the advanced cluster time.
     connection.ok("admin", doc! { "quireClock": 1, "reset": true });
     let seen = written.get("$clusterTime").cloned().unwrap_or(Bson::Null);
     connection.ok("test", doc! { "find": "c", "$clusterTime": seen });
 }
 
 #[test]
-fn who_is_elected_is_up_to_a_seed() {
+fn seed_determines_election_winner() {
     let words = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
     let mut set = TestReplicaSet::started_with(3, &words, |config| {
-        // Members stand some twentieths of this apart, and a busy machine must not turn them round.
+        // Candidates start a few twentieths of the timeout apart, so use a long one to keep their
+        // order on a loaded machine.
         config.insert("settings", doc! { "electionTimeoutMillis": 10_000 });
     });
-    // Each is chosen once, so that it is not by luck.
+    // Elect each member once, to rule out coincidence.
     for (seed, chosen) in [(2, 2), (0, 0), (1, 1)] {
         let primary = set.wait_until_whole();
         assert_ne!(primary, chosen);

@@ -64,7 +64,7 @@ fn discard(data: &Path, first: LogIndex) -> quire_tests::FinishedProcess {
 }
 
 #[test]
-fn a_diverged_member_resynchronises_instead_of_skipping_an_update() {
+fn diverged_member_resynchronises() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.wait_until_all_vote();
@@ -73,7 +73,7 @@ fn a_diverged_member_resynchronises_instead_of_skipping_an_update() {
     set.connect(primary).ok("test", insert);
     let diverged = set.secondaries()[0];
     set.stop(diverged);
-    // The member takes this entry for the one that the primary writes next.
+    // The member mistakes this entry for the one that the primary writes next.
     let log = open_log(set.data(diverged));
     forge(&log, deletion(&log));
     drop(log);
@@ -92,7 +92,7 @@ fn a_diverged_member_resynchronises_instead_of_skipping_an_update() {
 }
 
 #[test]
-fn a_set_keeps_its_data_when_no_member_can_apply_an_entry_and_the_runbook_recovers_it() {
+fn runbook_recovers_set_from_unappliable_entry() {
     let directory = crate::directory();
     let key = key_file(directory.path(), "key", KEY);
     let mut set = TestReplicaSet::uninitiated(3, &["--keyFile", key.to_str().expect("UTF-8")]);
@@ -147,7 +147,7 @@ fn a_set_keeps_its_data_when_no_member_can_apply_an_entry_and_the_runbook_recove
 }
 
 #[test]
-fn a_standalone_server_does_not_start_until_the_entry_is_discarded() {
+fn standalone_starts_only_after_entry_is_discarded() {
     let Fresh { daemon, directory } = Fresh::start();
     let data = directory.path();
     daemon.connect().ok("test", insert_large());
@@ -177,7 +177,7 @@ fn a_standalone_server_does_not_start_until_the_entry_is_discarded() {
 }
 
 #[test]
-fn the_only_member_of_a_set_exits() {
+fn single_member_exits_on_unappliable_entry() {
     let mut set = TestReplicaSet::started(1);
     set.insert(set.wait_until_whole(), 0..1, 1);
     set.stop(0);

@@ -1,4 +1,4 @@
-//! What other versions do below the commands: on the wire and with connections.
+//! Wire protocol and connection behaviour of emulated MongoDB versions.
 
 use crate::Fresh;
 use quire_bson::{DocBuf, Document, doc};
@@ -10,7 +10,7 @@ fn showing(version: &str) -> Fresh {
     Fresh::with(&["--emulateVersion", version, "--setParameter", "enableTestCommands=1"])
 }
 
-/// Sends a `ping` whose checksum is wrong.
+/// Sends a `ping` with an invalid checksum.
 fn send_wrong(connection: &mut Connection) {
     let body = DocBuf::from(&doc! { "ping": 1, "$db": "admin" });
     let request_id = connection.next_id();
@@ -24,7 +24,7 @@ fn send_wrong(connection: &mut Connection) {
 }
 
 #[test]
-fn checksums_are_checked_and_answered_with_since_4_2() {
+fn checksums_are_verified_since_4_2() {
     let older = showing("4.0");
     let mut connection = older.daemon.connect();
     send_wrong(&mut connection);
@@ -43,7 +43,7 @@ fn checksums_are_checked_and_answered_with_since_4_2() {
 }
 
 #[test]
-fn any_command_comes_in_a_query_until_5_1() {
+fn op_query_commands_work_until_5_1() {
     for (version, code) in [("5.0", None), ("6.0", Some(352))] {
         let fresh = showing(version);
         let mut connection = fresh.daemon.connect();
@@ -56,7 +56,7 @@ fn any_command_comes_in_a_query_until_5_1() {
     }
 }
 
-/// A message of an op code from before OP_MSG.
+/// Builds a message with a legacy opcode.
 fn old_message(op_code: OpCode, body: &[&[u8]]) -> Vec<u8> {
     let body = body.concat();
     let mut bytes = Vec::new();
@@ -74,7 +74,7 @@ fn old_query(flags: i32, to_return: i32, query: &Document) -> Vec<u8> {
     old_message(OpCode::Query, &[&flags, name, &[0; 4], &to_return, query.as_bytes()])
 }
 
-/// What OP_REPLY says of its cursor, and its first document.
+/// Returns the flags of an `OP_REPLY` and the `_id` of its first document.
 fn old_reply(connection: &mut Connection) -> (u32, Option<i32>) {
     let reply = connection.receive().expect("an answer");
     let id = reply.body().to_document().get_i32("_id").ok();
@@ -82,7 +82,7 @@ fn old_reply(connection: &mut Connection) -> (u32, Option<i32>) {
 }
 
 #[test]
-fn old_op_codes_write_read_and_stream_until_5_1() {
+fn legacy_opcodes_work_until_5_1() {
     const EXHAUST: i32 = 1 << 6;
     let fresh = showing("4.0");
     let mut connection = fresh.daemon.connect();
@@ -102,13 +102,13 @@ fn old_op_codes_write_read_and_stream_until_5_1() {
     assert_eq!(stored.len(), 4, "{stored:?}");
     assert_eq!(stored[1], doc! { "_id": 2, "a": 1 });
 
-    // One request, and all batches after each other; the connection is as good as before.
+    // An exhaust query streams all batches and leaves the connection usable.
     let everything = doc! { "$query": {}, "$orderby": { "_id": -1 } };
     connection.send_bytes(&old_query(EXHAUST, 3, &everything)).expect("taken");
     assert_eq!(old_reply(&mut connection), (8, Some(4)));
     assert_eq!(old_reply(&mut connection), (8, Some(1)));
     connection.ok("admin", doc! { "ping": 1 });
-    // Without the flag the client asks for the rest, or gives it up.
+    // Without the flag, the client fetches more or kills the cursor.
     let opened = connection.ok("test", doc! { "find": "c", "batchSize": 2 });
     let id = opened.get_document("cursor").and_then(|cursor| cursor.get_i64("id")).expect("an id");
     let id = id.to_le_bytes();
@@ -136,7 +136,7 @@ fn old_op_codes_write_read_and_stream_until_5_1() {
 }
 
 #[test]
-fn what_a_client_waits_for_goes_on_without_it_until_4_2() {
+fn disconnect_does_not_interrupt_before_4_2() {
     let fresh = showing("4.0");
     let mut watching = fresh.daemon.connect();
     let mut sleeps = || {
@@ -152,7 +152,7 @@ fn what_a_client_waits_for_goes_on_without_it_until_4_2() {
         std::thread::yield_now();
     }
     drop(leaving);
-    // Newer versions notice within a millisecond or so.
+    // Newer versions detect the disconnect within about a millisecond.
     std::thread::sleep(Duration::from_millis(300));
     assert_eq!(sleeps(), 1);
     while sleeps() > 0 {
@@ -161,17 +161,17 @@ fn what_a_client_waits_for_goes_on_without_it_until_4_2() {
 }
 
 #[test]
-fn clients_of_a_primary_that_lost_its_role_lose_their_connections_until_4_2() {
+fn step_down_closes_connections_before_4_2() {
     for version in ["4.0", "4.2"] {
         let words = ["--setParameter", "enableTestCommands=1", "--emulateVersion", version];
         let set = TestReplicaSet::started_with(3, &words, |_| ());
-        // There is no `hello` to ask.
+        // These versions have no `hello` command.
         let leads = |set: &TestReplicaSet| (0..3).find(|place| set.state(*place) == "PRIMARY");
         let old = set.wait_for("a primary", leads);
         let mut client = set.connect(old);
         let other = (old + 1) % 3;
         set.wait_for_state(other, "SECONDARY");
-        // Nobody asks the primary: another member stands, and wins.
+        // Depose the primary by making another member win an election.
         let data = doc! { "action": "force" };
         let point =
             doc! { "configureFailPoint": "quireElection", "mode": "alwaysOn", "data": data };

@@ -1,4 +1,4 @@
-//! Whole launches from made-up surroundings: precedence, every flag, every refusal.
+//! End-to-end tests of configuration loading: precedence, flags and errors.
 
 mod protection;
 
@@ -16,7 +16,7 @@ use crate::{
     SeedAddress, Settings, StorageEngine, Warning,
 };
 
-/// A launch with this file (as `/etc/mongod.conf`), these variables and this command line.
+/// Loads the settings from the given file (as `/etc/mongod.conf`), variables and arguments.
 fn launch(file: &str, variables: &[(&str, &str)], words: &[&str]) -> Result<Launch, InvalidConfig> {
     let read_file = |path: &Path| {
         if path == Path::new("/etc/mongod.conf") {
@@ -57,7 +57,7 @@ fn refusal(file: &str, variables: &[(&str, &str)], words: &[&str]) -> String {
 }
 
 #[test]
-fn flags_win_over_environment_over_file_over_defaults() {
+fn flags_override_environment_file_and_defaults() {
     let file = "net: { port: 1001 }";
     let variable = [("QUIRE_NET_PORT", "1002")];
     type Case<'a> = (&'a str, &'a [(&'a str, &'a str)], &'a [&'a str], u16);
@@ -76,7 +76,7 @@ fn flags_win_over_environment_over_file_over_defaults() {
 }
 
 #[test]
-fn server_parameters_of_all_layers_come_together_name_by_name() {
+fn server_parameters_merge_by_name() {
     let settings = settings(
         "setParameter: { a: 1, b: true, c: { mode: alwaysOn }, failpoint.x: 0.5 }",
         &[("QUIRE_SET_PARAMETER_b", "from environment")],
@@ -96,7 +96,7 @@ fn server_parameters_of_all_layers_come_together_name_by_name() {
 }
 
 #[test]
-fn nothing_said_gives_the_defaults_of_mongod() {
+fn defaults_match_mongod() {
     let settings = flags(&[]);
     assert_eq!(settings.net.addresses, ["127.0.0.1"]);
     assert_eq!(settings.net.max_incoming_connections, 1_000_000);
@@ -123,7 +123,7 @@ fn nothing_said_gives_the_defaults_of_mongod() {
 }
 
 #[test]
-fn bind_addresses_are_spelled_out() {
+fn bind_addresses_are_expanded() {
     let cases: [(&[&str], &[&str]); 7] = [
         (&["--ipv6"], &["127.0.0.1", "::1"]),
         (&["--bind_ip", "127.0.0.1, example.org"], &["127.0.0.1", "example.org"]),
@@ -146,7 +146,7 @@ fn bind_addresses_are_spelled_out() {
 }
 
 #[test]
-fn effective_flags_reach_their_fields() {
+fn flags_set_their_fields() {
     let settings = flags(&[
         "-vvv",
         "--quiet",
@@ -217,20 +217,20 @@ fn effective_flags_reach_their_fields() {
 }
 
 #[test]
-fn compressors_can_be_disabled_and_unix_sockets_too() {
+fn compression_and_unix_sockets_can_be_disabled() {
     let net = flags(&["--networkMessageCompressors", "disabled", "--nounixsocket"]).net;
     assert_eq!(net.compressors, []);
     assert_eq!(net.unix_sockets, None);
 }
 
 #[test]
-fn the_compressor_that_copies_is_offered_where_it_is_asked_for() {
+fn noop_compressor_can_be_enabled() {
     let net = flags(&["--networkMessageCompressors", "zlib,noop"]).net;
     assert_eq!(net.compressors, [CompressorName::Zlib, CompressorName::Noop]);
 }
 
 #[test]
-fn verbosity_has_many_spellings() {
+fn verbosity_accepts_all_spellings() {
     let cases: [(&[&str], u8); 6] = [
         (&["-v"], 1),
         (&["-vvvvv"], 5),
@@ -245,7 +245,7 @@ fn verbosity_has_many_spellings() {
 }
 
 #[test]
-fn components_of_the_log_have_their_own_verbosity() {
+fn log_components_have_own_verbosity() {
     let settings = settings(
         "systemLog: { component: { network: { verbosity: 2, asio: { verbosity: 3 } } } }\n\
          systemLog.component.write.verbosity: 1",
@@ -258,7 +258,7 @@ fn components_of_the_log_have_their_own_verbosity() {
     assert_eq!(found, expected);
 }
 
-/// A value that a setting of this kind takes.
+/// Returns a valid value for the setting.
 fn sample(setting: &Setting) -> &'static str {
     if let Support::Refused { harmless: [first, ..], .. } = setting.support {
         return first;
@@ -278,7 +278,7 @@ fn sample(setting: &Setting) -> &'static str {
     }
 }
 
-/// What a setting is refused without.
+/// Returns the other flags that the setting requires.
 fn company(setting: &Setting) -> &'static [&'static str] {
     match setting.key {
         "processManagement.fork" | "systemLog.destination" | "systemLog.logRotate" => {
@@ -310,7 +310,7 @@ fn warnings_of(launched: Result<Launch, InvalidConfig>, name: &str) -> Vec<Warni
 }
 
 #[test]
-fn every_flag_is_read_and_does_what_its_row_says() {
+fn every_flag_behaves_as_declared() {
     for setting in SETTINGS {
         for flag in setting.flags {
             let name = format!("--{}", flag.name);
@@ -320,7 +320,8 @@ fn every_flag_is_read_and_does_what_its_row_says() {
                     (vec![format!("{name}={value}")], value)
                 }
                 Gives::Mapped(pairs) => {
-                    // The first ones switch things off, and then others do nothing.
+                    // Use the last value: the first ones disable the feature, making the other
+                    // flags ineffective.
                     let (word, value) = pairs[pairs.len() - 1];
                     (vec![name.clone(), word.to_owned()], value)
                 }
@@ -349,7 +350,7 @@ fn every_flag_is_read_and_does_what_its_row_says() {
 }
 
 #[test]
-fn every_key_is_read_from_the_file_and_from_the_environment() {
+fn every_key_loads_from_file_and_environment() {
     for setting in SETTINGS {
         if matches!(setting.kind, SettingKind::Parameters | SettingKind::Components) {
             continue;
@@ -371,7 +372,7 @@ fn every_key_is_read_from_the_file_and_from_the_environment() {
 }
 
 #[test]
-fn no_two_settings_share_a_spelling() {
+fn setting_names_are_unique() {
     let mut seen = std::collections::BTreeSet::new();
     for setting in SETTINGS {
         assert!(seen.insert(setting.key.to_owned()), "{}", setting.key);
@@ -386,7 +387,7 @@ fn no_two_settings_share_a_spelling() {
 }
 
 #[test]
-fn environment_names_split_words_and_keep_abbreviations() {
+fn environment_names_split_camel_case() {
     let cases = [
         ("net.port", "QUIRE_NET_PORT"),
         ("net.bindIp", "QUIRE_NET_BIND_IP"),
@@ -404,7 +405,7 @@ fn environment_names_split_words_and_keep_abbreviations() {
 }
 
 #[test]
-fn variables_that_only_look_like_ours_are_left_alone() {
+fn unrelated_quire_variables_are_ignored() {
     let variables = [
         ("QUIRE_SERVICE_HOST", "10.0.0.1"),
         ("QUIRE_PORT_27017_TCP", "tcp://10.0.0.1:27017"),
@@ -415,7 +416,7 @@ fn variables_that_only_look_like_ours_are_left_alone() {
 }
 
 #[test]
-fn parsed_shows_what_was_set_and_nothing_else() {
+fn parsed_contains_only_explicit_settings() {
     let settings = settings(
         "storage: { dbPath: /d }\nsetParameter: { a: 1 }",
         &[("QUIRE_OPERATION_PROFILING_SLOW_OP_THRESHOLD_MS", "7")],
@@ -435,7 +436,7 @@ fn parsed_shows_what_was_set_and_nothing_else() {
 }
 
 #[test]
-fn passwords_are_never_shown() {
+fn passwords_are_redacted() {
     for words in [
         &["--tlsMode=disabled", "--sslPEMKeyPassword", "hunter2"][..],
         &["--tlsMode=disabled", "--tlsCertificateKeyFilePassword=hunter2"][..],
@@ -447,15 +448,15 @@ fn passwords_are_never_shown() {
 }
 
 #[test]
-fn the_first_user_is_named_as_for_the_image_of_mongodb() {
+fn initdb_variables_define_root_user() {
     use crate::AccessMode::{Enforced, Open};
     const NAME: (&str, &str) = ("MONGO_INITDB_ROOT_USERNAME", "root");
     const PASSWORD: (&str, &str) = ("MONGO_INITDB_ROOT_PASSWORD", "hunter2");
-    // The one file that these tests have.
+    // The only file that these tests can read.
     const FILE: (&str, &str) = ("MONGO_INITDB_ROOT_PASSWORD_FILE", "/etc/mongod.conf");
     let named = settings("", &[NAME, PASSWORD, ("MONGO_INITDB_DATABASE", "shop")], &[]);
     assert!(!format!("{named:?}").contains("hunter2"), "{named:?}");
-    assert_eq!(named.security.access, Enforced, "whoever names a user wants to be asked for him");
+    assert_eq!(named.security.access, Enforced, "defining a root user must enable authentication");
     assert_eq!(named.first_start.database, "shop");
     let user = named.first_start.user.expect("named");
     assert_eq!((&*user.name, user.password.reveal()), ("root", "hunter2"));
@@ -475,7 +476,7 @@ fn the_first_user_is_named_as_for_the_image_of_mongodb() {
 }
 
 #[test]
-fn a_key_can_stand_in_the_environment_and_is_never_shown() {
+fn cluster_key_from_environment_is_redacted() {
     let key = [("QUIRE_SECURITY_KEY", "hunter2")];
     let settings = settings("", &key, &["--replSet", "rs0"]);
     assert_eq!(settings.security.key.as_ref().map(crate::SecretText::reveal), Some("hunter2"));
@@ -485,14 +486,14 @@ fn a_key_can_stand_in_the_environment_and_is_never_shown() {
 }
 
 #[test]
-fn help_and_version_come_before_everything_else() {
+fn help_and_version_take_precedence() {
     assert_eq!(launch("", &[], &["--help"]), Ok(Launch::Help));
     assert_eq!(launch("", &[], &["-h"]), Ok(Launch::Help));
     assert_eq!(launch("", &[("QUIRE_NET_NONSENSE", "1")], &["--version"]), Ok(Launch::Version));
 }
 
 #[test]
-fn whoever_asks_for_a_protection_that_is_not_there_gets_no_server() {
+fn unsatisfiable_security_settings_fail_startup() {
     let cases: &[(&[&str], &str)] = &[
         (&["--tlsMode", "allowTLS"], "(--tlsMode allowTLS): it needs the server's certificate"),
         (&["--sslOnNormalPorts"], "(--tlsMode requireTLS): it needs the server's certificate"),
@@ -512,7 +513,7 @@ fn whoever_asks_for_a_protection_that_is_not_there_gets_no_server() {
 }
 
 #[test]
-fn whoever_asks_for_no_protection_is_not_warned_of_its_absence() {
+fn disabling_security_does_not_warn() {
     let quiet = ["--noauth", "--tlsMode", "disabled", "--clusterAuthMode", "keyFile"];
     assert_eq!(flags(&quiet).warnings, []);
     let idle = flags(&["--tlsMode", "disabled", "--tlsCAFile", "/c"]).warnings;
@@ -520,14 +521,14 @@ fn whoever_asks_for_no_protection_is_not_warned_of_its_absence() {
 }
 
 #[test]
-fn clients_are_asked_who_they_are_where_that_is_asked_for() {
+fn access_mode_follows_auth_flags() {
     use crate::AccessMode::{Enforced, Open, Transition};
     let member = ["--replSet", "rs0", "--keyFile", "/k"];
     for (words, access) in [
         (&[][..], Open),
         (&["--auth"], Enforced),
         (&["--noauth"], Open),
-        // Whoever shares a secret with other members keeps others out.
+        // A key file implies access control.
         (&["--keyFile", "/k"], Enforced),
         (&["--keyFile", "/k", "--noauth"], Open),
         (&["--keyFile", "/k", "--transitionToAuth"], Transition),
@@ -549,7 +550,7 @@ fn clients_are_asked_who_they_are_where_that_is_asked_for() {
 }
 
 #[test]
-fn a_replica_set_has_a_name_and_perhaps_seeds() {
+fn repl_set_parses_name_and_seeds() {
     let set = |settings: Settings| settings.replica_set.expect("a replica set");
     let named = set(flags(&["--replSet", "rs0"]));
     assert_eq!((named.name.as_str(), named.seeds.len()), ("rs0", 0));
@@ -574,7 +575,7 @@ fn a_replica_set_has_a_name_and_perhaps_seeds() {
 }
 
 #[test]
-fn a_server_without_a_set_says_what_it_is_to_clients() {
+fn parses_standalone_and_advertise_options() {
     let address = SeedAddress { host: "db".to_owned(), port: 27017 };
     let advertised = |set: Option<&str>| LoneSetting::Advertised {
         set: set.map(str::to_owned),
@@ -606,7 +607,7 @@ fn a_server_without_a_set_says_what_it_is_to_clients() {
 }
 
 #[test]
-fn what_harnesses_say_about_shards_and_majorities_is_accepted_with_a_warning() {
+fn sharding_and_majority_flags_only_warn() {
     let cases: &[(&[&str], &str)] = &[
         (&["--shardsvr"], "(--shardsvr) has no effect: there is no sharding"),
         (&["--configsvr"], "(--configsvr) has no effect: there is no sharding"),
@@ -621,7 +622,7 @@ fn what_harnesses_say_about_shards_and_majorities_is_accepted_with_a_warning() {
 }
 
 #[test]
-fn the_size_of_the_oplog_is_read_by_either_spelling() {
+fn oplog_settings_load_from_flags_and_file() {
     let given = [
         flags(&["--oplogSize", "40", "--oplogMinRetentionHours", "0.5"]),
         settings(
@@ -639,7 +640,7 @@ fn the_size_of_the_oplog_is_read_by_either_spelling() {
 }
 
 #[test]
-fn rest_serves_a_thousand_above_the_port_unless_another_one_is_named() {
+fn rest_port_defaults_to_port_plus_1000() {
     let cases: [(&[&str], Option<&str>); 6] = [
         (&[], None),
         (&["--rest"], Some("127.0.0.1:28017")),
@@ -655,7 +656,7 @@ fn rest_serves_a_thousand_above_the_port_unless_another_one_is_named() {
 }
 
 #[test]
-fn a_bad_command_line_is_refused_in_one_line() {
+fn bad_command_line_gives_one_line_error() {
     let cases: [(&[&str], &str); 37] = [
         (&["--nonsense"], "unrecognised option '--nonsense'"),
         (&["--prot", "1"], "unrecognised option '--prot'"),
@@ -671,7 +672,7 @@ fn a_bad_command_line_is_refused_in_one_line() {
         (&["--port", "abc"], "Bad value for --port: 'abc': expected a whole number"),
         (&["--port", "65536"], "Bad value for --port: '65536': expected a number from 0 to 65535"),
         (&["--port=-1"], "expected a number from 0 to 65535"),
-        (&["--port=99999999999999999999"], "expected a whole number"),
+        (&["--port=99999999999999999999"], "expected an integer"),
         (&["--maxConns", "4"], "expected a number from 5"),
         (&["--storageEngine", "mmapv1"], "expected one of wiredTiger, inMemory, ephemeralForTest"),
         (&["--profile", "3"], "expected one of 0, 1, 2"),
@@ -715,7 +716,7 @@ fn a_bad_command_line_is_refused_in_one_line() {
 }
 
 #[test]
-fn a_bad_file_is_refused_in_one_line() {
+fn bad_file_gives_one_line_error() {
     let cases = [
         ("nonsense: 1", "Unrecognized option: nonsense"),
         ("net: { prot: 1 }", "Unrecognized option: net.prot"),
@@ -732,7 +733,7 @@ fn a_bad_file_is_refused_in_one_line() {
         ("---\na: 1\n---\nb: 1", "Error parsing YAML config file: "),
         ("security: { clusterIpSourceAllowlist: a, clusterIpSourceWhitelist: b }", "given twice"),
         ("net: { ssl: { mode: requireTLS } }", "Bad value for net.ssl.mode: 'requireTLS'"),
-        ("setParameter: 1", "Bad value for setParameter: expected names with values"),
+        ("setParameter: 1", "Bad value for setParameter: expected a mapping of names to values"),
         ("systemLog: { destination: file }", "systemLog.path is required"),
         ("systemLog: { destination: syslog }", "Cannot start with systemLog.destination"),
         ("systemLog: { component: { nonsense: { verbosity: 1 } } }", "Unrecognized option"),
@@ -747,7 +748,7 @@ fn a_bad_file_is_refused_in_one_line() {
 }
 
 #[test]
-fn a_bad_variable_is_refused_in_one_line() {
+fn bad_variable_gives_one_line_error() {
     let cases = [
         ("QUIRE_NET_PROT", "1", "Unrecognized environment variable: QUIRE_NET_PROT"),
         ("QUIRE_SYSTEM_LOG_COMPONENT_X_VERBOSITY", "1", "Unrecognized environment variable"),
@@ -762,7 +763,7 @@ fn a_bad_variable_is_refused_in_one_line() {
 }
 
 #[test]
-fn files_of_the_time_before_yaml_are_read() {
+fn ini_files_are_parsed() {
     let file = "# written by a harness\n\nport = 1025\ndbpath=/d\nnoauth = true\nipv6 = false\n\
                 vv = true\nsetParameter = a=1\nsetParameter=b=2\n";
     let settings = settings(file, &[], &["--dbpath", "/e"]);
@@ -787,14 +788,14 @@ fn files_of_the_time_before_yaml_are_read() {
 }
 
 #[test]
-fn sections_left_empty_say_nothing() {
+fn empty_sections_are_ignored() {
     assert_eq!(settings("net:\nsecurity:\nsetParameter:\n", &[], &[]).net, flags(&[]).net);
     assert_eq!(settings("# nothing\n", &[], &[]).net, flags(&[]).net);
 }
 
 #[cfg(unix)]
 #[test]
-fn text_that_is_not_utf8_is_refused_only_where_it_is_ours() {
+fn only_relevant_inputs_must_be_utf8() {
     use std::os::unix::ffi::OsStringExt as _;
     let bad = || OsString::from_vec(vec![0xFF]);
     let load = |argv: Vec<OsString>, environment: Vec<(OsString, OsString)>| {
@@ -807,7 +808,7 @@ fn text_that_is_not_utf8_is_refused_only_where_it_is_ours() {
 }
 
 #[test]
-fn help_and_readme_name_every_flag() {
+fn help_and_readme_list_every_flag() {
     let help = crate::help();
     let readme = crate::markdown_table();
     for flag in SETTINGS.iter().flat_map(|setting| setting.flags) {
@@ -817,17 +818,17 @@ fn help_and_readme_name_every_flag() {
 }
 
 #[test]
-fn help_is_plain_text_that_says_what_each_flag_does() {
+fn help_describes_flags_in_plain_text() {
     let help = crate::help();
     for markdown in ["*Accepted", "*Refused", "`"] {
         assert!(!help.contains(markdown), "{markdown}: {help}");
     }
     for (flag, says) in [
-        ("--quiet", "Leave connections out of the log."),
+        ("--quiet", "Do not log connection events."),
         ("--nounixsocket", "Do not listen on a Unix socket."),
         ("--noscripting", "Do not run the scripts that queries and mapReduce bring."),
         ("--noauth", "Do not ask clients who they are."),
-        ("--auth", "Ask clients who they are."),
+        ("--auth", "Require clients to authenticate."),
         ("--bind_ip_all", "Same as net.bindIp: *."),
     ] {
         let line = help.lines().find(|line| line.trim_start().starts_with(&format!("{flag} ")));
@@ -836,7 +837,7 @@ fn help_is_plain_text_that_says_what_each_flag_does() {
 }
 
 #[test]
-fn version_begins_as_harnesses_parse_it_and_goes_on_as_json() {
+fn version_output_matches_mongod_format() {
     let text = crate::version("8.0.4", "abc");
     let (first, rest) = text.split_once('\n').expect("two parts");
     assert_eq!(first, "db version v8.0.4");

@@ -1,18 +1,18 @@
-//! What one can be allowed to do.
+//! Privilege actions and sets of them.
 
 use std::fmt;
 
 macro_rules! actions {
     ($($name:ident $text:literal,)+) => {
-        /// An action, by its name in MongoDB's manual ("Privilege Actions"). Those that nothing here takes are
-        /// known all the same: roles that name them come from elsewhere, and may go back.
+        /// A privilege action, named as in MongoDB's manual ("Privilege Actions"). Actions that
+        /// Quire never checks are included, so that roles can be migrated in both directions.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum PrivilegeAction {
             $($name,)+
         }
 
         impl PrivilegeAction {
-            /// All of them, in the order of their names.
+            /// All actions, sorted by name.
             pub const ALL: &[PrivilegeAction] = &[$(PrivilegeAction::$name,)+];
 
             pub fn name(self) -> &'static str {
@@ -181,15 +181,15 @@ impl PrivilegeAction {
     }
 }
 
-/// A set of actions.
+/// A bit set of privilege actions.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct ActionSet([u64; WORDS]);
 
-/// Enough bits for all actions; a test counts them.
+/// Number of 64-bit words needed for all actions, checked by a test.
 const WORDS: usize = 3;
 
 impl ActionSet {
-    /// `anyAction`: all there are, and those to come.
+    /// `anyAction`: every action, including future ones.
     pub const ANY: ActionSet = ActionSet([u64::MAX; WORDS]);
 
     pub fn of(actions: &[PrivilegeAction]) -> ActionSet {
@@ -213,12 +213,12 @@ impl ActionSet {
         *self == ActionSet::default()
     }
 
-    /// Those of both.
+    /// Returns the union of both sets.
     pub fn and(self, other: ActionSet) -> ActionSet {
         self.zip(other, |a, b| a | b)
     }
 
-    /// Those that are not in the other.
+    /// Returns the actions that are not in `other`.
     pub fn without(self, other: ActionSet) -> ActionSet {
         self.zip(other, |a, b| a & !b)
     }
@@ -231,7 +231,7 @@ impl ActionSet {
         joined
     }
 
-    /// In the order of their names; `anyAction` stands for all.
+    /// Iterates over the actions in name order. The full set yields only `anyAction`.
     pub fn iter(&self) -> impl Iterator<Item = PrivilegeAction> + '_ {
         let is_any = *self == ActionSet::ANY;
         PrivilegeAction::ALL.iter().copied().filter(move |action| match is_any {

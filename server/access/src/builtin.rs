@@ -1,19 +1,18 @@
-//! The roles that are always there.
+//! The built-in roles, as defined by MongoDB 8.0 (manual, "Built-In Roles").
 //!
-//! Owns what each may do, as in MongoDB 8.0 (manual, "Built-In Roles"). A role of a database reaches into that
-//! database; `admin` alone has roles that reach everywhere.
+//! A database role applies to its own database. Only `admin` has roles that span databases.
 
 use crate::action::{ActionSet, PrivilegeAction as Action};
 use crate::names::RoleName;
 use crate::pattern::ResourcePattern;
 use crate::privileges::Privileges;
 
-/// What a role is about, seen from the database that it belongs to.
+/// The resource of a built-in privilege, relative to the role's database.
 enum Reach {
     Cluster,
     Anything,
     AnyNormal,
-    /// What time series are kept in, of all databases.
+    /// The time series bucket collections of all databases.
     AnyBuckets,
     Own,
     OwnCollection(&'static str),
@@ -22,19 +21,19 @@ enum Reach {
     Collection(&'static str, &'static str),
 }
 
-/// Actions in groups, which roles have in common.
+/// A list of action groups, which roles share.
 type Actions = &'static [&'static [Action]];
 
 struct BuiltinRole {
     name: &'static str,
-    /// Only the database `admin` has it.
+    /// True if the role exists only in the `admin` database.
     in_admin: bool,
-    /// Those whose privileges it has too, of its own database or of another one.
+    /// Roles whose privileges are included, each in the role's own database or a named one.
     roles: &'static [(&'static str, Option<&'static str>)],
     grants: &'static [(Reach, Actions)],
 }
 
-/// The built-in roles that a database has.
+/// Returns the built-in roles of a database.
 pub fn builtin_roles(database: &str) -> impl Iterator<Item = RoleName> {
     let known = ROLES.iter().filter(move |known| !known.in_admin || database == "admin");
     known.map(move |known| RoleName::new(known.name, database))
@@ -49,7 +48,8 @@ fn find(name: &RoleName) -> Option<&'static BuiltinRole> {
     (!known.in_admin || name.database == "admin").then_some(known)
 }
 
-/// What a built-in role may do; `None` for another one. It has no other roles, as users see it.
+/// Returns a built-in role's privileges, or `None` if the role is not built in. Included roles are
+/// flattened, since built-in roles report no inherited roles.
 pub fn look(name: &RoleName) -> Option<Privileges> {
     let known = find(name)?;
     let own = &*name.database;
@@ -82,7 +82,7 @@ fn collection_of(database: &str, collection: &str) -> ResourcePattern {
     ResourcePattern::Collection(database.to_owned(), collection.to_owned())
 }
 
-/// The role of other members of the set.
+/// The internal role of replica set members.
 const SYSTEM: &str = "__system";
 
 const READ: &[Action] = &[
@@ -159,7 +159,7 @@ const DB_ADMIN: &[Action] = &[
     Action::Validate,
 ];
 
-/// What one does with the profiler's own collection.
+/// Actions on the profiler's `system.profile` collection.
 const PROFILE: &[Action] =
     &[Action::ConvertToCapped, Action::CreateCollection, Action::DropCollection];
 
@@ -203,7 +203,7 @@ const RESTORE: &[Action] = &[
 
 const FIND: &[Action] = &[Action::Find];
 
-/// Of a database.
+/// Defines a role that exists in every database.
 const fn of_database(
     name: &'static str,
     roles: &'static [(&'static str, Option<&'static str>)],

@@ -1,12 +1,12 @@
-//! What a request takes.
+//! The privileges that a request requires.
 
 use crate::action::{ActionSet, PrivilegeAction};
 use crate::pattern::AccessTarget;
 use crate::privileges::Privileges;
 use std::collections::BTreeMap;
 
-/// Actions on what the request does them to. All of them are needed. A request may do the same a hundred thousand
-/// times, which is asked once.
+/// The actions that a request requires, by target. Duplicates are merged, so each target is checked
+/// once even in a large batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Demands {
     all: BTreeMap<AccessTarget, ActionSet>,
@@ -18,7 +18,7 @@ impl Demands {
         *known = known.and(ActionSet::of(actions));
     }
 
-    /// Whether somebody who may do this may do all that is needed.
+    /// Returns whether `privileges` allow every required action.
     pub fn are_met_by(&self, privileges: &Privileges) -> bool {
         self.all.iter().all(|(target, actions)| privileges.allow(target, *actions))
     }

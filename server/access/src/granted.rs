@@ -1,4 +1,4 @@
-//! What roles amount to, with those that they have themselves.
+//! Role resolution: the transitive closure of roles and their privileges.
 
 use crate::builtin;
 use crate::names::RoleName;
@@ -8,23 +8,23 @@ use crate::role_record::RoleRecord;
 use quire_errors::{CommandError, Result};
 use std::collections::BTreeSet;
 
-/// Roles that one user may have, with those that come with them.
+/// Maximum number of roles per user, including inherited ones.
 pub const ROLES_MAX: usize = 10_000;
 
-/// All that comes with some roles.
+/// The roles, privileges and restrictions that a set of roles grants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GrantedRoles {
-    /// These roles, and those that they have, and so on.
+    /// The direct roles and all roles that they inherit.
     pub roles: BTreeSet<RoleName>,
-    /// Those that only other roles brought.
+    /// The roles reached through inheritance.
     pub inherited: BTreeSet<RoleName>,
     pub privileges: Privileges,
     pub restrictions: Vec<Restrictions>,
-    /// Names under which there is no role: nobody gets anything by them.
+    /// Referenced roles that do not exist, and so grant nothing.
     pub missing: Vec<RoleName>,
 }
 
-/// Follows roles to the end. `look_up` knows those that are not built in.
+/// Resolves roles transitively. `look_up` fetches user-defined roles.
 pub fn resolve(
     direct: &[RoleName],
     look_up: &mut dyn FnMut(&RoleName) -> Result<Option<RoleRecord>>,
@@ -37,7 +37,7 @@ pub fn resolve(
         }
         if granted.roles.len().saturating_add(granted.missing.len()) >= ROLES_MAX {
             return Err(CommandError::bad_value(format!(
-                "a user may have {ROLES_MAX} roles, with those that come with them"
+                "a user cannot have more than {ROLES_MAX} roles, including inherited roles"
             )));
         }
         let (privileges, others) = match builtin::look(&name) {

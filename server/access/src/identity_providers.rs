@@ -1,7 +1,8 @@
-//! Identity providers, as the parameter `oidcIdentityProviders` names them (`MONGODB-OIDC`).
+//! OpenID Connect identity providers for `MONGODB-OIDC`, configured by the `oidcIdentityProviders`
+//! parameter.
 //!
-//! Owns who of them vouches for whom, and under which name and roles that somebody is known here. Believing their
-//! tokens is the affair of `quire-auth`; who gets their keys decides when one is to be believed at all.
+//! Selects the provider for a token or principal, and maps token claims to a user name and roles.
+//! Token verification is in `quire-auth`, and the caller fetches the signing keys.
 
 use crate::EXTERNAL;
 use crate::names::{RoleName, UserName};
@@ -10,7 +11,7 @@ use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use regex_automata::meta::Regex;
 
-/// Seconds for which keys are kept, where nothing else is said.
+/// Default lifetime of cached signing keys, in seconds (`JWKSPollSecs`).
 const KEYS_KEPT: i64 = 300;
 
 const KNOWN: &[&str] = &[
@@ -28,31 +29,32 @@ const KNOWN: &[&str] = &[
     "useAuthorizationClaim",
 ];
 
-/// What the logs are told of a token, where nothing else is said: who has made it, and about whom.
+/// The claims logged by default: issuer and subject.
 const LOGGED_CLAIMS: [&str; 2] = ["iss", "sub"];
 
-/// One of them.
+/// The configuration of one OIDC identity provider.
 #[derive(Clone, Debug)]
 pub struct IdentityProvider {
     pub issuer: String,
     audience: String,
-    /// Stands before every name and role that it gives, and a slash behind it, so that no other can give the same.
+    /// `authNamePrefix`: prepended with a slash to user and role names, so that providers cannot
+    /// collide.
     prefix: String,
-    /// Whom it is asked about, where several could be.
+    /// `matchPattern`: selects this provider by principal name when there are several.
     pattern: Option<Regex>,
-    /// By which applications ask it for somebody who sits before them; `None` where nobody does.
+    /// `clientId` for human flows; `None` if the provider does not support them.
     client: Option<String>,
     scopes: Vec<String>,
-    /// The claim that names somebody.
+    /// The claim that holds the principal name.
     principal: String,
-    /// The claim that names his roles; `None` where his document here does.
+    /// The claim that lists the user's roles; `None` if roles come from the stored user document.
     roles: Option<String>,
-    /// The claims of which the log and the audit log are told when somebody gets in.
+    /// The claims written to the log and the audit log on login.
     pub logged_claims: Vec<String>,
     pub keys_kept_seconds: i64,
 }
 
-/// All of them, in the order in which they are asked.
+/// All identity providers, in matching order.
 #[derive(Clone, Debug, Default)]
 pub struct IdentityProviders {
     pub providers: Vec<IdentityProvider>,
@@ -64,13 +66,14 @@ impl IdentityProviders {
         for element in list {
             let provider = element.value().as_document();
             providers.push(IdentityProvider::read(provider.ok_or_else(|| {
-                CommandError::type_mismatch("an identity provider is a document")
+                CommandError::type_mismatch("each entry of oidcIdentityProviders must be a document")
             })?)?);
         }
         let interactive = || providers.iter().filter(|provider| provider.client.is_some());
         if interactive().count() > 1 && interactive().any(|provider| provider.pattern.is_none()) {
             return Err(CommandError::bad_value(
-                "Required matchPattern for identity providers, as there are several for people",
+                "matchPattern is required when more than one identity provider supports human \
+                 flows",
             ));
         }
         let is_repeated = |n: usize, one: &IdentityProvider| {
@@ -88,14 +91,15 @@ impl IdentityProviders {
         Ok(IdentityProviders { providers })
     }
 
-    /// Who may have made a token.
+    /// Returns the provider that matches a token's issuer and audience.
     pub fn of(&self, origin: &TokenOrigin) -> Option<&IdentityProvider> {
         self.providers.iter().find(|provider| {
             provider.issuer == origin.issuer && origin.audience.contains(&provider.audience)
         })
     }
 
-    /// Whom an application asks for somebody who says to have this name, or no name.
+    /// Returns the first provider with human flows whose pattern matches the principal name, if one
+    /// is given.
     pub fn for_principal(&self, name: Option<&str>) -> Option<&IdentityProvider> {
         let mut interactive = self.providers.iter().filter(|provider| provider.client.is_some());
         interactive.find(|provider| match (&provider.pattern, name) {
@@ -113,21 +117,21 @@ impl IdentityProvider {
         let is_on = |name: &str| doc.get(name).and_then(RawValue::as_bool).unwrap_or(true);
         let pattern = fields.optional_str("matchPattern")?.map(|pattern| {
             Regex::new(pattern).map_err(|error| {
-                CommandError::bad_value(format!("matchPattern '{pattern}' is no pattern: {error}"))
+                CommandError::bad_value(format!("matchPattern '{pattern}' is not a valid regular expression: {error}"))
             })
         });
         let kept = doc.get("JWKSPollSecs").and_then(quire_bson::as_exact_i64);
         let issuer = fields.str("issuer")?.to_owned();
         if !issuer.starts_with("https://") && !is_here(&issuer) {
             return Err(CommandError::bad_value(format!(
-                "the issuer '{issuer}' is no https:// URL"
+                "issuer '{issuer}' must be an https:// URL"
             )));
         }
         let prefix = fields.str("authNamePrefix")?.to_owned();
-        // With a slash in it, what one calls `a/b` could be what the other one calls `b`.
+        // A slash in the prefix would let names from different providers collide.
         if !prefix.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter)) {
             return Err(CommandError::bad_value(format!(
-                "authNamePrefix '{prefix}' has other letters than a to z, 0 to 9, - and _"
+                "authNamePrefix '{prefix}' may contain only ASCII letters, digits, '-' and '_'"
             )));
         }
         Ok(IdentityProvider {
@@ -152,17 +156,19 @@ impl IdentityProvider {
         })
     }
 
-    /// Whether nobody on the way can give other keys for its own. If not, it is one for tests.
+    /// Returns whether signing keys are fetched over TLS. Plain HTTP is allowed only on localhost,
+    /// for tests.
     pub fn is_encrypted(&self) -> bool {
         !is_here(&self.issuer)
     }
 
-    /// What its tokens have to say.
+    /// Returns the validation rules for this provider's tokens.
     pub fn rules(&self, now_seconds: i64) -> TokenRules<'_> {
         TokenRules { issuer: &self.issuer, audience: &self.audience, now: now_seconds }
     }
 
-    /// Whom a token of it names, and his roles if it is the one to give them. `None` when it names nobody.
+    /// Maps token claims to a user name, plus roles if this provider supplies them. Returns `None`
+    /// if a required claim is missing.
     pub fn user_of(&self, claims: &TokenClaims) -> Option<(UserName, Option<Vec<RoleName>>)> {
         let own = |name: &str| format!("{}/{name}", self.prefix);
         let principal = claims.text(&self.principal).filter(|name| !name.is_empty())?;
@@ -175,7 +181,7 @@ impl IdentityProvider {
         ))
     }
 
-    /// Appends what an application has to know to ask it.
+    /// Appends the `issuer`, `clientId` and `requestScopes` that a driver needs to request a token.
     pub fn append_how_to_ask(&self, b: &mut DocBuilder) {
         b.append_str("issuer", &self.issuer);
         if let Some(client) = &self.client {
@@ -191,7 +197,7 @@ impl IdentityProvider {
     }
 }
 
-/// A list that has nothing but texts, if there is one.
+/// Reads an optional array of strings.
 fn texts(fields: &mut FieldReader<'_>, name: &str) -> Result<Option<Vec<String>>> {
     let Some(list) = fields.optional_array(name)? else { return Ok(None) };
     let texts = list.iter().map(|element| match element.value() {
@@ -204,7 +210,7 @@ fn texts(fields: &mut FieldReader<'_>, name: &str) -> Result<Option<Vec<String>>
     texts.collect::<Result<Vec<String>>>().map(Some)
 }
 
-/// Whether an address is one of this machine that is not encrypted.
+/// Returns whether an address is a plain HTTP URL on localhost.
 fn is_here(address: &str) -> bool {
     let rest = address.strip_prefix("http://").unwrap_or_default();
     let authority = rest.split('/').next().unwrap_or_default();
@@ -237,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_whose_pattern_fits_is_asked_about_somebody() {
+    fn first_matching_provider_is_selected() {
         let one = with(provider("one"), doc! { "matchPattern": "@one[.]example$" });
         let two = with(provider("two"), doc! { "matchPattern": "@" });
         let machines = with(provider("three"), doc! { "supportsHumanFlows": false });
@@ -251,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_mix_people_up_is_refused() {
+    fn invalid_or_ambiguous_providers_are_rejected() {
         for (providers, code) in [
             (vec![provider("one"), provider("two")], 2),
             (vec![with(provider("one"), doc! { "issuer": "http://one.example" })], 2),

@@ -1,12 +1,12 @@
-//! Who may do what: users, roles, privileges, and whether they reach far enough.
+//! Role-based access control: users, roles, privileges and authorisation checks.
 //!
-//! Owns their meaning and their form as documents, which is MongoDB's, so that they can be carried over from
-//! there with their passwords. Pure: where the documents are kept, and who asks, is others' affair.
+//! Users and roles use MongoDB's document format, so they can be migrated with their credentials.
+//! This crate does no I/O: storing the documents and authenticating clients happen elsewhere.
 //!
 //! ```text
-//! UserRecord (names roles) ─► RoleRecord or a built-in role, and the roles of those ─► Privileges
-//!                                                                                        │ allow
-//!                                            what a command takes: actions on an AccessTarget
+//! UserRecord (lists roles) ─► RoleRecord or built-in role, and inherited roles ─► Privileges
+//!                                                                                   │ allow
+//!                                        a command's required actions on an AccessTarget
 //! ```
 
 mod action;
@@ -43,5 +43,5 @@ pub use rights::AccessRights;
 pub use role_record::RoleRecord;
 pub use user_record::{UserRecord, append_credentials};
 
-/// Where users stand who are known elsewhere: by a certificate or a token.
+/// The database of externally authenticated users (X.509 certificates and OIDC tokens).
 pub const EXTERNAL: &str = "$external";

@@ -1,4 +1,4 @@
-//! Who a connection is.
+//! The authentication state of a connection.
 
 use crate::{AccessRights, MemberKeys, RoleName, UserName, digest_of};
 use parking_lot::Mutex;
@@ -6,33 +6,35 @@ use quire_auth::ScramAnswered;
 use std::fmt;
 use std::sync::Arc;
 
-/// Whom a certificate names.
+/// The identity in a verified client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PresentedCertificate {
-    /// The name of a user of `$external`: `CN=client,OU=Drivers,O=MDB`.
+    /// The subject, which is a user name in `$external`: `CN=client,OU=Drivers,O=MDB`.
     pub subject: String,
-    /// What the authority lets him do, without a user's document; `None` when it says nothing of that.
+    /// The roles that the certificate itself grants, if any. They need no user document.
     pub roles: Option<Vec<RoleName>>,
-    /// It is that of another member, who may do everything.
+    /// True for the certificate of a replica set member, which has all privileges.
     pub is_member: bool,
 }
 
-/// Somebody who has proven who he is.
+/// An authenticated user.
 pub struct LoggedIn {
     pub name: UserName,
     pub mechanism: &'static str,
-    /// By which sessions and cursors know him.
+    /// The digest of the user name, which identifies the owner of sessions and cursors.
     pub digest: [u8; 32],
-    /// The roles that his certificate or token names; who has none there has those of his document.
+    /// The roles granted by a certificate or token. If `None`, the roles come from the user
+    /// document.
     pub granted: Option<Vec<RoleName>>,
-    /// What he may do, as it was looked up last, and the version of the documents that said so.
+    /// The cached rights and the data version at which they were read.
     pub rights: Mutex<(u64, Arc<AccessRights>)>,
-    /// Milliseconds since 1970 from which on he has to prove it anew, for whom somebody vouches for a time.
+    /// When a token-based login expires and needs reauthentication, in milliseconds since the Unix
+    /// epoch.
     expires: Option<i64>,
 }
 
 impl LoggedIn {
-    /// His roles as queries see them, and as they were looked up last.
+    /// Returns the cached roles in the format of `$$USER_ROLES`.
     pub fn role_documents(&self) -> Arc<[quire_bson::Bson]> {
         self.rights.lock().1.role_documents.clone()
     }
@@ -47,17 +49,17 @@ impl LoggedIn {
         LoggedIn { name, mechanism, digest, granted, rights: Mutex::new(rights), expires: None }
     }
 
-    /// The same until this moment, in milliseconds since 1970.
+    /// Sets the login's expiry time, in milliseconds since the Unix epoch.
     pub fn until(self, expires: i64) -> LoggedIn {
         LoggedIn { expires: Some(expires), ..self }
     }
 
-    /// Whether he has to prove anew who he is.
+    /// Returns whether the user must reauthenticate.
     pub fn has_expired(&self, now: i64) -> bool {
         self.expires.is_some_and(|expires| now >= expires)
     }
 
-    /// The roles that he was given, as they were known last.
+    /// Returns the cached, directly granted roles.
     pub fn roles(&self) -> Vec<RoleName> {
         self.rights.lock().1.roles.clone()
     }
@@ -69,27 +71,27 @@ impl fmt::Debug for LoggedIn {
     }
 }
 
-/// A conversation that has begun.
+/// A SASL conversation in progress.
 pub struct SaslConversation {
     pub user: UserName,
     pub mechanism: &'static str,
     pub step: SaslStep,
-    /// The client needs no empty message at the end.
+    /// True if the client requested `skipEmptyExchange`.
     pub skips_last: bool,
-    /// It began within the handshake.
+    /// True if the conversation started in the handshake (speculative authentication).
     pub is_speculative: bool,
 }
 
 pub enum SaslStep {
-    /// The client has to prove that it knows the password.
+    /// Waiting for the client's SCRAM proof.
     Proof(ScramAnswered),
-    /// It has, and only has to say that it has heard so.
+    /// The proof was verified; waiting for the final empty message.
     Last(Arc<LoggedIn>),
-    /// It gets a token, and has to show it.
+    /// Waiting for the client's OIDC token.
     Token,
 }
 
-/// How far a connection has come.
+/// A connection's authenticated user and any SASL conversation in progress.
 #[derive(Default)]
 pub struct LoginState {
     current: Mutex<Option<Arc<LoggedIn>>>,
@@ -101,7 +103,8 @@ impl LoginState {
         self.current.lock().clone()
     }
 
-    /// By which sessions and cursors know who this is; nobody has none.
+    /// Returns the digest that identifies the user as the owner of sessions and cursors, or `None`
+    /// if unauthenticated.
     pub fn digest(&self) -> Option<[u8; 32]> {
         self.current.lock().as_ref().map(|user| user.digest)
     }
@@ -110,13 +113,13 @@ impl LoginState {
         *self.current.lock() = Some(user);
     }
 
-    /// This is the server itself, which may do everything.
+    /// Authenticates as the server itself, with all privileges.
     pub fn enter_as_server(&self) {
         let rights = (u64::MAX, MemberKeys::rights());
         self.enter(Arc::new(LoggedIn::new(MemberKeys::name(), "", None, rights)));
     }
 
-    /// Forgets who it was, and gives that.
+    /// Logs out, and returns the previous user.
     pub fn leave(&self) -> Option<Arc<LoggedIn>> {
         *self.conversation.lock() = None;
         self.current.lock().take()

@@ -1,7 +1,7 @@
-//! The name by which members of a set know each other, and the keys that prove it.
+//! Internal authentication: the `__system` user and the key file keys that prove membership.
 //!
-//! To each other's log members speak over links of their own. This is for what one asks of another as a client
-//! would, and for operators who have the key and no user.
+//! Raft traffic uses separate links. This is for commands that one member sends to another as a
+//! client, and for operators who have the key but no user.
 
 use crate::{AccessRights, Privileges, RoleName, UserName};
 use quire_auth::{ScramCredentials, ScramMechanism, Zeroizing};
@@ -11,15 +11,15 @@ use std::sync::{Arc, OnceLock};
 const NAME: &str = "__system";
 const DATABASE: &str = "local";
 
-/// As MongoDB's members have it.
+/// The SCRAM iteration count that MongoDB uses for internal authentication.
 const ITERATIONS: u32 = 15_000;
 
-/// The keys of a key file: the first one proves, all of them are believed. Not `Debug`: they are to be in no
-/// log.
+/// The keys of a key file. The first is used to authenticate, and all are accepted. It does not
+/// implement `Debug`, to keep the keys out of logs.
 #[derive(Default)]
 pub struct MemberKeys {
     keys: Vec<Zeroizing<String>>,
-    /// Made when somebody asks for them first, since it takes a while.
+    /// SCRAM credentials per mechanism, derived on first use because that is slow.
     credentials: [OnceLock<Vec<ScramCredentials>>; 2],
 }
 
@@ -32,17 +32,17 @@ impl MemberKeys {
         self.keys.is_empty()
     }
 
-    /// The name of every member.
+    /// Returns the internal user name shared by all members.
     pub fn name() -> UserName {
         UserName::new(NAME, DATABASE)
     }
 
-    /// Whether this is that name. Requests ask it, so nothing is made to compare with.
+    /// Returns whether `user` is the internal user, without allocating.
     pub fn is_name(user: &UserName) -> bool {
         user.user == NAME && user.database == DATABASE
     }
 
-    /// Everything, in the name of the set.
+    /// Returns the rights of the internal user: all privileges.
     pub fn rights() -> Arc<AccessRights> {
         let role = RoleName::new(NAME, "admin");
         Arc::new(AccessRights {
@@ -53,7 +53,8 @@ impl MemberKeys {
         })
     }
 
-    /// The credentials of each key. They have one salt, since a client is told only one.
+    /// Returns the SCRAM credentials for each key. They share one salt, since the server sends only
+    /// one.
     pub fn credentials(
         &self,
         mechanism: ScramMechanism,

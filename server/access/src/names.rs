@@ -1,4 +1,4 @@
-//! The names of users and roles, each of a database.
+//! User and role names, each qualified by a database.
 
 use quire_bson::{ArrayBuilder, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
@@ -6,14 +6,14 @@ use sha2::{Digest, Sha256};
 use std::collections::HashSet;
 use std::fmt;
 
-/// A user, by the database that knows him.
+/// A user name and its authentication database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UserName {
     pub user: String,
     pub database: String,
 }
 
-/// A role, by the database that it belongs to.
+/// A role name and the database that defines it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoleName {
     pub role: String,
@@ -25,7 +25,7 @@ impl UserName {
         UserName { user: user.into(), database: database.into() }
     }
 
-    /// The `_id` of the document that tells of him.
+    /// Returns the `_id` of the user's document.
     pub fn id(&self) -> String {
         format!("{}.{}", self.database, self.user)
     }
@@ -41,7 +41,7 @@ impl RoleName {
         RoleName { role: role.into(), database: database.into() }
     }
 
-    /// The `_id` of the document that tells of it.
+    /// Returns the `_id` of the role's document.
     pub fn id(&self) -> String {
         format!("{}.{}", self.database, self.role)
     }
@@ -51,7 +51,7 @@ impl RoleName {
         b.append_str("db", &self.database);
     }
 
-    /// Reads `"role"`, which is one of this database, or `{role: …, db: …}`.
+    /// Parses `{role: …, db: …}`, or a plain `"role"` in `database`.
     pub fn read(value: RawValue<'_>, database: &str) -> Result<RoleName> {
         match value {
             RawValue::String("") => Err(CommandError::bad_value("Role name must be non-empty")),
@@ -71,7 +71,8 @@ impl RoleName {
     }
 }
 
-/// The roles in an array, each of them once. Whoever is logged in can send as many as a message holds.
+/// Parses an array of role names, removing duplicates. A hash set is used because a client can send
+/// very many.
 pub fn role_names(array: RawDoc<'_>, database: &str) -> Result<Vec<RoleName>> {
     let (mut names, mut seen) = (Vec::new(), HashSet::new());
     for element in array {
@@ -83,7 +84,7 @@ pub fn role_names(array: RawDoc<'_>, database: &str) -> Result<Vec<RoleName>> {
     Ok(names)
 }
 
-/// Appends roles as documents name them.
+/// Appends roles as `{role, db}` documents.
 pub fn append_role_names<'a>(
     list: &mut ArrayBuilder,
     names: impl IntoIterator<Item = &'a RoleName>,
@@ -105,7 +106,7 @@ impl fmt::Display for RoleName {
     }
 }
 
-/// The digest by which sessions know a user.
+/// Returns the user digest in session ids: the SHA-256 of `user@database`.
 pub fn digest_of(user: &str, database: &str) -> [u8; 32] {
     Sha256::digest(format!("{user}@{database}")).into()
 }

@@ -1,18 +1,18 @@
-//! What privileges are granted on, and what commands are about.
+//! Resource patterns, on which privileges are granted, and the targets that commands access.
 
 use quire_bson::{DocBuilder, FieldReader, Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::fmt;
 
-/// What a request does something to.
+/// The resource that a request acts on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AccessTarget {
     Cluster,
     Database(String),
     Collection(String, String),
-    /// All databases but those that are the server's own.
+    /// All databases except `local` and `config`.
     AnyNormal,
-    /// Whatever there is: only who may do this everywhere may do it.
+    /// Every resource, which requires a privilege on `anyResource`.
     Everything,
 }
 
@@ -26,33 +26,33 @@ impl AccessTarget {
     }
 }
 
-/// What a privilege is granted on: `{resource: …}`.
+/// The resource of a privilege: `{resource: …}`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ResourcePattern {
     /// `{anyResource: true}`
     Anything,
-    /// `{db: "", collection: ""}`: all databases but `local` and `config`, without what the server keeps there
-    /// for itself.
+    /// `{db: "", collection: ""}`: all non-system collections in all databases except `local` and
+    /// `config`.
     AnyNormal,
     /// `{cluster: true}`
     Cluster,
-    /// `{db: "d", collection: ""}`: its collections, but for `system.…`.
+    /// `{db: "d", collection: ""}`: all non-system collections of one database.
     Database(String),
-    /// `{db: "", collection: "c"}`: the collections of this name in all databases.
+    /// `{db: "", collection: "c"}`: the collections with this name in all databases.
     EveryCollection(String),
     /// `{db: "d", collection: "c"}`
     Collection(String, String),
-    /// `{db: "d", system_buckets: "s"}`: what a time series is kept in. Of all databases without `db`, of all series
-    /// where `""` is named.
+    /// `{db: "d", system_buckets: "s"}`: time series bucket collections. An omitted `db` matches
+    /// all databases, and `""` matches all series.
     Buckets { database: Option<String>, series: Option<String> },
 }
 
-/// Databases in which no ordinary user has any business.
+/// Returns whether a database is not one of the internal `local` and `config`.
 fn is_normal_database(database: &str) -> bool {
     !matches!(database, "local" | "config")
 }
 
-/// What stands before the name of a time series where its buckets are meant.
+/// The name prefix of a time series' bucket collection.
 const BUCKETS_PREFIX: &str = "system.buckets.";
 
 fn is_system(collection: &str) -> bool {
@@ -60,7 +60,7 @@ fn is_system(collection: &str) -> bool {
 }
 
 impl ResourcePattern {
-    /// Whether a privilege on this holds for the target.
+    /// Returns whether a privilege on this pattern applies to `target`.
     pub fn covers(&self, target: &AccessTarget) -> bool {
         match (self, target) {
             (ResourcePattern::Anything, _)
@@ -94,7 +94,7 @@ impl ResourcePattern {
         }
     }
 
-    /// Whether it reaches anything in a database.
+    /// Returns whether the pattern matches anything in `database`.
     pub fn reaches_into(&self, database: &str) -> bool {
         match self {
             ResourcePattern::Anything | ResourcePattern::EveryCollection(_) => true,
@@ -107,7 +107,7 @@ impl ResourcePattern {
         }
     }
 
-    /// The database that it stays within, if it does.
+    /// Returns the single database to which the pattern is confined, if any.
     pub fn database(&self) -> Option<&str> {
         match self {
             ResourcePattern::Database(own) | ResourcePattern::Collection(own, _) => Some(own),
@@ -116,7 +116,7 @@ impl ResourcePattern {
         }
     }
 
-    /// Reads what stands under `resource`.
+    /// Parses the `resource` document of a privilege.
     pub fn read(resource: RawDoc<'_>) -> Result<ResourcePattern> {
         let mut fields = FieldReader::new("resource", resource)?;
         fields.only(&["cluster", "anyResource", "db", "collection", "system_buckets"])?;
@@ -193,7 +193,7 @@ impl ResourcePattern {
     }
 }
 
-/// The error for a resource that is said to be two things.
+/// Returns the error for mutually exclusive resource fields.
 fn conflict(name: &str, other: &str) -> CommandError {
     CommandError::bad_value(format!("resource: '{name}' conflicts with '{other}'"))
 }

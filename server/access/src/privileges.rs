@@ -1,4 +1,4 @@
-//! Actions on resources, and whether some suffice for what is asked.
+//! Privileges (actions on resources) and the check of whether they allow an operation.
 
 use crate::action::{ActionSet, PrivilegeAction};
 use crate::pattern::{AccessTarget, ResourcePattern};
@@ -6,24 +6,24 @@ use quire_bson::{ArrayBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::collections::HashMap;
 
-/// Actions that are allowed on a resource.
+/// A set of actions allowed on a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Privilege {
     pub resource: ResourcePattern,
     pub actions: ActionSet,
 }
 
-/// What somebody may do, one entry for each resource. Users make roles, with as many privileges as a message holds:
-/// so none is held against all others.
+/// A set of privileges, with one entry per resource. It is indexed by hash, because a client can
+/// define a role with very many.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Privileges {
     list: Vec<Privilege>,
-    /// Where each resource stands there.
+    /// The position of each resource in `list`.
     places: HashMap<ResourcePattern, usize>,
 }
 
 impl Privileges {
-    /// Everything, as other members of the set may.
+    /// Returns all privileges, as held by replica set members.
     pub fn all() -> Privileges {
         let mut all = Privileges::default();
         all.grant(ResourcePattern::Anything, ActionSet::ANY);
@@ -59,7 +59,7 @@ impl Privileges {
         }
     }
 
-    /// Whether all these actions may be done to the target.
+    /// Returns whether all `actions` are allowed on `target`.
     pub fn allow(&self, target: &AccessTarget, actions: ActionSet) -> bool {
         let mut left = actions;
         for known in &self.list {
@@ -73,12 +73,12 @@ impl Privileges {
         left.is_empty()
     }
 
-    /// Whether anything may be done to the target.
+    /// Returns whether any privilege applies to `target`.
     pub fn reach(&self, target: &AccessTarget) -> bool {
         self.list.iter().any(|known| known.resource.covers(target))
     }
 
-    /// Whether anything may be done to anything in a database.
+    /// Returns whether any privilege applies to something in `database`.
     pub fn reach_into(&self, database: &str) -> bool {
         self.list.iter().any(|known| known.resource.reaches_into(database))
     }
@@ -91,7 +91,7 @@ impl Privileges {
         self.list.is_empty()
     }
 
-    /// Reads an array of privileges, as roles have them.
+    /// Parses the `privileges` array of a role.
     pub fn read(array: RawDoc<'_>) -> Result<Privileges> {
         let mut privileges = Privileges::default();
         for element in array {
@@ -126,7 +126,7 @@ fn read_actions(names: RawDoc<'_>) -> Result<ActionSet> {
     }
 }
 
-/// Appends privileges as documents and replies have them.
+/// Appends privileges in the format of role documents and replies.
 pub fn append_privileges(list: &mut ArrayBuilder, privileges: &Privileges) {
     for privilege in privileges.iter() {
         list.push_with(|b| {

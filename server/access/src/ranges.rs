@@ -1,17 +1,18 @@
-//! Ranges of addresses, as parameters and users name them: `{ranges: ["10.0.0.0/8", "::1"]}`.
+//! IP address ranges in CIDR notation, for server parameters and authentication restrictions:
+//! `{ranges: ["10.0.0.0/8", "::1"]}`.
 
 use quire_bson::Bson;
 use std::net::IpAddr;
 
-/// The most ranges of one parameter; all of them are looked at for each connection.
+/// Maximum number of ranges in one list, since each connection is checked against all of them.
 const RANGES_MAX: usize = 256;
 
-/// Each by the bits it begins with, and how many of them count.
+/// A list of CIDR ranges, each an address and a prefix length.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranges(Vec<(IpAddr, u32)>);
 
 impl Ranges {
-    /// Reads a parameter's value; the error tells what is wrong with it.
+    /// Parses a `{ranges: […]}` parameter value, or returns an error message.
     pub fn parse(value: &Bson) -> Result<Ranges, String> {
         let given = value.as_document().ok_or_else(|| format!("{value} is not a document"))?;
         if let Some(unknown) = given.keys().find(|key| *key != "ranges") {
@@ -21,17 +22,17 @@ impl Ranges {
         let ranges = ranges.as_array().ok_or("ranges is not an array")?;
         let text = |range: &Bson| range.as_str().map(str::to_owned);
         let texts: Option<Vec<String>> = ranges.iter().map(text).collect();
-        Ranges::of(&texts.ok_or("one of the ranges is not a string")?)
+        Ranges::of(&texts.ok_or("every entry of ranges must be a string")?)
     }
 
-    /// Reads ranges that were given as texts.
+    /// Parses ranges from CIDR strings.
     pub fn of<T: AsRef<str>>(texts: &[T]) -> Result<Ranges, String> {
         if texts.len() > RANGES_MAX {
-            return Err(format!("there may be {RANGES_MAX} ranges"));
+            return Err(format!("at most {RANGES_MAX} address ranges are allowed"));
         }
         let parsed = texts.iter().map(|text| {
             let text = text.as_ref();
-            parse(text).ok_or_else(|| format!("'{text}' is not a range of addresses"))
+            parse(text).ok_or_else(|| format!("'{text}' is not a valid IP address or CIDR range"))
         });
         parsed.collect::<Result<Vec<_>, String>>().map(Ranges)
     }
@@ -74,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_in_a_range_that_begins_as_it_does() {
+    fn address_matches_by_prefix() {
         let table = [
             ("10.0.0.0/8", "10.200.3.4", true),
             ("10.0.0.0/8", "11.0.0.1", false),
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_range_is_refused() {
+    fn invalid_ranges_are_rejected() {
         for wrong in ["10.0.0.0/33", "10.0.0/8", "/tmp/mongodb-27017.sock", "::1/129", "host"] {
             assert!(ranges(&[wrong]).is_err(), "{wrong}");
         }

@@ -1,22 +1,24 @@
-//! From where users may come: `authenticationRestrictions`.
+//! The `authenticationRestrictions` of users and roles, which limit logins by client and server
+//! address.
 
 use crate::ranges::Ranges;
 use quire_bson::{DocBuf, FieldReader, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use std::net::IpAddr;
 
-/// The two ends of a connection; over a Unix socket there are no addresses.
+/// The client and server addresses of a connection. A Unix socket has neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PeerAddresses {
     pub client: Option<IpAddr>,
     pub server: Option<IpAddr>,
 }
 
-/// Of one user or role: any of these has to be met, with all that it says.
+/// The authentication restrictions of one user or role. A connection must satisfy all conditions of
+/// at least one alternative.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restrictions {
     alternatives: Vec<Alternative>,
-    /// The array in which they were given.
+    /// The original BSON array.
     given: DocBuf,
 }
 
@@ -50,7 +52,7 @@ impl Restrictions {
         Ok(Restrictions { alternatives, given: array.into() })
     }
 
-    /// The array in which they were given.
+    /// Returns the original BSON array.
     pub fn to_raw(&self) -> RawValue<'_> {
         RawValue::Array(self.given.as_raw())
     }
@@ -59,7 +61,8 @@ impl Restrictions {
         self.alternatives.is_empty()
     }
 
-    /// Whether a user may come this way. Who is asked for an address and has none may not.
+    /// Returns whether a connection with these addresses may log in. A missing address never
+    /// satisfies a range.
     pub fn allow(&self, ends: PeerAddresses) -> bool {
         let fits = |ranges: &Option<Ranges>, address: Option<IpAddr>| {
             ranges.as_ref().is_none_or(|ranges| address.is_some_and(|one| ranges.contain(one)))

@@ -5,36 +5,37 @@ use quire_bson::Bson;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What one user may do.
+/// A user's resolved privileges, roles and authentication restrictions.
 #[derive(Debug, Default)]
 pub struct AccessRights {
-    /// Tells him from an earlier user of the same name.
+    /// The `userId`, which distinguishes this user from an earlier one with the same name.
     pub id: Option<[u8; 16]>,
-    /// He is the first user, whose document is still to be written.
+    /// True for the initial user whose document has not been written yet.
     pub is_expected: bool,
     pub privileges: Privileges,
-    /// The roles that he was given.
+    /// The directly granted roles.
     pub roles: Vec<RoleName>,
-    /// And those that come with them.
+    /// The direct and inherited roles.
     pub all_roles: BTreeSet<RoleName>,
-    /// The same as queries see them.
+    /// All roles in the format of `$$USER_ROLES`.
     pub role_documents: Arc<[Bson]>,
-    /// All of these have to be met: his own, and those of his roles.
+    /// The authentication restrictions of the user and of each role, all of which must be met.
     pub restrictions: Vec<Restrictions>,
 }
 
 impl AccessRights {
-    /// These privileges, whoever has them.
+    /// Creates rights that consist of `privileges` and belong to no user.
     pub fn of(privileges: Privileges) -> AccessRights {
         AccessRights { privileges, ..AccessRights::default() }
     }
 
-    /// Whether these are of the same user, and not of one who came after him under his name.
+    /// Returns whether both belong to the same user, rather than to one recreated under the same
+    /// name.
     pub fn are_of_same_user(&self, other: &AccessRights) -> bool {
         self.id == other.id
     }
 
-    /// Whether he may come this way.
+    /// Returns whether a connection with these addresses meets the authentication restrictions.
     pub fn admit(&self, ends: PeerAddresses) -> bool {
         self.restrictions.iter().all(|restrictions| restrictions.allow(ends))
     }

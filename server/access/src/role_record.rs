@@ -1,4 +1,4 @@
-//! A role that somebody made, as its document tells.
+//! User-defined roles, as stored in `admin.system.roles`.
 
 use crate::names::{RoleName, append_role_names, role_names};
 use crate::privileges::{Privileges, append_privileges};
@@ -6,7 +6,7 @@ use crate::restrictions::Restrictions;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
 use quire_errors::Result;
 
-/// What a role says of itself.
+/// The definition of a user-defined role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleRecord {
     pub name: RoleName,
@@ -28,7 +28,7 @@ impl RoleRecord {
         })
     }
 
-    /// The document that tells of it.
+    /// Returns the role's stored document.
     pub fn document(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_str("_id", &self.name.id());

@@ -1,4 +1,4 @@
-//! What reaches how far.
+//! Tests of privileges, roles, authentication restrictions and stored credentials.
 
 use crate::{
     AccessTarget, ActionSet, Demands, GrantedRoles, PeerAddresses, PrivilegeAction, Privileges,
@@ -17,19 +17,19 @@ fn database(name: &str) -> AccessTarget {
     AccessTarget::database(name)
 }
 
-/// What these roles of a database allow.
+/// Resolves built-in roles, each given as a name and a database.
 fn granted(roles: &[(&str, &str)]) -> GrantedRoles {
     let roles: Vec<RoleName> = roles.iter().map(|(role, db)| RoleName::new(*role, *db)).collect();
     resolve(&roles, &mut |_| Ok(None)).unwrap()
 }
 
-/// The array that a document holds under `a`.
+/// Returns the array in field `a`.
 fn array(doc: &DocBuf) -> RawDoc<'_> {
     doc.as_raw().get("a").and_then(RawValue::as_array).unwrap()
 }
 
 #[test]
-fn actions_stand_in_order_and_each_has_its_bit() {
+fn actions_are_sorted_with_distinct_bits() {
     let names: Vec<&str> = PrivilegeAction::ALL.iter().map(|action| action.name()).collect();
     assert!(names.is_sorted_by(|a, b| a < b), "{names:?}");
     for action in PrivilegeAction::ALL {
@@ -44,7 +44,7 @@ fn actions_stand_in_order_and_each_has_its_bit() {
 }
 
 #[test]
-fn a_privilege_reaches_what_its_resource_names() {
+fn resource_patterns_cover_expected_targets() {
     let patterns = [
         ResourcePattern::Anything,
         ResourcePattern::AnyNormal,
@@ -56,7 +56,7 @@ fn a_privilege_reaches_what_its_resource_names() {
         ResourcePattern::Buckets { database: None, series: None },
         ResourcePattern::Buckets { database: Some("db".to_owned()), series: Some("s".to_owned()) },
     ];
-    // A row for each target, a sign for each pattern.
+    // One row per target and one character per pattern; `x` means covered.
     for (target, reached) in [
         (AccessTarget::Cluster, "x.x......"),
         (AccessTarget::Everything, "x........"),
@@ -80,7 +80,7 @@ fn a_privilege_reaches_what_its_resource_names() {
 }
 
 #[test]
-fn several_privileges_suffice_together() {
+fn privileges_combine_across_resources() {
     let mut privileges = Privileges::default();
     let (find, insert) = (PrivilegeAction::Find, PrivilegeAction::Insert);
     privileges.grant(ResourcePattern::Database("db".to_owned()), ActionSet::of(&[find]));
@@ -99,7 +99,7 @@ fn several_privileges_suffice_together() {
 }
 
 #[test]
-fn what_a_request_does_again_and_again_is_asked_once() {
+fn repeated_requirements_are_merged() {
     let asked = |times: usize| {
         let mut demands = Demands::default();
         for _ in 0..times {
@@ -117,7 +117,7 @@ fn what_a_request_does_again_and_again_is_asked_once() {
 }
 
 #[test]
-fn built_in_roles_reach_as_far_as_their_names_say() {
+fn built_in_roles_grant_expected_actions() {
     use PrivilegeAction::{CreateUser, DropDatabase, Find, Insert, ServerStatus, Shutdown};
     let may = |roles: &[(&str, &str)], target: &AccessTarget, action| {
         granted(roles).privileges.allow(target, ActionSet::of(&[action]))
@@ -152,7 +152,7 @@ fn built_in_roles_reach_as_far_as_their_names_say() {
 }
 
 #[test]
-fn every_database_has_roles_and_admin_has_all() {
+fn built_in_roles_exist_per_database() {
     let names = |database: &str| {
         builtin_roles(database).map(|name| name.role).collect::<Vec<_>>().join(" ")
     };
@@ -160,7 +160,7 @@ fn every_database_has_roles_and_admin_has_all() {
     assert_eq!(builtin_roles("admin").count(), 20);
     assert!(builtin_roles("admin").all(|name| is_builtin(&name)));
     assert!(!is_builtin(&RoleName::new("root", "db")));
-    // Each that a role has is there.
+    // Every role that a built-in role includes exists.
     assert!(
         builtin_roles("admin")
             .all(|name| { resolve(&[name], &mut |_| Ok(None)).unwrap().missing.is_empty() })
@@ -168,7 +168,7 @@ fn every_database_has_roles_and_admin_has_all() {
 }
 
 #[test]
-fn roles_bring_those_that_they_have_even_in_circles() {
+fn role_inheritance_handles_cycles() {
     let role = |name: &str, has: &str, reads: &str| {
         let resource = doc! {"db": "db", "collection": reads};
         let privileges = [doc! {"resource": resource, "actions": ["find"]}];
@@ -192,7 +192,7 @@ fn roles_bring_those_that_they_have_even_in_circles() {
 }
 
 #[test]
-fn a_role_comes_back_as_it_was_written() {
+fn role_document_round_trips() {
     let privileges = [
         doc! {"resource": {"db": "db", "collection": ""}, "actions": ["find", "insert"]},
         doc! {"resource": {"cluster": true}, "actions": ["serverStatus"]},
@@ -212,9 +212,9 @@ fn a_role_comes_back_as_it_was_written() {
     assert_eq!(read.document().as_raw().to_document(), written);
 }
 
-/// Anybody who is logged in can send so many: if each were held against all others, this would take very long.
+/// Any authenticated client can send this many entries, so parsing must not be quadratic.
 #[test]
-fn as_many_names_as_a_message_holds_are_read_at_once() {
+fn large_role_definitions_parse_in_linear_time() {
     const MANY: usize = 50_000;
     let names: Vec<Bson> = (0..MANY).map(|n| Bson::from(format!("r{n}"))).collect();
     let holder = DocBuf::from(&doc! {"a": names});
@@ -237,7 +237,7 @@ fn as_many_names_as_a_message_holds_are_read_at_once() {
 }
 
 #[test]
-fn what_is_no_privilege_is_refused() {
+fn malformed_privileges_are_rejected() {
     let refused = |privilege: Document| {
         let holder = DocBuf::from(&doc! {"a": [privilege]});
         Privileges::read(array(&holder)).unwrap_err().code().number()
@@ -273,7 +273,7 @@ fn what_is_no_privilege_is_refused() {
 }
 
 #[test]
-fn restrictions_ask_from_where_and_to_where() {
+fn restrictions_check_client_and_server_address() {
     let read = |given: Vec<Document>| Restrictions::read(array(&DocBuf::from(&doc! {"a": given})));
     let ends = |client: &str, server: &str| PeerAddresses {
         client: client.parse::<IpAddr>().ok(),
@@ -287,7 +287,7 @@ fn restrictions_ask_from_where_and_to_where() {
     assert!(either.allow(ends("10.1.2.3", "192.0.2.1")));
     assert!(!either.allow(ends("10.1.2.3", "192.0.2.2")));
     assert!(either.allow(ends("::1", "192.0.2.2")));
-    assert!(!either.allow(PeerAddresses::default()), "a socket in the file system has no address");
+    assert!(!either.allow(PeerAddresses::default()), "a Unix socket has no address");
     assert!(Restrictions::default().allow(PeerAddresses::default()));
     for wrong in [
         doc! {},
@@ -300,7 +300,7 @@ fn restrictions_ask_from_where_and_to_where() {
     }
 }
 
-/// A user as MongoDB stores one, with the password `pencil`.
+/// Returns a user document in MongoDB's format, with the password `pencil`.
 fn stored_user() -> Document {
     let credentials = ScramMechanism::ALL.map(|mechanism| {
         let salt = vec![5; mechanism.salt_bytes()];
@@ -318,7 +318,7 @@ fn stored_user() -> Document {
 }
 
 #[test]
-fn credentials_come_back_as_they_were_stored() {
+fn credentials_round_trip() {
     let read = UserRecord::check(DocBuf::from(&stored_user()).as_raw()).unwrap();
     for mechanism in ScramMechanism::ALL {
         let known = read.credentials_for(mechanism).unwrap();
@@ -331,7 +331,7 @@ fn credentials_come_back_as_they_were_stored() {
 }
 
 #[test]
-fn credentials_that_nobody_understands_open_nothing() {
+fn unrecognised_credentials_are_ignored() {
     for wrong in [
         doc! {"external": true},
         doc! {"SCRAM-SHA-256": {"iterationCount": 15000, "salt": "AAAA"}},

@@ -1,4 +1,4 @@
-//! A user, as his document in `admin.system.users` tells.
+//! Users, as stored in `admin.system.users`.
 
 use crate::names::{RoleName, UserName, role_names};
 use crate::restrictions::Restrictions;
@@ -8,11 +8,12 @@ use quire_auth::{ScramCredentials, ScramMechanism};
 use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue, as_exact_i64};
 use quire_errors::{Code, CommandError, Result};
 
-/// What is kept of a user. Not `Debug`: whoever sees the credentials can guess at the password.
+/// A stored user. It does not implement `Debug`, because leaked credentials allow offline password
+/// guessing.
 #[derive(Clone)]
 pub struct UserRecord {
     pub name: UserName,
-    /// Tells him from an earlier user of the same name.
+    /// The `userId`, which distinguishes this user from an earlier one with the same name.
     pub id: Option<[u8; 16]>,
     pub credentials: Vec<ScramCredentials>,
     pub roles: Vec<RoleName>,
@@ -20,8 +21,8 @@ pub struct UserRecord {
 }
 
 impl UserRecord {
-    /// Reads his document. One that came from elsewhere may have credentials that nothing here understands:
-    /// they are left out, and he cannot log in by them.
+    /// Parses a user document. Credentials for unsupported mechanisms, as in imported users, are
+    /// ignored and cannot be used to log in.
     pub fn read(doc: RawDoc<'_>) -> Result<UserRecord> {
         let mut fields = FieldReader::new("user", doc)?;
         let name = UserName::new(fields.str("user")?, fields.str("db")?);
@@ -55,7 +56,7 @@ fn read_credentials(all: RawDoc<'_>) -> Vec<ScramCredentials> {
     ScramMechanism::ALL.into_iter().filter_map(read).collect()
 }
 
-/// Appends credentials as they stand in a user's document.
+/// Appends credentials in the format of a user document.
 pub fn append_credentials(b: &mut DocBuilder, credentials: &[ScramCredentials]) {
     for known in credentials {
         b.append_with(known.mechanism().name(), |b| {
@@ -68,7 +69,8 @@ pub fn append_credentials(b: &mut DocBuilder, credentials: &[ScramCredentials]) 
 }
 
 impl UserRecord {
-    /// Refuses a document that is no user's, as one that is brought from elsewhere may be.
+    /// Parses a user document and rejects it if `_id` does not match the name, as can happen with
+    /// imported documents.
     pub fn check(doc: RawDoc<'_>) -> Result<UserRecord> {
         let record = UserRecord::read(doc)?;
         let id = doc.get("_id").and_then(RawValue::as_str);
@@ -76,7 +78,7 @@ impl UserRecord {
             true => Ok(record),
             false => Err(CommandError::new(
                 Code::UnsupportedFormat,
-                format!("the document of the user {} has another _id", record.name),
+                format!("the _id of the document for user {} does not match its database and name", record.name),
             )),
         }
     }

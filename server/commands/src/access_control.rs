@@ -1,7 +1,7 @@
-//! The commands by which clients tell who they are, and operators who there is.
+//! Authentication, user management and role management commands.
 //!
-//! Users and roles are documents of `admin`, replicated like any other. How far their privileges reach is the affair
-//! of `quire-access`; [`stored`] writes the documents, and `demands` says what that takes.
+//! Users and roles are replicated documents in the `admin` database. The privilege model is in
+//! `quire-access`.
 
 mod authenticate;
 mod create_role;

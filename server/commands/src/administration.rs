@@ -1,4 +1,4 @@
-//! The commands that steer the server.
+//! Administration commands.
 
 mod cluster_parameters;
 mod feature_version;

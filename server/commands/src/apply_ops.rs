@@ -1,7 +1,7 @@
-//! `applyOps`: operations of an oplog, carried out here one after the other.
+//! `applyOps`: applies oplog operations in order.
 //!
-//! By it `mongorestore` brings a dump to one point in time, and gives collections the UUIDs that they
-//! had. What is written is written anew: under the times of now, and as operations of this server.
+//! `mongorestore` uses it to replay an oplog and to preserve collection UUIDs. The operations
+//! become new writes of this server, with new timestamps.
 
 mod commands;
 mod demands;
@@ -20,17 +20,17 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "applyOps",
-    "carries out the operations of an oplog",
+    "Applies oplog operations",
     Authorization::OfParts(demands::demand),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
 );
 
-/// How operations are carried out.
+/// The options of `applyOps`.
 #[derive(Clone, Copy)]
 struct Manner {
-    /// An update of a document that is not there inserts it. Among the operations of some time that
-    /// is one which goes later.
+    /// `alwaysUpsert`: an update of a missing document inserts it. In an oplog replay, a later
+    /// operation deletes it again.
     upserts: bool,
     bypass_validation: bool,
 }
@@ -44,7 +44,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         upserts: arguments.optional_flag("alwaysUpsert")?.unwrap_or(true),
         bypass_validation: arguments.flag("bypassDocumentValidation")?,
     };
-    // Each is a write of its own, as with MongoDB since 7.0.
+    // Ignored: each operation is a separate write, as in MongoDB since 7.0.
     arguments.flag("allowAtomic")?;
     arguments.finish()?;
     let operations = AppliedOperation::read_all(operations)?;
@@ -70,9 +70,9 @@ async fn carry_out(
         AppliedOperation::View(view) => view.namespace.database(),
     };
     if context.server.groups().keeps_for_itself(database) {
-        // Were it made for all members here, none would find its own any more.
+        // A replicated `local` database would hide every member's own.
         return Err(unsupported(format!(
-            "each member has '{database}' for itself, and no oplog has it"
+            "applyOps cannot write to the unreplicated '{database}' database"
         )));
     }
     match operation {
@@ -82,7 +82,7 @@ async fn carry_out(
     }
 }
 
-/// A failure, and beside it which operations were carried out before.
+/// Adds the results of the operations applied so far to an error.
 fn told_with(error: CommandError, applied: usize) -> CommandError {
     let mut extra = DocBuilder::new();
     for element in RawDoc::from_validated(error.extra()) {

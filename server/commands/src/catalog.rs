@@ -1,7 +1,7 @@
-//! The commands that create, change and show databases, collections and indexes.
+//! Catalog commands: create, modify, drop and list databases, collections and indexes.
 //!
-//! Every change is planned inside [`quire_execution::Sequencer::change_catalog`], where the newest
-//! catalogue is seen and nobody else changes it meanwhile.
+//! Every change is planned inside [`quire_execution::Sequencer::change_catalog`], which provides
+//! exclusive access to the latest catalog.
 
 mod capped_copy;
 mod clone_as_capped;

@@ -1,4 +1,4 @@
-//! The commands that read and write documents.
+//! CRUD and query commands.
 
 mod aggregate;
 mod batch;

@@ -1,7 +1,5 @@
-//! What runs right now, as documents.
-//!
-//! Owns the form in which operations and idle cursors are shown by the `currentOp` command and the
-//! `$currentOp` stage, and the stage's options.
+//! Output of the `currentOp` command and the `$currentOp` stage: running operations, idle
+//! connections, cursors and sessions.
 
 use quire_access::{AccessTarget, PrivilegeAction};
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
@@ -22,23 +20,22 @@ use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The bytes of a command that is shown in short.
+/// Maximum size of a command shown with `truncateOps`.
 const SHORT_BYTES_MAX: usize = 1_000;
 
-/// What is to be shown. Options about shards are accepted and have no effect.
+/// The options of `$currentOp`. Sharding options are accepted and ignored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CurrentOpFilter {
     pub idle_connections: bool,
     pub idle_cursors: bool,
     pub truncate: bool,
-    /// Those of all users, and not only of who asks.
+    /// `allUsers`: include other users' operations.
     pub all_users: bool,
-    /// Sessions with an open transaction are left out while no command of theirs runs.
+    /// `idleSessions: false`: omit open transactions that are not running a command.
     pub without_idle_sessions: bool,
 }
 
 impl CurrentOpFilter {
-    /// Reads the options of `$currentOp`.
     pub fn parse(spec: RawValue<'_>) -> Result<CurrentOpFilter> {
         let RawValue::Document(spec) = spec else {
             return Err(CommandError::failed_to_parse(format!(
@@ -84,11 +81,12 @@ impl CurrentOpFilter {
     }
 }
 
-/// The options that make a difference.
+/// The `$currentOp` options that affect the output.
 const HEEDED: [&str; 5] =
     ["allUsers", "idleConnections", "idleCursors", "idleSessions", "truncateOps"];
 
-/// Running operations, sessions that keep a transaction open, and idle cursors when they are asked for.
+/// Returns a document for each running operation and, as requested, each idle connection, cursor
+/// and transaction.
 pub fn documents(context: &Context<'_>, shown: CurrentOpFilter) -> Result<Vec<DocBuf>> {
     if shown.all_users {
         context.require(AccessTarget::Cluster, &[PrivilegeAction::Inprog])?;
@@ -149,7 +147,8 @@ fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> D
         let is_retryable = operation.body.as_raw().get("autocommit").is_none();
         b.append_with("transaction", |b| match operation.figures.transaction.get() {
             Some(facts) => append_transaction(b, number, facts, running),
-            // Of one that it still waits for, or of a write that may be sent again, no more is known.
+            // A retryable write, or a transaction that is not checked out yet: only the parameters
+            // are known.
             None => append_parameters(b, number, is_retryable, None),
         });
     }
@@ -246,7 +245,8 @@ fn append_client(b: &mut DocBuilder, client: &Client) {
     }
 }
 
-/// What is known of a transaction, a command of which has been running for so long.
+/// Appends a transaction's parameters and timing. `running` is the elapsed time of its current
+/// command.
 fn append_transaction(
     b: &mut DocBuilder,
     number: i64,
@@ -257,7 +257,7 @@ fn append_transaction(
     append_parameters(b, number, false, read_concern);
     let Timestamp { time, increment } = facts.read_at;
     let open = micros(facts.open());
-    // The command may have waited before it began the transaction.
+    // The command may have waited before it started the transaction.
     let active = micros(facts.active().saturating_add(running)).min(open);
     b.append("readTimestamp", RawValue::Timestamp { time, increment });
     b.append_str("startWallClockTime", &time_text(facts.began_millis));
@@ -284,7 +284,7 @@ fn append_parameters(
     });
 }
 
-/// Nobody takes locks that one could wait for.
+/// Appends empty lock fields: Quire has no lock manager.
 fn append_no_locks(b: &mut DocBuilder) {
     for name in ["locks", "lockStats"] {
         b.append_with(name, |_| ());

@@ -1,4 +1,4 @@
-//! The commands that tell about the server.
+//! Diagnostic commands, which report the server's state and configuration.
 
 mod build_info;
 mod conn_pool_stats;

@@ -1,4 +1,4 @@
-//! Answering with a cursor over documents that are all there already.
+//! Cursor replies for commands whose results are already in memory.
 
 use quire_access::Demands;
 use quire_bson::{DocBuf, FieldReader};
@@ -13,10 +13,10 @@ use quire_security::access::owner;
 use quire_transactions::checkouts::TransactionStatement;
 use std::sync::Arc;
 
-/// The most bytes of documents in one reply.
+/// Maximum total size of the documents in one batch.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
-/// Reads `cursor: {batchSize}`; without it everything that fits goes into the first batch.
+/// Parses `cursor: {batchSize}`. Without a batch size, the first batch holds as much as fits.
 pub fn batch_size(arguments: &mut FieldReader<'_>, path: &'static str) -> Result<Option<u64>> {
     let Some(cursor) = arguments.optional_doc("cursor")? else { return Ok(None) };
     let mut cursor = FieldReader::arguments(path, cursor)?;
@@ -25,7 +25,7 @@ pub fn batch_size(arguments: &mut FieldReader<'_>, path: &'static str) -> Result
     Ok(size)
 }
 
-/// The first batch, and a cursor for what is left.
+/// Replies with the first batch and opens a cursor for the remaining documents.
 pub fn answer(
     context: &Context<'_>,
     namespace: String,
@@ -54,7 +54,8 @@ pub fn answer(
                 query: Query::of(rest),
                 lsid: context.generic.lsid.clone(),
                 owner: owner(context.server.security(), context.client),
-                // All that it tells was made while he was allowed to hear it.
+                // All results were computed while the user was authorised, so `getMore` needs no
+                // privileges.
                 demands: Demands::default(),
                 transaction: context.transaction.map(TransactionStatement::cursor_owner),
                 snapshot: None,

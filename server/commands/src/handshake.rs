@@ -1,4 +1,4 @@
-//! The commands with which a connection begins.
+//! Connection handshake and monitoring commands: `hello`, `isMaster` and `ping`.
 
 mod hello;
 mod ping;

@@ -1,4 +1,4 @@
-//! Commands that only older versions have.
+//! Legacy commands, available only when emulating older MongoDB versions.
 
 mod last_error;
 mod nonce;

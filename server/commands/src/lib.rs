@@ -22,8 +22,8 @@ mod tests;
 
 use quire_context::Command;
 
-/// All commands by their families. One is added by its file, and by a `mod` and a line of
-/// `COMMANDS` in its family's.
+/// All commands, by family. To add one, create its file and list it in its family's `mod` lines and
+/// `COMMANDS` table.
 pub const FAMILIES: &[&[&Command]] = &[
     access_control::COMMANDS,
     administration::COMMANDS,

@@ -1,17 +1,17 @@
-//! Work that takes long, on a thread of its own beside those that serve connections.
+//! Runs long blocking work on a dedicated thread.
 
 use parking_lot::Mutex;
 use quire_errors::{CommandError, Result};
 use quire_execution::wait::Signal;
 use std::sync::Arc;
 
-/// Where a thread leaves its result.
+/// The slot for a dedicated thread's result.
 struct Outcome<T> {
     value: Mutex<Option<T>>,
     ended: Signal,
 }
 
-/// Rings even if the work panics.
+/// Notifies the waiter on drop, even if the work panics.
 struct Ring<T>(Arc<Outcome<T>>);
 
 impl<T> Drop for Ring<T> {
@@ -20,7 +20,8 @@ impl<T> Drop for Ring<T> {
     }
 }
 
-/// Runs long work and waits for what it comes to. Who stops waiting leaves it to finish alone.
+/// Runs `work` on a new thread and awaits its result. If the future is dropped, the work still runs
+/// to completion.
 pub async fn on_a_thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
@@ -30,7 +31,7 @@ pub async fn on_a_thread<T: Send + 'static>(
     std::thread::Builder::new()
         .name(name.to_owned())
         .spawn(move || *ring.0.value.lock() = Some(work()))
-        .map_err(|error| CommandError::internal(format!("no thread for {name}: {error}")))?;
+        .map_err(|error| CommandError::internal(format!("failed to spawn thread {name}: {error}")))?;
     outcome.ended.changed_since(0).await;
     let value = outcome.value.lock().take();
     value.ok_or_else(|| CommandError::internal(format!("{name} ended without a result")))

@@ -1,7 +1,7 @@
-//! The commands about the replica set itself.
+//! Replica set commands. They parse requests and format replies; the logic is in `server/replset`.
 //!
-//! Owns what each reads and answers; what they do is the business of `server/replset`. A standalone knows
-//! them all and refuses them; a server that is a set of one by itself refuses those that would change it.
+//! A standalone rejects all of them. A single-node replica set started without `--replSet` rejects
+//! those that would change it.
 
 mod abort_catch_up;
 mod default_concerns;

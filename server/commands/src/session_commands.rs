@@ -1,4 +1,4 @@
-//! The commands about logical sessions.
+//! Logical session and transaction commands.
 
 mod end;
 mod kill;

@@ -1,6 +1,4 @@
-//! The commands that are there for tests alone, under `enableTestCommands`.
-//!
-//! Owns those that have no other home. None of them exists on a server that was not started for tests.
+//! Test-only commands, available only with `enableTestCommands`.
 
 mod api_versions;
 mod cap_trunc;

@@ -1,4 +1,4 @@
-//! What all commands say of themselves, held against MongoDB's manual and against each other.
+//! Checks every command's declared properties against MongoDB's manual and for consistency.
 
 mod reference;
 mod roles;
@@ -8,7 +8,7 @@ use quire_request::command::{
     Audience, Authorization, CommandProperties, DataUse, DatabaseScope, PrivilegeAction, Resource,
 };
 
-/// Actions that are granted on the cluster, by the manual's names ("Privilege Actions").
+/// Actions that are granted on the cluster resource, as named in the manual ("Privilege Actions").
 const OF_CLUSTER: &[&str] = &[
     "appendOplogNote",
     "applicationMessage",
@@ -50,7 +50,7 @@ const OF_CLUSTER: &[&str] = &[
     "unlock",
 ];
 
-/// Actions that are granted on databases, and on collections where they concern one.
+/// Actions that are granted on databases or collections.
 const OF_DATA: &[&str] = &[
     "changeCustomData",
     "changePassword",
@@ -94,7 +94,7 @@ const OF_DATA: &[&str] = &[
     "viewUser",
 ];
 
-/// What may be asked before anybody has said who he is. Whoever adds to these opens a door.
+/// Commands that need no authentication. Any addition widens the attack surface.
 const FOR_ANYONE: &[&str] = &[
     "_isSelf",
     "authenticate",
@@ -113,7 +113,7 @@ const FOR_ANYONE: &[&str] = &[
     "saslStart",
 ];
 
-/// What every user may do, whatever his roles.
+/// Commands that any authenticated user may run, regardless of roles.
 const FOR_ANY_USER: &[&str] =
     &["endSessions", "features", "getMore", "refreshSessions", "startSession", "whatsmyuri"];
 
@@ -121,7 +121,7 @@ fn commands() -> impl Iterator<Item = &'static CommandProperties> {
     FAMILIES.iter().flat_map(|family| family.iter()).map(|command| &command.properties)
 }
 
-/// The actions that a command takes, each with what it is done to.
+/// Returns the (resource, action) pairs that a command requires.
 fn actions(command: &CommandProperties) -> Vec<(Resource, PrivilegeAction)> {
     let on = |resource: Resource, actions: &[PrivilegeAction]| {
         actions.iter().map(|action| (resource, *action)).collect::<Vec<_>>()
@@ -137,7 +137,7 @@ fn actions(command: &CommandProperties) -> Vec<(Resource, PrivilegeAction)> {
     }
 }
 
-/// The names of the commands that say this of themselves, in order.
+/// Returns the sorted names of the commands that satisfy the predicate.
 fn named(says: impl Fn(&CommandProperties) -> bool) -> Vec<&'static str> {
     let mut names: Vec<_> = commands().filter(|one| says(one)).map(|one| one.name).collect();
     names.sort_unstable();
@@ -145,7 +145,7 @@ fn named(says: impl Fn(&CommandProperties) -> bool) -> Vec<&'static str> {
 }
 
 #[test]
-fn every_action_is_one_of_the_manual_and_done_to_what_it_is_granted_on() {
+fn actions_are_declared_on_valid_resources() {
     for command in commands() {
         for (resource, action) in actions(command) {
             let granted = if resource == Resource::Cluster { OF_CLUSTER } else { OF_DATA };
@@ -156,7 +156,7 @@ fn every_action_is_one_of_the_manual_and_done_to_what_it_is_granted_on() {
 }
 
 #[test]
-fn only_these_are_for_everybody() {
+fn unprivileged_commands_match_allowlist() {
     let for_anyone = |one: &CommandProperties| matches!(one.authorization, Authorization::Anyone);
     assert_eq!(named(for_anyone), FOR_ANYONE);
     let for_any_user = |one: &CommandProperties| {
@@ -166,7 +166,7 @@ fn only_these_are_for_everybody() {
 }
 
 #[test]
-fn what_a_command_does_with_data_it_takes_a_privilege_for() {
+fn data_access_requires_privilege() {
     use PrivilegeAction::{Find, Insert, Remove, Update};
     for command in commands().filter(|command| command.audience == Audience::Everybody) {
         let taken = actions(command);
@@ -183,7 +183,7 @@ fn what_a_command_does_with_data_it_takes_a_privilege_for() {
 }
 
 #[test]
-fn a_privilege_on_the_collection_that_is_named_first_needs_one_there() {
+fn collection_privilege_implies_collection_scope() {
     for command in commands() {
         let is_on_it =
             actions(command).iter().any(|(resource, _)| *resource == Resource::Collection);

@@ -1,20 +1,19 @@
-//! What this server says about itself.
-//!
-//! Owns the facts of the process that never change while it runs.
+//! Server information that is fixed for the life of the process: version, address, startup options
+//! and limits.
 
 use crate::persona::Persona;
 use quire_bson::{Bson, Document, ObjectId, doc};
 use std::time::{Instant, SystemTime};
 
-/// Limits every client reads from `hello`.
+/// Size limits reported by `hello`.
 pub const DOCUMENT_BYTES_MAX: i32 = 16 * 1024 * 1024;
 pub const MESSAGE_BYTES_MAX: i32 = 48_000_000;
 pub const WRITE_BATCH_MAX: i32 = 100_000;
 
-/// The storage engines whose settings are taken.
+/// The storage engine names that the configuration accepts.
 pub const STORAGE_ENGINES: [&str; 3] = ["ephemeralForTest", "inMemory", "wiredTiger"];
 
-/// Facts of this process.
+/// Immutable information about this server process.
 #[derive(Clone, Debug)]
 pub struct Facts {
     pub persona: Persona,
@@ -25,23 +24,24 @@ pub struct Facts {
     pub started: Instant,
     pub started_at: SystemTime,
     pub argv: Vec<String>,
-    /// The settings as `getCmdLineOpts` shows them.
+    /// The parsed settings, as `getCmdLineOpts` reports them.
     pub parsed: Document,
     pub storage_engine: &'static str,
     pub git_revision: &'static str,
     /// Compressors that are offered in `hello`, in order of preference.
     pub compressors: Vec<&'static str>,
-    /// The data can only be read: they are a replica set's, and this server takes no part in it.
+    /// Whether the server is read-only, because it opened a replica set's data without joining the
+    /// replica set.
     pub read_only: bool,
 }
 
 impl Facts {
-    /// `host:port`, the name this server goes by.
+    /// Returns this server's `host:port`.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// The reply of `buildInfo`.
+    /// Returns the reply to `buildInfo`.
     pub fn build_info(&self, runs_scripts: bool) -> Document {
         let version: Vec<Bson> =
             self.persona.version_array().into_iter().map(Bson::Int32).collect();

@@ -1,13 +1,14 @@
-//! Documents as relaxed extended JSON, for log lines that other tools read; and plain JSON as values.
+//! Conversion of documents to relaxed Extended JSON for logs, and of plain JSON to BSON.
 //!
-//! Fields keep their order: readers take the first one for the name of the command.
+//! Field order is preserved, because log readers take the first field as the command name.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Bson, Document};
 use serde_json::{Value, json};
 
-/// Levels that are written; deeper ones are left out. Only documents that were cut come here.
+/// Maximum nesting depth written; deeper values become null. Callers pass documents that are
+/// already truncated.
 const DEPTH_MAX: usize = 64;
 
 pub fn text(doc: &Document) -> String {
@@ -16,7 +17,7 @@ pub fn text(doc: &Document) -> String {
     out
 }
 
-/// The value that plain JSON means.
+/// Converts plain JSON to BSON.
 pub fn value(json: Value) -> Bson {
     match json {
         Value::Null => Bson::Null,
@@ -65,7 +66,7 @@ fn write_value(out: &mut String, value: &Bson, depth: usize) {
     }
 }
 
-/// What has no form of its own in JSON is written as the shell's text.
+/// Converts a scalar to Extended JSON, falling back to its text form for rare types.
 fn scalar_value(bson: &Bson) -> Value {
     match bson {
         Bson::Double(x) if x.is_finite() => json!(x),
@@ -90,7 +91,7 @@ fn scalar_value(bson: &Bson) -> Value {
     }
 }
 
-/// UUIDs have a form that log readers search for.
+/// Converts binary data to Extended JSON. UUIDs use the `$uuid` form that log tools search for.
 fn binary_value(subtype: u8, bytes: &[u8]) -> Value {
     if let (4, Ok(uuid)) = (subtype, <[u8; 16]>::try_from(bytes)) {
         let hex = format!("{:032x}", u128::from_be_bytes(uuid));
@@ -108,7 +109,7 @@ mod tests {
     use quire_bson::{Binary, BinarySubtype, DateTime, doc};
 
     #[test]
-    fn fields_keep_their_order_and_values_the_form_tools_know() {
+    fn writes_extended_json_in_field_order() {
         let uuid = Binary { subtype: BinarySubtype::Uuid, bytes: vec![0xab; 16] };
         let bytes = Binary { subtype: BinarySubtype::Generic, bytes: vec![1] };
         let doc = doc! {

@@ -1,9 +1,8 @@
-//! Server parameters: what `setParameter` and `getParameter` know.
+//! Server parameters (`setParameter`, `getParameter`).
 //!
-//! Owns the current values. A parameter either means something here, and then it stands in the
-//! [`table`] and has a typed getter that somebody asks; or it tunes a part of MongoDB that is not
-//! here, and then it is remembered and answered with a warning ([`foreign`]). Any other name is
-//! refused, because a setting that silently does nothing misleads.
+//! A supported parameter is listed in the parameter table and has a typed getter. A known MongoDB
+//! parameter that does not apply to Quire is stored, with a warning. Any other name is rejected, so
+//! that no setting is silently ignored.
 
 mod access;
 mod encryption;
@@ -33,10 +32,10 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use table::Parameter;
 
-/// The current values.
+/// The current values of all server parameters.
 #[derive(Debug)]
 pub struct Parameters {
-    /// The version whose parameters these are.
+    /// The emulated version, which determines the available parameters.
     persona: Persona,
     values: RwLock<BTreeMap<String, Bson>>,
     warnings: Vec<String>,
@@ -46,7 +45,7 @@ pub struct Parameters {
     changed: Signal,
 }
 
-/// The values that every request asks for, for which a lock would be too dear.
+/// Atomic copies of the parameters read on every request, which avoid taking the lock.
 #[derive(Debug, Default)]
 struct AskedAlways {
     test_commands: AtomicBool,
@@ -58,12 +57,12 @@ struct AskedAlways {
     transaction_lifetime_seconds: AtomicU64,
     transaction_lock_millis: AtomicI64,
     script_timeout_millis: AtomicU64,
-    /// All are the greatest number.
+    /// `u32::MAX` means all queries.
     queries_recorded: AtomicU32,
 }
 
 impl AskedAlways {
-    /// A parameter has this value from now on.
+    /// Updates the atomic copy of a parameter, if it has one.
     fn note(&self, name: &str, value: &Bson) {
         let flags = [
             (&table::ENABLE_TEST_COMMANDS, &self.test_commands),
@@ -96,7 +95,7 @@ impl AskedAlways {
     }
 }
 
-/// One parameter as `getParameter` shows it.
+/// A parameter as `getParameter` reports it.
 pub struct ShownParameter {
     pub name: String,
     pub value: Bson,
@@ -110,7 +109,7 @@ impl Default for Parameters {
 }
 
 impl Parameters {
-    /// The defaults of a version.
+    /// Returns the default parameters of an emulated version.
     pub fn of(persona: Persona) -> Parameters {
         let default = |known: &Parameter| (known.name.to_owned(), known.default_value());
         let mut values: BTreeMap<_, _> = table::all(persona).map(default).collect();
@@ -130,10 +129,10 @@ impl Parameters {
 }
 
 impl Parameters {
-    /// The defaults, changed as the command line and the configuration file say.
+    /// Returns the defaults with the values from the command line and configuration file applied.
     pub fn new(persona: Persona, given: &BTreeMap<String, String>) -> Result<Parameters> {
         let mut parameters = Parameters::of(persona);
-        // What else there is depends on this one.
+        // Apply `enableTestCommands` first: it determines which other parameters exist.
         let first = given.get_key_value(table::ENABLE_TEST_COMMANDS.name);
         if let Some((name, text)) = first {
             parameters.start_with(name, text)?;
@@ -177,7 +176,7 @@ impl Parameters {
         Ok(())
     }
 
-    /// What the operator should read in the log about the parameters given at start-up.
+    /// Returns the warnings to log about the startup parameters.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
@@ -187,7 +186,7 @@ impl Parameters {
         self.persona
     }
 
-    /// A parameter that means something, where the version has it.
+    /// Looks up a supported parameter of the emulated version.
     fn find(&self, name: &str) -> Option<&'static Parameter> {
         table::find(self.persona, name)
     }
@@ -196,7 +195,7 @@ impl Parameters {
         self.values.read().get(name).cloned()
     }
 
-    /// A fail point as a parameter.
+    /// Returns a fail point as a parameter, if test commands are enabled.
     fn show_fail_point(&self, name: &str) -> Option<ShownParameter> {
         let value = fail_points::show(&self.failpoints, name)?;
         let settable = Settable::AtStart;
@@ -207,14 +206,14 @@ impl Parameters {
         })
     }
 
-    /// One parameter by its name.
+    /// Returns a parameter by name.
     pub fn show(&self, name: &str) -> Option<ShownParameter> {
         let Some(value) = self.get(name) else { return self.show_fail_point(name) };
         let settable = self.find(name).map_or(Settable::Anytime, |known| known.settable);
         Some(ShownParameter { name: name.to_owned(), value, settable })
     }
 
-    /// All parameters in the order of their names.
+    /// Returns all parameters, sorted by name.
     pub fn show_all(&self) -> Vec<ShownParameter> {
         let mut names: Vec<String> = self.values.read().keys().cloned().collect();
         names.extend(fail_points::names());
@@ -222,7 +221,7 @@ impl Parameters {
         names.iter().filter_map(|name| self.show(name)).collect()
     }
 
-    /// Checks a value that `setParameter` gives; nothing changes yet.
+    /// Validates a `setParameter` value without applying it.
     pub fn accept(&self, name: &str, value: RawValue<'_>) -> Result<Bson> {
         let Some(known) = self.find(name) else {
             if foreign::is_known(name) {
@@ -243,7 +242,7 @@ impl Parameters {
         })
     }
 
-    /// Sets a value that was accepted, and gives the one before and a warning for the log.
+    /// Sets a validated value. Returns the previous value and any warning to log.
     pub fn set(&self, name: &str, value: Bson) -> (Option<Bson>, Option<String>) {
         let mut values = self.values.write();
         verbosity::keep_in_step(&mut values, name, &value);
@@ -278,9 +277,9 @@ impl Parameters {
     }
 }
 
-/// What each parameter means to whoever honours it.
+/// Typed getters.
 impl Parameters {
-    /// How long the deletion of expired documents rests between two passes.
+    /// Returns the pause between TTL monitor passes.
     pub fn ttl_monitor_sleep(&self) -> Duration {
         Duration::from_secs(self.count(&table::TTL_MONITOR_SLEEP))
     }
@@ -289,109 +288,109 @@ impl Parameters {
         self.flag(&table::TTL_MONITOR_ENABLED)
     }
 
-    /// How long a cursor nobody asks is kept.
+    /// Returns the timeout for idle cursors.
     pub fn cursor_timeout(&self) -> Duration {
         Duration::from_millis(self.count(&table::CURSOR_TIMEOUT))
     }
 
-    /// Whether cursors of sessions time out by themselves too, not only with their session.
+    /// Returns whether the idle timeout also applies to cursors in a session.
     pub fn cursors_of_sessions_time_out(&self) -> bool {
         self.flag(&table::CURSORS_OF_SESSIONS_TIME_OUT)
     }
 
-    /// How often cursors are looked through for those that timed out.
+    /// Returns the interval between checks for timed-out cursors.
     pub fn cursor_monitor_interval(&self) -> Duration {
         Duration::from_secs(self.count(&table::CURSOR_MONITOR_FREQUENCY))
     }
 
-    /// How long a transaction may stay open.
+    /// Returns how long a transaction may stay open.
     pub fn transaction_lifetime(&self) -> Duration {
         let seconds = self.asked_always.transaction_lifetime_seconds.load(Ordering::Relaxed);
         Duration::from_secs(seconds)
     }
 
-    /// How long a transaction waits for those who alter a collection; `None` is for as long as it takes.
+    /// Returns how long a transaction waits for a concurrent catalog change; `None` means
+    /// indefinitely.
     pub fn transaction_lock_patience(&self) -> Option<Duration> {
         let millis = self.asked_always.transaction_lock_millis.load(Ordering::Relaxed);
         u64::try_from(millis).ok().map(Duration::from_millis)
     }
 
-    /// How long a session nobody uses is remembered.
+    /// Returns the timeout for idle sessions.
     pub fn session_timeout(&self) -> Duration {
         Duration::from_secs(self.count(&table::SESSION_TIMEOUT_MINUTES).saturating_mul(60))
     }
 
-    /// [`Parameters::session_timeout`] as `hello` shows it.
+    /// Returns the session timeout in minutes, as `hello` reports it.
     pub fn session_timeout_minutes(&self) -> i32 {
         i32::try_from(self.whole(&table::SESSION_TIMEOUT_MINUTES)).unwrap_or(i32::MAX)
     }
 
-    /// How often sessions are looked through for those that timed out.
+    /// Returns the interval between checks for expired sessions.
     pub fn session_refresh_interval(&self) -> Duration {
         Duration::from_millis(self.count(&table::SESSION_REFRESH))
     }
 
-    /// The most sessions remembered at once.
+    /// Returns the maximum number of cached sessions.
     pub fn sessions_max(&self) -> usize {
         let max = self.asked_always.sessions_max.load(Ordering::Relaxed);
         usize::try_from(max).unwrap_or(usize::MAX)
     }
 
-    /// How many queries of a second are counted by their shapes.
+    /// Returns how many queries per second are recorded for `$queryStats`.
     pub fn queries_recorded_per_second(&self) -> u32 {
         self.asked_always.queries_recorded.load(Ordering::Relaxed)
     }
 
-    /// The longest that one call of a JavaScript function may run.
+    /// Returns the time limit for one JavaScript function call.
     pub fn script_timeout(&self) -> Duration {
         Duration::from_millis(self.asked_always.script_timeout_millis.load(Ordering::Relaxed))
     }
 
-    /// For how many seconds the state of one moment can be read.
+    /// Returns how many seconds of history are retained for snapshot reads.
     pub fn snapshot_window_seconds(&self) -> u32 {
         u32::try_from(self.count(&table::SNAPSHOT_WINDOW)).unwrap_or(u32::MAX)
     }
 
-    /// What group and others may not do with new files; `None` leaves it to the system's umask.
+    /// Returns the umask for new files, or `None` to keep the system's.
     pub fn umask(&self) -> Option<u32> {
         let mask = u32::try_from(self.whole(&table::PROCESS_UMASK)).unwrap_or(0o077);
         (!self.flag(&table::HONOR_UMASK)).then_some(mask)
     }
 
-    /// True when the audit log tells of what clients may do, too.
+    /// Returns whether successful authorisation checks are audited too.
     pub fn audits_successes(&self) -> bool {
         self.flag(&table::AUDIT_SUCCESSES)
     }
 
-    /// True when no value that a client has sent may stand in the log.
+    /// Returns whether client data must be redacted from the log.
     pub fn hides_client_data(&self) -> bool {
         self.flag(&table::HIDE_CLIENT_DATA)
     }
 
-    /// True when connections coming and going stay out of the log.
+    /// Returns whether connection open and close messages are suppressed.
     pub fn quiet(&self) -> bool {
         self.flag(&table::QUIET)
     }
 
-    /// How long a primary that is not written to waits before it writes an entry without effect;
-    /// `None` when it writes none.
+    /// Returns how often an idle primary writes a no-op entry, or `None` if that is disabled.
     pub fn noop_interval(&self) -> Option<Duration> {
         let interval = Duration::from_secs(self.count(&table::NOOP_INTERVAL));
         self.flag(&table::WRITE_NOOPS).then_some(interval)
     }
 
-    /// How many entries of the log stay for members that were away, if that is not left to the size
-    /// of the oplog.
+    /// Returns the number of log entries to retain for lagging members, if it overrides the oplog
+    /// size.
     pub fn retained_entries(&self) -> Option<u64> {
         Some(self.count(&table::RETAINED_ENTRIES)).filter(|count| *count > 0)
     }
 
-    /// How long running operations may go on when a signal ends the process.
+    /// Returns the grace period for running operations on a signalled shutdown.
     pub fn signal_shutdown_timeout(&self) -> Duration {
         Duration::from_millis(self.count(&table::SIGNAL_SHUTDOWN_TIMEOUT))
     }
 
-    /// The bytes one command may take in a log line.
+    /// Returns the maximum size of a command in a log line.
     pub fn log_bytes_max(&self) -> usize {
         let bytes = self.count(&table::LOG_SIZE_MAX).saturating_mul(1024);
         usize::try_from(bytes).unwrap_or(usize::MAX)
@@ -401,32 +400,32 @@ impl Parameters {
         self.asked_always.test_commands.load(Ordering::Relaxed)
     }
 
-    /// Whether clients have to declare a version of the Stable API.
+    /// Returns whether clients must declare a Stable API version.
     pub fn requires_api_version(&self) -> bool {
         self.asked_always.requires_api_version.load(Ordering::Relaxed)
     }
 
-    /// Whether clients may declare the second version of the Stable API.
+    /// Returns whether clients may declare Stable API version 2.
     pub fn accepts_api_version_2(&self) -> bool {
         self.flag(&table::ACCEPT_API_VERSION_2)
     }
 
-    /// The node's fail points, some of which the command line may have switched on.
+    /// Returns the server's fail points, including any enabled at startup.
     pub fn failpoints(&self) -> &Arc<FailPoints> {
         &self.failpoints
     }
 
-    /// Whether stages of queries that do not say so themselves may use the disk.
+    /// Returns the default for `allowDiskUse`.
     pub fn disk_use_by_default(&self) -> bool {
         self.asked_always.disk_use_by_default.load(Ordering::Relaxed)
     }
 
-    /// The verbosity of the log, 0 to 5.
+    /// Returns the log verbosity, from 0 to 5.
     pub fn log_verbosity(&self) -> u8 {
         u8::try_from(self.whole(&table::LOG_LEVEL)).unwrap_or(0)
     }
 
-    /// A text of the operator's automation for `hello`, when it gave one.
+    /// Returns `automationServiceDescriptor` for `hello`, if it is set.
     pub fn automation_descriptor(&self) -> Option<String> {
         let text = self.get(table::AUTOMATION_DESCRIPTOR.name)?.as_str()?.to_owned();
         (!text.is_empty()).then_some(text)

@@ -1,8 +1,7 @@
-//! Which MongoDB version this server shows itself as.
+//! The MongoDB version that this server emulates (`--emulateVersion`).
 //!
-//! Owns the versions that can be shown (`--emulateVersion`) and, in [`table`], every behaviour that
-//! differs between them. Nothing else compares versions: whoever behaves differently asks
-//! [`Persona::has`].
+//! Every version-dependent behaviour is a [`Behaviour`]. Other code tests for behaviours and never
+//! compares version numbers.
 
 pub mod arguments;
 pub mod dollar_names;
@@ -14,14 +13,14 @@ pub use table::Behaviour;
 
 use quire_query::Vocabulary;
 
-/// A version as far as behaviour depends on it: major and minor.
+/// A major and minor version number.
 pub type ServerVersion = (u8, u8);
 
-/// A version that can be shown.
+/// A MongoDB release that can be emulated.
 #[derive(Debug, PartialEq, Eq)]
 struct Release {
     version: ServerVersion,
-    /// The release it says it is: late ones, because drivers ask for fixes that came late.
+    /// The reported patch version. A late one, because drivers check for late fixes.
     patch: u8,
     wire_version: i32,
 }
@@ -41,7 +40,7 @@ static RELEASES: &[Release] = &[
 
 const DEFAULT: Release = Release { version: (8, 0), patch: 4, wire_version: 25 };
 
-/// The version that is shown.
+/// The emulated MongoDB version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Persona(&'static Release);
 
@@ -52,7 +51,7 @@ impl Default for Persona {
 }
 
 impl Persona {
-    /// The persona of a version as an operator writes it: `4.2`, or `4.2.24` with any patch.
+    /// Parses a version such as `4.2` or `4.2.24`; the patch number is ignored.
     pub fn named(text: &str) -> Option<Persona> {
         let mut numbers = text.split('.').map(str::parse::<u8>);
         let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) else {
@@ -65,7 +64,7 @@ impl Persona {
         RELEASES.iter().find(|release| release.version == (major, minor)).map(Persona)
     }
 
-    /// Every name there is, for whoever gave another one.
+    /// Lists the supported versions, for error messages.
     pub fn names() -> String {
         let name = |release: &Release| format!("{}.{}", release.version.0, release.version.1);
         RELEASES.iter().map(name).collect::<Vec<_>>().join(", ")
@@ -76,7 +75,7 @@ impl Persona {
         since <= self.0.version && self.0.version < before
     }
 
-    /// What the query language has.
+    /// Returns the query language features of this version.
     pub fn vocabulary(self) -> Vocabulary {
         let later = [
             (Behaviour::Vocabulary9_0, Vocabulary::Of9_0),
@@ -88,7 +87,7 @@ impl Persona {
         spoken.map_or(Vocabulary::Of8_0, |(_, vocabulary)| vocabulary)
     }
 
-    /// `8.0.4`
+    /// Returns the full version, such as `8.0.4`.
     pub fn version(self) -> String {
         let [major, minor, patch, _] = self.version_array();
         format!("{major}.{minor}.{patch}")
@@ -99,12 +98,12 @@ impl Persona {
         [i32::from(major), i32::from(minor), i32::from(self.0.patch), 0]
     }
 
-    /// `8.0`
+    /// Returns the feature compatibility version, such as `8.0`.
     pub fn feature_compatibility_version(self) -> String {
         format!("{}.{}", self.0.version.0, self.0.version.1)
     }
 
-    /// The `X.0` before it, from which one upgrades to it.
+    /// Returns the previous supported release, from which this one is upgraded.
     pub fn predecessor(self) -> Option<Persona> {
         let earlier = RELEASES.iter().rev().filter(|release| release.version < self.0.version);
         earlier.map(Persona).next()
@@ -120,7 +119,7 @@ mod tests {
     use super::{Behaviour, Persona, RELEASES};
 
     #[test]
-    fn a_version_is_known_by_its_first_two_numbers() {
+    fn version_is_selected_by_major_and_minor() {
         let version = |text| Persona::named(text).map(Persona::version);
         assert_eq!(version("4.0").as_deref(), Some("4.0.28"));
         assert_eq!(version("8.0.4").as_deref(), Some("8.0.4"));
@@ -131,13 +130,13 @@ mod tests {
     }
 
     #[test]
-    fn later_versions_speak_later_wire_versions() {
+    fn wire_versions_increase_with_releases() {
         assert!(RELEASES.windows(2).all(|pair| pair[0].version < pair[1].version));
         assert!(RELEASES.windows(2).all(|pair| pair[0].wire_version < pair[1].wire_version));
     }
 
     #[test]
-    fn every_row_tells_two_versions_apart() {
+    fn every_behaviour_distinguishes_versions() {
         for behaviour in Behaviour::ALL {
             let have = RELEASES.iter().filter(|release| Persona(release).has(*behaviour)).count();
             assert!((1..RELEASES.len()).contains(&have), "{behaviour:?}");
@@ -145,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_have_the_names_of_their_time() {
+    fn code_names_depend_on_version() {
         use super::wording::code_name;
         use quire_errors::Code;
         let name = |version, code| code_name(Persona::named(version).unwrap(), code).into_owned();

@@ -1,8 +1,7 @@
-//! The Stable API: what a client that declares `apiVersion` may ask for.
+//! The Stable API: enforces `apiVersion`, `apiStrict` and `apiDeprecationErrors`.
 //!
-//! Owns the generic arguments by which it is declared, the property by which a command says where it
-//! belongs, and the checks between the two. Which commands belong to it is told by each command's own
-//! file, and which stages by the table of stages.
+//! Each command declares the API versions that include it, and each pipeline stage does so in the
+//! stage table.
 
 use crate::parameters::Parameters;
 use crate::persona::Persona;
@@ -11,13 +10,13 @@ use quire_errors::{Code, CommandError, Result};
 use quire_query::{Vocabulary, pipeline};
 use std::fmt;
 
-/// A version of the API.
+/// A Stable API version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApiVersion {
     One,
-    /// There for tests of drivers, which can so see a command being deprecated or removed.
+    /// Exists only for driver tests of deprecated and removed commands.
     Two,
-    /// Whatever else a client wrote.
+    /// Any other version string.
     Unknown,
 }
 
@@ -39,7 +38,7 @@ impl ApiVersion {
     }
 }
 
-/// What a command declares about the API it was written for.
+/// The Stable API parameters of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Declared {
     version: Option<ApiVersion>,
@@ -52,7 +51,7 @@ impl Declared {
         self.version
     }
 
-    /// Takes one of the three generic arguments.
+    /// Parses `apiVersion`, `apiStrict` or `apiDeprecationErrors`.
     pub fn read(&mut self, name: &str, value: RawValue<'_>) -> Result<()> {
         let flag = |value: RawValue<'_>| {
             value.as_bool().ok_or_else(|| fields::wrong_type(name, value, "bool")).map(Some)
@@ -73,7 +72,7 @@ impl Declared {
         self.strict == Some(true)
     }
 
-    /// Refuses a command that goes on with what another began, under another API.
+    /// Rejects a `getMore` whose API parameters differ from those of the originating command.
     pub fn check_same(&self, began: &Declared) -> Result<()> {
         if self == began {
             return Ok(());
@@ -101,22 +100,22 @@ impl fmt::Display for Declared {
     }
 }
 
-/// Refuses what is in a command's body, in the words of some MongoDB, and not in the API.
+/// A check that rejects nested parts of a command that are not in the Stable API.
 type LookWithin = fn(Vocabulary, RawDoc<'_>) -> Result<()>;
 
-/// Where a command belongs.
+/// A command's membership in Stable API versions.
 #[derive(Clone, Copy)]
 pub struct Api {
     pub versions: &'static [ApiVersion],
     pub deprecated_in: &'static [ApiVersion],
-    /// Fields of its own that a strict client may not use.
+    /// Fields that are rejected with `apiStrict`.
     unstable: &'static [&'static str],
-    /// Looks for what a strict client may not use further down.
+    /// Checks nested content under `apiStrict`.
     within: LookWithin,
 }
 
 impl Api {
-    /// In no version: clients may use it unless they are strict.
+    /// Not in any API version: allowed only without `apiStrict`.
     pub const NONE: Api =
         Api { versions: &[], deprecated_in: &[], unstable: &[], within: |_, _| Ok(()) };
 
@@ -126,22 +125,22 @@ impl Api {
 
     pub const BOTH: Api = Api { versions: &[ApiVersion::One, ApiVersion::Two], ..Api::NONE };
 
-    /// The same without these fields.
+    /// Excludes these fields from the Stable API.
     pub const fn without(self, unstable: &'static [&'static str]) -> Api {
         Api { unstable, ..self }
     }
 
-    /// The same with a look at what the fields hold.
+    /// Adds a check of nested content under `apiStrict`.
     pub const fn looking_within(self, within: LookWithin) -> Api {
         Api { within, ..self }
     }
 
-    /// The same, about to go in this version.
+    /// Marks the command as deprecated in these versions.
     pub const fn deprecated_in(self, versions: &'static [ApiVersion]) -> Api {
         Api { deprecated_in: versions, ..self }
     }
 
-    /// Refuses what is in a command's fields and not in the API.
+    /// Rejects fields of a command that are not in the Stable API.
     pub fn check_fields(
         &self,
         vocabulary: Vocabulary,
@@ -157,7 +156,7 @@ impl Api {
     }
 }
 
-/// Refuses a command that does not go together with what its client declares.
+/// Checks a command against the request's Stable API parameters.
 pub fn check(
     persona: Persona,
     parameters: &Parameters,
@@ -221,7 +220,7 @@ fn check_version(parameters: &Parameters, version: ApiVersion) -> Result<()> {
     Err(CommandError::new(Code::APIVersionError, words))
 }
 
-/// Refuses stages that are not in the API, also within others.
+/// Rejects pipeline stages that are not in the Stable API, including those in sub-pipelines.
 pub fn check_pipeline(vocabulary: Vocabulary, stages: RawDoc<'_>) -> Result<()> {
     let stages = stages.iter().filter_map(|stage| stage.value().as_document());
     for stage in stages.filter_map(|stage| stage.nth(0)) {
@@ -252,7 +251,8 @@ fn check_collection_statistics(options: RawValue<'_>) -> Result<()> {
     ))
 }
 
-/// Refuses a strict client's writes to where functions for scripts are stored: the API knows no scripts.
+/// Rejects writes to `system.js` under `apiStrict`, since stored JavaScript is not in the Stable
+/// API.
 pub fn check_written(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     let target = body.nth(0).filter(|target| target.value().as_str() == Some("system.js"));
     let Some(target) = target else { return Ok(()) };
@@ -263,7 +263,7 @@ pub fn check_written(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     Err(CommandError::new(Code::APIStrictError, message))
 }
 
-/// The error for a field, by its path, that a strict client may not use.
+/// Returns the error for a field that is not allowed with `apiStrict`.
 pub fn not_stable(path: &str) -> CommandError {
     CommandError::new(
         Code::APIStrictError,
@@ -278,7 +278,7 @@ mod tests {
     use quire_query::Vocabulary;
 
     #[test]
-    fn of_the_figures_of_a_collection_only_its_count_is_stable() {
+    fn only_coll_stats_count_is_stable() {
         for (options, stable) in [(doc! {"count": {}}, true), (doc! {"storageStats": {}}, false)] {
             let stages = DocBuf::from(&doc! {"0": {"$collStats": options}});
             let checked = check_pipeline(Vocabulary::default(), stages.as_raw());

@@ -1,24 +1,21 @@
-//! When the replica's thread has to act though nothing came.
-//!
-//! Owns the times of ticks, and of telling other members what is committed. What those lead to is the
-//! member's business.
+//! Timers of the replica thread: Raft ticks and delayed commit index broadcasts.
 
 use std::time::{Duration, Instant};
 
-/// Ticks made up for after the thread could not run. More would let a node that was paused take
-/// itself for one that was left alone.
+/// Maximum number of missed ticks replayed after a stall. More would make a paused node conclude
+/// that its peers had gone silent.
 const TICKS_MADE_UP_MAX: u32 = 2;
 
-/// How long members wait to hear what is committed, if no entry follows that tells them: a client
-/// that writes one thing after the other has the next on its way by then.
+/// How long the leader waits for another append to carry the new commit index before broadcasting
+/// it separately. A client writing sequentially sends its next write within this time.
 const COMMIT_UNTOLD_MAX: Duration = Duration::from_millis(1);
 
-/// Without ticks.
+/// Sleep interval when ticks are disabled.
 const LONG: Duration = Duration::from_secs(3_600);
 
 pub(crate) struct Alarms {
     last_tick: Instant,
-    /// When other members are to be told what is committed.
+    /// Deadline for broadcasting the commit index.
     tell_commit: Option<Instant>,
 }
 
@@ -29,7 +26,7 @@ impl Default for Alarms {
 }
 
 impl Alarms {
-    /// How many ticks have passed since the last one that counted.
+    /// Returns the number of elapsed ticks to process.
     pub(crate) fn ticks_due(&self, tick: Duration) -> u32 {
         if tick.is_zero() {
             return 0;
@@ -38,7 +35,7 @@ impl Alarms {
         u32::try_from(passed).unwrap_or(u32::MAX).min(TICKS_MADE_UP_MAX)
     }
 
-    /// So many ticks are made up for. Those that are not are forgotten.
+    /// Records `ticks` as processed and drops any further backlog.
     pub(crate) fn ticked(&mut self, tick: Duration, ticks: u32) {
         self.last_tick += tick * ticks;
         if ticks > 0 && self.last_tick.elapsed() >= tick {
@@ -46,7 +43,7 @@ impl Alarms {
         }
     }
 
-    /// Whether what there is to tell has waited long enough.
+    /// Returns whether a pending commit index broadcast is due, starting its timer if necessary.
     pub(crate) fn commit_is_due(&mut self, has_commit_to_tell: bool) -> bool {
         if !has_commit_to_tell {
             self.tell_commit = None;
@@ -56,12 +53,13 @@ impl Alarms {
         *self.tell_commit.get_or_insert(now + COMMIT_UNTOLD_MAX) <= now
     }
 
-    /// How long to sleep, if nothing comes.
+    /// Returns how long to sleep before the next timer.
     pub(crate) fn until_next(&self, tick: Duration) -> Duration {
         let tick = if tick.is_zero() { LONG } else { tick };
         let Some(at) = self.tell_commit else { return tick };
         match at.saturating_duration_since(Instant::now()) {
-            // It is due and somebody else's turn, who is likely to tell it.
+            // Already due, but another thread is driving the member and will probably broadcast it.
+            // Avoid spinning.
             Duration::ZERO => tick.min(COMMIT_UNTOLD_MAX),
             left => tick.min(left),
         }
@@ -73,19 +71,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_commit_is_told_after_a_while_and_not_once_it_was_told() {
+    fn commit_broadcast_is_delayed_then_cleared() {
         let mut alarms = Alarms::default();
         assert!(!alarms.commit_is_due(true));
         assert!(alarms.until_next(Duration::ZERO) <= COMMIT_UNTOLD_MAX);
         std::thread::sleep(2 * COMMIT_UNTOLD_MAX);
         assert!(alarms.commit_is_due(true));
-        assert_eq!(alarms.until_next(Duration::ZERO), COMMIT_UNTOLD_MAX, "nobody spins");
+        assert_eq!(alarms.until_next(Duration::ZERO), COMMIT_UNTOLD_MAX, "an overdue broadcast must not cause a busy loop");
         assert!(!alarms.commit_is_due(false));
         assert_eq!(alarms.until_next(Duration::ZERO), LONG);
     }
 
     #[test]
-    fn a_pause_is_not_made_up_for() {
+    fn missed_ticks_are_capped() {
         let tick = Duration::from_millis(1);
         let mut alarms = Alarms::default();
         assert_eq!(alarms.ticks_due(Duration::ZERO), 0);

@@ -1,9 +1,8 @@
-//! The core of the algorithm, behind plain types.
+//! Wrapper around the `raft` crate, which is not used outside this module.
 //!
-//! Owns the one place where the `raft` crate is used: nothing of it is visible outside this folder.
-//! What the core must not be trusted with is done here: bytes from other members are checked before
-//! they reach it, because it ends the process on impossible input; randomness comes from a seed; and
-//! who stands for election when is decided by [`Candidacy`], not by the crate's priorities.
+//! The wrapper validates peer messages first, because the crate panics on impossible input. It also
+//! derives election timeouts from a seed, and replaces the crate's election priorities with
+//! [`Candidacy`].
 
 mod admission;
 mod convert;
@@ -24,17 +23,17 @@ use view::LogView;
 
 pub(crate) use admission::Inadmissible;
 
-/// An election timeout in ticks. How long a tick lasts is up to the caller.
+/// The election timeout in ticks. The caller chooses the tick duration.
 pub const ELECTION_TICKS: usize = 20;
 pub(crate) const HEARTBEAT_TICKS: usize = 2;
 
-/// Up to so many ticks are added to an election timeout, so that two members seldom stand at once.
+/// Random jitter added to the election timeout, to avoid split votes.
 const ELECTION_JITTER_TICKS: u64 = 4;
 
-/// Longer than anybody waits.
+/// An election timeout that never expires.
 const NEVER: usize = 1 << 40;
 
-/// Bytes of entries in one message, and in one step of applying.
+/// Maximum entry bytes per append message, and per apply batch.
 const APPEND_BYTES_MAX: usize = 1 << 20;
 const COMMITTED_BYTES_MAX: u64 = 16 << 20;
 
@@ -46,7 +45,7 @@ const INFLIGHT_MAX: usize = 24;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidacy {
     pub stands: bool,
-    /// Added to the timeout of a member that others should come before.
+    /// Extra election timeout, which lets higher-priority members campaign first.
     pub delay_ticks: u32,
 }
 
@@ -56,18 +55,18 @@ impl Default for Candidacy {
     }
 }
 
-/// What a member is in its set.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
     Leader,
     #[default]
     Follower,
-    /// It asks whether it would be elected.
+    /// Running a pre-vote to check whether it could win an election.
     PreCandidate,
     Candidate,
 }
 
-/// From what the core starts, and starts again.
+/// The state from which the Raft core is started or restarted.
 pub(crate) struct CoreStart {
     pub(crate) node: u64,
     pub(crate) log: Arc<dyn LogStore>,
@@ -83,21 +82,21 @@ pub(crate) struct Core {
     membership: Arc<Membership>,
     candidacy: Candidacy,
     random: u64,
-    /// The role and term that the election timeout was chosen for.
+    /// The role and term for which the current election timeout was chosen.
     timed: (StateRole, u64),
-    /// The process of the last leader is known to be gone.
+    /// Whether the last leader's process is known to have exited.
     leader_is_dead: bool,
-    /// The last entry that was given to the log, and its time.
+    /// Index and timestamp of the last entry handed to the log.
     newest: (u64, Timestamp),
-    /// What the other members were last told to be committed.
+    /// The commit index last sent to the peers.
     told: u64,
     agreed: Agreement,
 }
 
-/// A place in the log and the term of the entry there.
+/// A log index and the term of its entry.
 pub(crate) type Position = (LogIndex, Term);
 
-/// Up to where the log of a leader was seen to be ours since the core started.
+/// The prefix of the local log that has been verified to match a leader's since the core started.
 #[derive(Clone, Copy, Default)]
 struct Agreement {
     leader: u64,
@@ -105,29 +104,30 @@ struct Agreement {
     through: u64,
 }
 
-/// What the core wants done, in this order.
+/// The work of one Raft `Ready`, to be executed in field order.
 pub(crate) struct CoreWork {
-    /// Why the entries have no timestamps. They must not be written then.
+    /// Set if timestamps could not be assigned to the entries, which must then not be written.
     pub(crate) unstamped: Option<LogError>,
     pub(crate) send_first: Vec<Consensus>,
     pub(crate) entries: Vec<Entry>,
-    /// Must be synced with the entries, before anything else is sent.
+    /// Must be synced with the entries before `send_when_synced` is sent.
     pub(crate) hard_state: Option<HardState>,
     pub(crate) send_when_synced: Vec<Consensus>,
     pub(crate) committed: Vec<Entry>,
-    /// Reads that may be served once this index is applied, by their tokens.
+    /// Confirmed ReadIndex requests: each token with the index that must be applied before the read
+    /// is served.
     pub(crate) readable: Vec<(u64, LogIndex)>,
     ready: raft::Ready,
 }
 
-/// What follows from having synced.
+/// The messages and committed entries released by a log sync.
 #[derive(Default)]
 pub(crate) struct Synced {
     pub(crate) send: Vec<Consensus>,
     pub(crate) committed: Vec<Entry>,
 }
 
-/// How far one other member is, as the leader knows it.
+/// The leader's view of one peer's replication progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerState {
     pub(crate) node: u64,
@@ -152,10 +152,10 @@ impl Core {
             min_election_tick: ELECTION_TICKS,
             max_election_tick: usize::MAX,
             read_only_option: ReadOnlyOption::Safe,
-            // See `tell_commit`.
+            // The commit index is broadcast separately; see `broadcast_commit`.
             skip_bcast_commit: true,
             batch_append: true,
-            // The crate's priorities mean something else than MongoDB's, and panic at term zero.
+            // The crate's priorities differ from MongoDB's, and cause a panic at term zero.
             priority: 0,
             max_uncommitted_size: NO_LIMIT,
             max_committed_size_per_ready: COMMITTED_BYTES_MAX,
@@ -163,7 +163,7 @@ impl Core {
         let view = LogView::new(log, hard_state, &membership, applied);
         let silent = slog::Logger::root(slog::Discard, slog::o!());
         let raw = RawNode::new(&config, view, &silent)
-            .map_err(|error| LogError::Corruption(format!("the log does not fit: {error}")))?;
+            .map_err(|error| LogError::Corruption(format!("the log is inconsistent with the Raft state: {error}")))?;
         let timed = (StateRole::Follower, 0);
         let mut core = Core {
             raw,
@@ -185,7 +185,7 @@ impl Core {
         self.after_step();
     }
 
-    /// Takes a message of another member.
+    /// Validates and processes a message from a peer.
     pub(crate) fn step(&mut self, message: Consensus) -> Result<(), Inadmissible> {
         if admission::is_doubt(&self.raw.raft, &message) {
             self.say_again(message.from);
@@ -194,16 +194,16 @@ impl Core {
         admission::check(&self.raw.raft, &message)?;
         self.look_again(&message);
         let agrees = self.agreement(&message);
-        // What the core refuses it ignores: an unknown sender, an answer to nothing.
+        // Errors mean that the message was ignored, for example because its sender is unknown.
         let _ = self.raw.step(convert::to_raft(message));
         self.agreed = agrees.unwrap_or(self.agreed);
         self.after_step();
         Ok(())
     }
 
-    /// A member has less than it acknowledged, or does not know whether it is the same: the leader looks
-    /// where their logs agree, and sends what follows. Otherwise it would take that for old news. What
-    /// is old news costs some entries that are sent twice.
+    /// Handles a follower that reports fewer entries than it acknowledged, by lowering its match
+    /// index and probing again. The `raft` crate would discard the rejection as stale; if it really
+    /// is stale, some entries are merely resent.
     fn look_again(&mut self, message: &Consensus) {
         let raft = &mut self.raw.raft;
         let refuses = message.kind == ConsensusKind::AppendResponse && message.reject;
@@ -220,18 +220,18 @@ impl Core {
         }
     }
 
-    /// A member asks whether the term that it was told of is meant.
+    /// Resends an append to a member that asked the leader to confirm its term.
     fn say_again(&mut self, to: u64) {
         let raft = &mut self.raw.raft;
         if let Some(progress) = raft.mut_prs().get_mut(to) {
-            // Otherwise it would not be offered a copy.
+            // An inactive peer would not be offered a snapshot.
             progress.recent_active = true;
             progress.resume();
             raft.send_append(to);
         }
     }
 
-    /// Up to where our log is that of the sender once an append of its was taken.
+    /// Returns the log prefix known to match the sender's if this append is accepted.
     fn agreement(&self, message: &Consensus) -> Option<Agreement> {
         let raft = &self.raw.raft;
         let log = &raft.raft_log;
@@ -239,7 +239,8 @@ impl Core {
             && message.term.0 >= raft.term
             && log.match_term(message.index.0, message.log_term.0);
         let end = message.index.0.saturating_add(message.entries.len() as u64);
-        // What follows what is committed is not written, if the message begins before that.
+        // If the append starts below the commit index, the `raft` crate does not write its entries
+        // past that index.
         let through = if message.index.0 < log.committed { end.min(log.committed) } else { end };
         let known = self.agreed_with(message.from, message.term).0;
         let agreed =
@@ -247,14 +248,14 @@ impl Core {
         is_taken.then_some(agreed)
     }
 
-    /// Up to where the log of a leader of this term was seen to be ours.
+    /// Returns the index up to which the local log is known to match that of `leader` in `term`.
     pub(crate) fn agreed_with(&self, leader: u64, term: Term) -> LogIndex {
         let Agreement { leader: of, term: in_term, through } = self.agreed;
         LogIndex(if (of, in_term) == (leader, term) { through } else { 0 })
     }
 
-    /// It follows a leader that has committed an entry of its own term, which is here: so is everything
-    /// that was ever committed.
+    /// Returns whether this follower has a committed entry of its leader's term, and therefore all
+    /// previously committed entries.
     pub(crate) fn follows_in_full(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Follower
@@ -262,8 +263,8 @@ impl Core {
             && raft.raft_log.match_term(raft.raft_log.committed, raft.term)
     }
 
-    /// Puts entries behind the last one and gives the index of the first; `None` when this member
-    /// does not lead or is about to hand over.
+    /// Proposes entries and returns the index of the first. Returns `None` if this member is not
+    /// the leader or is transferring leadership.
     pub(crate) fn propose(
         &mut self,
         payloads: impl Iterator<Item = (Timestamp, Bytes)>,
@@ -285,7 +286,7 @@ impl Core {
         Some(first)
     }
 
-    /// Puts entries behind the last one, as a leader may.
+    /// Appends entries as the leader.
     fn append_own(&mut self, entries: Vec<raft::eraftpb::Entry>) -> Option<()> {
         let mut message = RaftMessage::default();
         message.set_msg_type(MessageType::MsgPropose);
@@ -296,7 +297,7 @@ impl Core {
         Some(())
     }
 
-    /// More is committed than other members were told.
+    /// Returns whether the commit index has advanced since it was last sent to the peers.
     pub(crate) fn has_commit_to_tell(&self) -> bool {
         let raft = &self.raw.raft;
         self.told < raft.raft_log.committed
@@ -304,8 +305,8 @@ impl Core {
             && raft.prs().iter().any(|(id, _)| *id != raft.id)
     }
 
-    /// Tells what is committed to all other members. Entries that follow tell it too, and cost them and
-    /// the leader no message more.
+    /// Broadcasts the commit index if it has advanced. Appends carry it too, which saves this
+    /// message.
     pub(crate) fn tell_commit(&mut self) {
         if self.has_commit_to_tell() {
             self.raw.raft.bcast_append();
@@ -313,7 +314,7 @@ impl Core {
         }
     }
 
-    /// Proposes the next membership; `None` when this cannot be done now.
+    /// Proposes a membership change. Returns `None` if it is not currently possible.
     pub(crate) fn propose_membership(
         &mut self,
         timestamp: Timestamp,
@@ -329,8 +330,8 @@ impl Core {
         let change = change_between(&self.membership, next);
         let nothing_changes = change.changes.is_empty() && !leaves_joint(&self.membership, next);
         if nothing_changes {
-            // Only what is opaque here changes; the core would take an empty change for leaving a
-            // joint set.
+            // Only the opaque configuration changes. The `raft` crate would treat an empty change
+            // as leaving joint consensus.
             self.append_own(vec![convert::quiet_configuration(timestamp, next.encode())])?;
         } else {
             let context = convert::configuration_context(timestamp, &next.encode());
@@ -339,8 +340,8 @@ impl Core {
         Some(index)
     }
 
-    /// The entry of a membership has been applied. False when it is no step from the one before it,
-    /// as for a member that knew of none: then the core must be started again from what is on disk.
+    /// Activates an applied membership. Returns false if it is not a valid successor of the current
+    /// one, as on a member that had none; the core must then be restarted from disk.
     #[must_use]
     pub(crate) fn change_membership(&mut self, next: Arc<Membership>) -> bool {
         if !next.follows(&self.membership) {
@@ -356,7 +357,7 @@ impl Core {
         self.after_step();
         let own = self.raw.raft.id;
         if !self.membership.is_voter(own) && !self.membership.outgoing.contains(&own) {
-            // Whoever does not belong to the set any more takes no proposals, so it must not lead.
+            // A leader that is no longer a voter cannot accept proposals, so it steps down.
             self.resign();
         }
         true
@@ -366,19 +367,19 @@ impl Core {
         &self.membership
     }
 
-    /// Asks to be told when a read that began now may be served.
+    /// Starts a ReadIndex request for a linearizable read, identified by `token`.
     pub(crate) fn read_index(&mut self, token: u64) {
         self.raw.read_index(token.to_be_bytes().to_vec());
     }
 
-    /// Hands leadership over.
+    /// Starts a leadership transfer to the voter `to`.
     pub(crate) fn transfer(&mut self, to: u64) {
         if self.raw.raft.state == StateRole::Leader && self.membership.is_voter(to) {
             self.raw.transfer_leader(to);
         }
     }
 
-    /// Stops leading without a successor.
+    /// Steps down without choosing a successor.
     pub(crate) fn resign(&mut self) {
         if self.raw.raft.state == StateRole::Leader {
             let term = self.raw.raft.term;
@@ -387,7 +388,7 @@ impl Core {
         }
     }
 
-    /// Stands for election at once, without asking first.
+    /// Starts an election immediately, skipping the pre-vote.
     pub(crate) fn campaign(&mut self) {
         if self.raw.raft.state == StateRole::Leader || !self.raw.raft.promotable() {
             return;
@@ -395,7 +396,7 @@ impl Core {
         let mut order = RaftMessage::default();
         order.set_msg_type(MessageType::MsgTimeoutNow);
         order.from = self.raw.raft.id;
-        // The core lets only followers be ordered.
+        // The `raft` crate handles `MsgTimeoutNow` only as a follower.
         if self.raw.raft.state != StateRole::Follower {
             let term = self.raw.raft.term;
             self.raw.raft.become_follower(term, raft::INVALID_ID);
@@ -411,7 +412,8 @@ impl Core {
         }
     }
 
-    /// A member's process is gone. If it led, nobody needs to wait for the timeout.
+    /// Reports that a peer's process has exited. If it was the leader, an election starts without
+    /// waiting for the full timeout.
     pub(crate) fn peer_is_dead(&mut self, node: u64) {
         self.raw.report_unreachable(node);
         let raft = &mut self.raw.raft;
@@ -422,13 +424,14 @@ impl Core {
         }
     }
 
-    /// Asks a member again where its log ends: it has got a copy, or perhaps none was needed.
+    /// Reports that a snapshot transfer has ended or was unnecessary, so that the leader probes the
+    /// peer's log again.
     pub(crate) fn copy_ended(&mut self, node: u64) {
         self.raw.report_snapshot(node, SnapshotStatus::Finish);
     }
 
-    /// The next work, if there is any. It must be done and given to [`Core::synced`] before anything
-    /// else is asked of the core.
+    /// Returns the pending work, if any. The caller must execute it and pass it to [`Core::synced`]
+    /// before using the core again.
     pub(crate) fn work(&mut self) -> Option<CoreWork> {
         if !self.raw.has_ready() {
             return None;
@@ -460,8 +463,8 @@ impl Core {
         })
     }
 
-    /// The entry that starts a term is stamped by nobody: its time follows from its place, so that
-    /// every member gives it the same.
+    /// Assigns timestamps to term-start entries. Each follows its predecessor's timestamp, so all
+    /// members compute the same value.
     fn stamp(&mut self, entries: &mut [Entry]) -> Result<(), LogError> {
         for entry in entries {
             if entry.timestamp == Timestamp::ZERO {
@@ -478,7 +481,7 @@ impl Core {
         Ok(())
     }
 
-    /// Everything in `work` was done, but for applying.
+    /// Reports that `work` has been completed, except for applying the committed entries.
     pub(crate) fn synced(&mut self, work: CoreWork) -> Synced {
         self.raw.mut_store().remember(work.entries);
         let mut light = self.raw.advance_append(work.ready);
@@ -514,7 +517,7 @@ impl Core {
         Term(self.raw.raft.term)
     }
 
-    /// The leader, where it is known.
+    /// Returns the current leader, if known.
     pub(crate) fn leader(&self) -> Option<u64> {
         let leader = self.raw.raft.leader_id;
         (leader != raft::INVALID_ID).then_some(leader)
@@ -524,13 +527,13 @@ impl Core {
         LogIndex(self.raw.raft.raft_log.last_index())
     }
 
-    /// The last entry and its term.
+    /// Returns the index and term of the last entry.
     pub(crate) fn end(&self) -> Position {
         let log = &self.raw.raft.raft_log;
         (LogIndex(log.last_index()), Term(log.last_term()))
     }
 
-    /// The time of the last entry that was given to the log.
+    /// Returns the timestamp of the last entry handed to the log.
     pub(crate) fn newest_time(&self) -> Timestamp {
         self.newest.1
     }
@@ -539,7 +542,8 @@ impl Core {
         LogIndex(self.raw.raft.raft_log.committed)
     }
 
-    /// A leader that has applied an entry of its own term knows the whole committed past.
+    /// Returns whether this member is the leader and has applied an entry of its term, and
+    /// therefore all previously committed entries.
     pub(crate) fn leads_in_full(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader && self.raw.store().applied().term.0 == raft.term
@@ -549,7 +553,7 @@ impl Core {
         self.raw.raft.lead_transferee.is_some()
     }
 
-    /// The other members, as a leader sees them.
+    /// Returns the leader's view of each peer, ordered by node id.
     pub(crate) fn peers(&self) -> Vec<PeerState> {
         let own = self.raw.raft.id;
         let progress = self.raw.raft.prs().iter().filter(|(id, _)| **id != own);
@@ -565,7 +569,7 @@ impl Core {
         peers
     }
 
-    /// Keeps the election timeout ours after whatever may have chosen a new one.
+    /// Reapplies our seeded election timeout whenever the `raft` crate may have randomised it.
     fn after_step(&mut self) {
         let raft = &self.raw.raft;
         let now = (raft.state, raft.term);
@@ -591,13 +595,13 @@ impl Core {
         }
     }
 
-    /// Nobody else could be heard of.
+    /// Returns whether this member is the only voter, so that no other leader can exist.
     fn is_only_voter(&self) -> bool {
         let Membership { voters, outgoing, .. } = self.membership.as_ref();
         outgoing.is_empty() && voters.iter().eq([&self.raw.raft.id])
     }
 
-    /// Stands soon: the survivors one after the other, in the order of their ids.
+    /// Shortens the election timer, staggered by voter id to avoid split votes.
     fn hurry(&mut self) {
         if !self.candidacy.stands {
             return;
@@ -609,7 +613,7 @@ impl Core {
         self.raw.raft.election_elapsed = timeout.saturating_sub(wait);
     }
 
-    /// `SplitMix64`.
+    /// SplitMix64 generator.
     fn random(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.random;
@@ -636,7 +640,7 @@ fn leaves_joint(now: &Membership, next: &Membership) -> bool {
     now.is_joint() && !next.is_joint()
 }
 
-/// What has to change to come from one membership to the next.
+/// Computes the Raft configuration change from one membership to the next.
 fn change_between(now: &Membership, next: &Membership) -> ConfChangeV2 {
     let mut change = ConfChangeV2::default();
     if leaves_joint(now, next) {
@@ -655,12 +659,12 @@ fn change_between(now: &Membership, next: &Membership) -> ConfChangeV2 {
     for node in next.learners.difference(&now.learners) {
         step(ConfChangeType::AddLearnerNode, *node);
     }
-    // Whoever is on the way out has left the new half already.
+    // Outgoing voters are absent from the new configuration, so they count as removed.
     let stays = |node: &u64| next.voters.contains(node) || next.learners.contains(node);
     for node in now.voters.union(&now.learners).filter(|node| !stays(node)) {
         step(ConfChangeType::RemoveNode, *node);
     }
-    // More than one step always goes by way of two majorities.
+    // Changes of more than one voter go through joint consensus.
     if next.is_joint() {
         change.set_transition(ConfChangeTransition::Explicit);
     }

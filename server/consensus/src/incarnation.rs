@@ -1,18 +1,19 @@
-//! Which history of the set something belongs to.
+//! Replica set incarnations and term plausibility checks.
 //!
-//! Owns how a term tells it, and which terms can be believed. Every forced configuration begins another
-//! incarnation of the set.
+//! Each forced reconfiguration starts a new incarnation, which is encoded in the high bits of the
+//! Raft term.
 
 use quire_log::Term;
 
-/// How many terms there are in an incarnation: more than a set will ever have elections. So a term
-/// tells its incarnation, and no two leaders of different ones ever have the same.
+/// Number of terms per incarnation, more than a replica set will ever use. Leaders of different
+/// incarnations therefore never share a term.
 const INCARNATION_TERMS: u64 = 1 << 24;
 
-/// More elections than a set has while one of its members is away: one every half minute of a year.
+/// Upper bound on the elections that a member can miss while offline: one every 30 seconds for a
+/// year.
 const ELECTIONS_MISSED_MAX: u64 = 1 << 20;
 
-/// More incarnations than an operator will ever force. Far from where numbers end.
+/// Upper bound on forced reconfigurations, chosen so that terms stay far from overflow.
 const INCARNATIONS_MAX: u64 = 1 << 32;
 
 pub(crate) fn incarnation_of(term: Term) -> u64 {
@@ -23,21 +24,22 @@ pub(crate) fn first_term(incarnation: u64) -> Term {
     Term(incarnation.saturating_mul(INCARNATION_TERMS))
 }
 
-/// Whether a member in the term `own` may have missed as many elections as lie before this one.
+/// Returns whether a member at term `own` could plausibly have missed all the elections up to term
+/// `heard`.
 pub(crate) fn is_near(own: Term, heard: Term) -> bool {
     let missed = heard.0.saturating_sub(own.0);
     missed == 0 || (missed <= ELECTIONS_MISSED_MAX && incarnation_of(own) == incarnation_of(heard))
 }
 
-/// No set gets there by elections: the term was forged, or damaged on its way. Whoever took it for true
-/// would end up in the next incarnation, which has no configuration, or where numbers end.
+/// Returns whether a term cannot result from elections and must be forged or corrupt. Adopting it
+/// could overflow the term or spill into an incarnation that has no configuration.
 pub(crate) fn is_absurd(term: Term) -> bool {
     let elections = term.0 % INCARNATION_TERMS;
     incarnation_of(term) >= INCARNATIONS_MAX
         || elections >= INCARNATION_TERMS - ELECTIONS_MISSED_MAX
 }
 
-/// A term later than every one in which a member may have voted whose last entry is of `last`.
+/// Returns a term above any in which a member whose last entry has term `last` may have voted.
 pub(crate) fn later_than_any_vote(last: Term) -> Term {
     Term(last.0.saturating_add(ELECTIONS_MISSED_MAX / 2))
 }
@@ -47,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn terms_that_elections_lead_to_are_believed_and_others_are_not() {
+    fn implausible_terms_are_detected() {
         let forced = first_term(3);
         for (own, heard, near, absurd) in [
             (Term(0), Term(1), true, false),

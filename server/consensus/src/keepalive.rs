@@ -1,13 +1,12 @@
-//! Signs of life of a member that is at work.
+//! Keeps heartbeats flowing while the replica thread is busy.
 //!
-//! Owns what the others hear of it meanwhile. A turn takes as long as its syncs and its effects do,
-//! which is seconds for megabytes on a slow disk; the member neither ticks nor answers in it, and would
-//! be taken for dead. So a leader's heartbeats go on, and a follower's answers to them. They repeat what
-//! the member had made known before its turn, which is on disk: no entry, no vote and no read is
-//! acknowledged by them.
+//! Syncing and applying a large batch can take seconds, during which the member neither ticks nor
+//! responds and would be presumed dead. So a busy leader still sends heartbeats and a busy follower
+//! still answers them. These messages only repeat durable state and acknowledge no entry, vote or
+//! read.
 //!
-//! A disk that hangs is no life: for work that does not get on nobody speaks any more, and the others
-//! elect somebody else.
+//! Keepalives stop if the work makes no progress, as with a hung disk, so that the other members
+//! can elect a new leader.
 
 use crate::core::HEARTBEAT_TICKS;
 use crate::member::MemberView;
@@ -18,11 +17,11 @@ use crate::{ELECTION_TICKS, Role};
 use parking_lot::MutexGuard;
 use std::time::Duration;
 
-/// Before anybody has said how long a tick is.
+/// Wait interval until the tick duration is configured.
 const LONG: Duration = Duration::from_secs(3_600);
 
 impl MemberView {
-    /// What a leader goes on telling the others while it is at work, and to whom.
+    /// Returns the heartbeats, with their recipients, that a busy leader keeps sending.
     pub fn heartbeats(&self) -> Vec<(u64, Message)> {
         if self.role != Role::Leader || self.halted {
             return Vec::new();
@@ -31,8 +30,8 @@ impl MemberView {
         others.map(|node| (node, self.sign_of_life(ConsensusKind::Heartbeat, node))).collect()
     }
 
-    /// What a follower that is at work answers its leader at once. The member itself answers too, when
-    /// it gets to it.
+    /// Returns a busy follower's immediate response to a heartbeat from its leader. The member
+    /// still processes the heartbeat later.
     pub fn answer_at_work(&self, from: u64, message: &Message) -> Option<Message> {
         let Message::Consensus(heard) = message else { return None };
         let answers = heard.kind == ConsensusKind::Heartbeat
@@ -49,7 +48,8 @@ impl MemberView {
 }
 
 impl ReplicaShared {
-    /// The second thread of a member of a set: a leader's heartbeats while the first is at work.
+    /// Main loop of the keepalive thread, which sends a leader's heartbeats while the replica
+    /// thread is busy.
     pub(crate) fn keep_alive(&self) {
         let mut queue = self.queue.lock();
         while queue.closed.is_none() {
@@ -66,7 +66,8 @@ impl ReplicaShared {
         }
     }
 
-    /// A turn has been going on for so long that a heartbeat may have been missed, and gets on.
+    /// Returns whether the current batch has run longer than a heartbeat interval and is still
+    /// making progress.
     pub(crate) fn is_long_at_work(&self, queue: &ProposalQueue) -> bool {
         let Some(since) = queue.busy_since else { return false };
         since.elapsed() >= self.heartbeat_pause()
@@ -79,7 +80,7 @@ impl ReplicaShared {
     }
 }
 
-const _: () = assert!(HEARTBEAT_TICKS * 4 <= ELECTION_TICKS, "some heartbeats may be late");
+const _: () = assert!(HEARTBEAT_TICKS * 4 <= ELECTION_TICKS, "the election timeout must tolerate several late heartbeats");
 
 #[cfg(test)]
 mod tests {
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_goes_on_with_heartbeats() {
+    fn only_leader_sends_keepalive_heartbeats() {
         let told: Vec<u64> = view(Role::Leader).heartbeats().iter().map(|(to, _)| *to).collect();
         assert_eq!(told, [2, 3]);
         assert_eq!(view(Role::Follower).heartbeats(), []);
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_leader_of_this_term_is_answered_and_only_its_heartbeats() {
+    fn busy_follower_answers_only_current_leader_heartbeats() {
         let follower = view(Role::Follower);
         let answer = Consensus::bare(ConsensusKind::HeartbeatResponse, (1, 2), Term(4));
         let answered = follower.answer_at_work(2, &heartbeat(2, 4));

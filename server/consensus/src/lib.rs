@@ -1,9 +1,8 @@
-//! Getting an entry committed: the facade between whoever proposes and the log.
+//! Raft consensus: replicates and commits log entries.
 //!
-//! Owns the order of things that makes a write safe: append and sync, then commit, then apply, then
-//! answer. Payloads are opaque bytes; nothing here knows a document. [`Member`] is the algorithm
-//! without thread, clock or socket; [`Replica`] drives one for a daemon. A standalone is a set of
-//! one.
+//! Enforces the order that makes a write safe: append and sync, commit, apply, then acknowledge.
+//! Payloads are opaque bytes. [`Member`] is the algorithm without threads, clocks or sockets;
+//! [`Replica`] drives a member in the server. A standalone server is a single-node replica set.
 
 mod alarms;
 mod core;

@@ -62,7 +62,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use term_guard::TermGuard;
 
-/// So much is soon applied.
+/// Largest apply backlog that counts as quick to apply.
 const LIGHT_BYTES_MAX: usize = 2 << 20;
 
 /// A Raft node with its log and its state machine.
@@ -102,18 +102,18 @@ pub struct Member {
     resync: Resync,
 }
 
-/// What came out of settling.
+/// The results of one `process_ready` call.
 #[derive(Default)]
 pub struct SettledWork {
-    /// Everything that was on its way is lost, and whatever was planned over it with it. To be noted
-    /// before anybody is answered.
+    /// Set if all in-flight proposals, and any writes that depend on them, were lost. Must be
+    /// handled before any waiter is answered.
     pub lost: Option<LostCause>,
     answers: Vec<(Waiter, Result<Committed, Lost>)>,
-    /// The view changed.
+    /// Whether the member's status view changed.
     pub changed: bool,
-    /// A member got further.
+    /// Whether a peer's replication progress advanced.
     pub progressed: bool,
-    /// There is more to do at once, as soon as a loss was noted.
+    /// Whether the driver should call `process_ready` again immediately, after handling any loss.
     pub more: bool,
 }
 
@@ -122,7 +122,7 @@ impl SettledWork {
         !self.answers.is_empty()
     }
 
-    /// Puts what came out earlier before this.
+    /// Merges earlier results into these, keeping their order.
     pub(crate) fn follow(&mut self, earlier: &mut SettledWork) {
         if !earlier.answers.is_empty() {
             earlier.answers.append(&mut self.answers);
@@ -133,7 +133,7 @@ impl SettledWork {
         self.progressed |= earlier.progressed;
     }
 
-    /// Answers those who wait.
+    /// Delivers the outcomes to the waiting proposers and readers.
     pub fn answer(self) {
         for (waiter, outcome) in self.answers {
             waiter.answer(outcome);
@@ -142,7 +142,7 @@ impl SettledWork {
 }
 
 impl Member {
-    /// Starts from what is on disk.
+    /// Recovers a member from its log and state machine.
     pub fn open(
         log: Arc<dyn LogStore>,
         machine: Arc<dyn StateMachine>,
@@ -202,7 +202,7 @@ impl Member {
         self.node
     }
 
-    /// A tick has passed; the wall clock shows so many seconds.
+    /// Advances the member by one tick. `wall_seconds` is the current wall-clock time.
     pub fn tick(&mut self, wall_seconds: u32) {
         self.wall_seconds = wall_seconds;
         if self.halted {
@@ -211,7 +211,7 @@ impl Member {
         self.progress.tick();
         if self.writer.is_open() {
             self.core.tell_commit();
-            // What was heard since the last tick may forbid to stand.
+            // Messages since the last tick may have made this member ineligible for election.
             self.set_candidacy(self.candidacy);
             self.core.tick();
         }
@@ -304,13 +304,13 @@ impl Member {
         }
     }
 
-    /// A member's process is known to be gone: its host refuses connections.
+    /// Reports that a peer's process has exited, as shown by refused connections.
     pub fn peer_is_dead(&mut self, node: u64) {
         self.receiver.cancel_if(|sender| sender == node);
         self.core.peer_is_dead(node);
     }
 
-    /// Whether and how eagerly this member stands for election.
+    /// Sets whether and how eagerly this member stands for election.
     pub fn set_candidacy(&mut self, candidacy: Candidacy) {
         self.candidacy = candidacy;
         let stands = candidacy.stands && self.may_stand();
@@ -347,7 +347,7 @@ impl Member {
         self.halted = true;
     }
 
-    /// Holds entries back until they are so old.
+    /// Sets the apply delay of a delayed secondary (`secondaryDelaySecs`).
     pub fn set_delay(&mut self, seconds: u32) {
         self.applier.set_delay(seconds);
     }
@@ -364,31 +364,31 @@ impl Member {
         self.writer.set_retention(retention);
     }
 
-    /// Who keeps what a forced configuration makes this member give up.
+    /// Sets the archive for entries discarded after a forced reconfiguration.
     pub fn set_keeper(&mut self, keeper: Arc<dyn Keeper>) {
         self.archive = DiscardArchive::new(keeper);
     }
 
-    /// Hands leadership to a voter that has caught up.
+    /// Transfers leadership to a voter once it has caught up.
     pub fn transfer(&mut self, to: u64) {
         if self.writer.is_open() {
             self.core.transfer(to);
         }
     }
 
-    /// Stops leading without a successor.
+    /// Steps down without choosing a successor.
     pub fn resign(&mut self) {
         self.core.resign();
     }
 
-    /// Stands for election at once, without asking whether anybody would vote.
+    /// Starts an election immediately, skipping the pre-vote.
     pub fn campaign(&mut self) {
         if self.may_stand() && self.writer.is_open() {
             self.core.campaign();
         }
     }
 
-    /// Becomes the only voter of a new set, whose configuration is to be proposed next.
+    /// Becomes the only voter of a new replica set. The caller must propose its configuration next.
     pub fn bootstrap(&mut self) -> Result<(), RecoveryError> {
         self.log.set_gap(None)?;
         self.restart_core(Arc::new(Membership::alone(self.node)))?;
@@ -396,9 +396,9 @@ impl Member {
         Ok(())
     }
 
-    /// Throws the core away and starts it from what is on disk.
+    /// Recreates the Raft core from the durable state.
     fn restart_core(&mut self, membership: Arc<Membership>) -> Result<(), RecoveryError> {
-        // What is known to be committed need not be learned again.
+        // Keep the current commit index, so that it need not be learned again.
         self.restart_core_from(membership, self.committed())
     }
 
@@ -424,7 +424,7 @@ impl Member {
         Ok(())
     }
 
-    /// Does what follows from everything that was given: writes, sends, applies.
+    /// Executes all pending work: writes the log, sends messages and applies committed entries.
     pub fn settle(&mut self, transport: &dyn Transport) -> SettledWork {
         let mut settled = SettledWork::default();
         if self.halted {
@@ -437,7 +437,8 @@ impl Member {
         }
         self.take_stock(&mut settled);
         if settled.lost.is_some() {
-            // Nothing of a later time may be seen by those who wait for what was lost.
+            // Report the loss before applying anything, so that its waiters cannot observe later
+            // state.
             settled.more = true;
             return settled;
         }
@@ -457,41 +458,40 @@ impl Member {
         settled
     }
 
-    /// Other members do not know yet what is committed. They hear of it with the next entries, at a
-    /// tick, or when they are told.
+    /// Returns whether peers have not yet been sent the current commit index. It is sent with the
+    /// next append, on a tick, or by `broadcast_commit`.
     pub fn has_commit_to_tell(&self) -> bool {
         self.writer.is_open() && !self.halted && self.core.has_commit_to_tell()
     }
 
-    /// Tells them, so that they apply it.
+    /// Sends the commit index to the peers, so that they can apply the entries.
     pub fn tell_commit(&mut self) {
         if self.has_commit_to_tell() {
             self.core.tell_commit();
         }
     }
 
-    /// Something failed and is worth another attempt soon.
+    /// Returns whether a failed log or apply operation should be retried soon.
     pub fn wants_retry(&self) -> bool {
         !self.halted && (!self.writer.is_open() || self.applier.is_failing())
     }
 
-    /// Gives up on what cannot be finished now: it is left to the next start.
+    /// Fails all in-flight proposals at shutdown. Their entries are resolved after the next start.
     pub fn give_up(&mut self, settled: &mut SettledWork) {
         self.proposals.fail_all(LostCause::ShuttingDown, settled);
     }
 
-    /// The last failure of log or state.
+    /// Takes the last log or state machine error.
     pub(crate) fn take_failure(&mut self) -> Option<RecoveryError> {
         self.failure.take()
     }
 
-    /// What it is doing, for others to look at meanwhile.
+    /// Returns the progress meter, which other threads read while this member is busy.
     pub(crate) fn meter(&self) -> &Arc<WorkMeter> {
         &self.meter
     }
 
-    /// Applying everything that is in the log takes no longer than a moment, nor does whatever comes next, if
-    /// it is short.
+    /// Returns whether the unapplied and staged entries are small enough to be applied quickly.
     pub(crate) fn is_light(&self) -> bool {
         self.writer.unapplied_bytes().saturating_add(self.machine.staged_bytes()) <= LIGHT_BYTES_MAX
     }
@@ -504,7 +504,7 @@ impl Member {
         self.core.term()
     }
 
-    /// The last entry of the log, and whether everything up to it is applied here.
+    /// Returns the index of the last log entry.
     pub fn last(&self) -> LogIndex {
         self.core.last()
     }

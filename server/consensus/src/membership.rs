@@ -1,33 +1,31 @@
-//! Who belongs to the set, as the log carries it.
+//! Replica set membership, as stored in configuration log entries.
 //!
-//! Owns the payload of a configuration entry. It holds the whole membership, so that nobody has to
-//! replay changes to know who votes. What the members are called and how they differ is the
-//! business of the layer above; it travels along as `detail`.
+//! Each entry holds the complete membership, so no replay is needed to know the voters. Host names
+//! and member options belong to the replica set layer and are carried opaquely in `detail`.
 
 use std::collections::BTreeSet;
 
-/// The members by their node ids.
+/// The voters and learners of a Raft group, by node id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
-    /// Grows when an operator forces a configuration, which ends the history shared with members
-    /// that were left behind.
+    /// Incremented by each forced reconfiguration, which starts a new history.
     pub incarnation: u64,
     pub voters: BTreeSet<u64>,
-    /// The voters that are on their way out while two majorities are needed; empty otherwise.
+    /// The previous voters during joint consensus; otherwise empty.
     pub outgoing: BTreeSet<u64>,
-    /// They get the log and have no say.
+    /// Non-voting members, which only replicate the log.
     pub learners: BTreeSet<u64>,
-    /// Opaque here.
+    /// The replica set configuration, opaque to this crate.
     pub detail: Vec<u8>,
 }
 
 const VERSION: u8 = 1;
 
-/// More members than any set may have; a larger number is damage.
+/// Sanity limit when decoding. A larger count indicates corruption.
 const MEMBERS_MAX: usize = 1_000;
 
 impl Membership {
-    /// The set of one voter.
+    /// Returns a membership with `node` as the only voter.
     pub fn alone(node: u64) -> Membership {
         Membership { voters: BTreeSet::from([node]), ..Membership::default() }
     }
@@ -44,15 +42,15 @@ impl Membership {
         self.members().any(|member| member == node)
     }
 
-    /// Every member once.
+    /// Iterates over all members, without duplicates.
     pub fn members(&self) -> impl Iterator<Item = u64> {
         let all: BTreeSet<u64> =
             self.voters.iter().chain(&self.outgoing).chain(&self.learners).copied().collect();
         all.into_iter()
     }
 
-    /// The next membership on the way to `target`: itself where one node changes its part, else one
-    /// in which the old voters still have their say.
+    /// Returns the next membership on the way to `target`: `target` itself if at most one node
+    /// changes, otherwise a joint configuration.
     #[must_use]
     pub fn step_towards(&self, target: &Membership) -> Membership {
         let changes = target.voters.difference(&self.voters).count()
@@ -62,14 +60,14 @@ impl Membership {
         Membership { outgoing, ..target.clone() }
     }
 
-    /// The same set without the voters that were on their way out.
+    /// Returns this membership after leaving joint consensus.
     #[must_use]
     pub fn settled(&self) -> Membership {
         Membership { outgoing: BTreeSet::new(), ..self.clone() }
     }
 
-    /// Whether one entry may lead from `before` to this: one member more or less, one voter more or
-    /// less, into a joint set, out of it, or nothing but the detail.
+    /// Returns whether one entry may change `before` into this membership: a single-node change,
+    /// entering or leaving joint consensus, or a change of `detail` only.
     pub fn follows(&self, before: &Membership) -> bool {
         let same = self.voters == before.voters && self.learners == before.learners;
         if self.voters.is_empty() || self.voters.intersection(&self.learners).next().is_some() {
@@ -100,7 +98,7 @@ impl Membership {
         bytes
     }
 
-    /// `None` for bytes that this version did not write.
+    /// Decodes a membership. Returns `None` if it is malformed or has another format version.
     pub fn decode(bytes: &[u8]) -> Option<Membership> {
         let (&version, rest) = bytes.split_first()?;
         if version != VERSION {
@@ -127,7 +125,7 @@ impl Membership {
         read.is_possible().then_some(read)
     }
 
-    /// Whether a set can have these members: the core ends the process over others.
+    /// Returns whether the membership is valid. The `raft` crate panics on invalid ones.
     fn is_possible(&self) -> bool {
         let has_voters = !self.voters.is_empty() || self.members().next().is_none();
         has_voters && !self.contains(0) && self.voters.is_disjoint(&self.learners)
@@ -149,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_no_set_can_have_are_not_read() {
+    fn invalid_membership_is_not_decoded() {
         let voters = BTreeSet::from([1, 2]);
         let alone = Membership { voters, ..Membership::default() };
         for other in [
@@ -164,14 +162,14 @@ mod tests {
     }
 
     #[test]
-    fn a_membership_comes_back_as_it_was_written() {
+    fn membership_round_trips() {
         assert_eq!(Membership::decode(&sample().encode()), Some(sample()));
         let empty = Membership::default();
         assert_eq!(Membership::decode(&empty.encode()), Some(empty));
     }
 
     #[test]
-    fn a_membership_follows_another_by_one_step_only() {
+    fn only_single_step_changes_are_allowed() {
         let set = |voters: &[u64], outgoing: &[u64], learners: &[u64]| Membership {
             voters: voters.iter().copied().collect(),
             outgoing: outgoing.iter().copied().collect(),
@@ -202,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_bytes_and_other_versions_are_refused() {
+    fn truncated_or_unknown_encoding_is_rejected() {
         let bytes = sample().encode();
         for cut in 0..bytes.len() - b"anything".len() {
             assert_eq!(Membership::decode(&bytes[..cut]), None, "{cut}");

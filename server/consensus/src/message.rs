@@ -1,7 +1,4 @@
-//! What members say to each other.
-//!
-//! Owns the kinds of messages. How they become bytes is in `encoding`; how they travel is the
-//! business of whoever implements [`Transport`].
+//! Messages exchanged between replica set members, and the [`Transport`] that delivers them.
 
 mod encoding;
 
@@ -9,16 +6,16 @@ pub use encoding::{ENTRY_BYTES_MAX, MESSAGE_BYTES_MAX};
 
 use quire_log::{Entry, LogIndex, Term};
 
-/// One message from a member to another.
+/// A message between replica set members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// Elections and the log.
+    /// A Raft election or replication message.
     Consensus(Consensus),
-    /// How far the sender has applied the log.
+    /// Reports the sender's applied index.
     Progress {
         applied: LogIndex,
     },
-    /// Asks for a piece of a copy of the receiver's state; token zero begins a new copy.
+    /// Requests a chunk of the receiver's snapshot. Token zero starts a new transfer.
     CopyFetch {
         token: u64,
         sequence: u64,
@@ -29,24 +26,24 @@ pub enum Message {
         last: bool,
         chunk: Vec<u8>,
     },
-    /// There is no such copy, or no more at the moment.
+    /// The transfer is unknown, or the sender cannot provide a snapshot now.
     CopyRefused {
         token: u64,
     },
-    /// The copy arrived whole, and the sender's log begins behind it.
+    /// The sender has installed the snapshot and restarted its log after it.
     CopyDone {
         token: u64,
     },
-    /// The sender cannot apply the entries up to `through` to its corrupt state, and asks the leader
-    /// whether it may replace that state with a copy.
+    /// The sender cannot apply the entries up to `through` to its corrupt state, and asks the
+    /// leader for permission to replace that state with a snapshot.
     ResyncRequest {
         through: LogIndex,
     },
-    /// The leader has applied those entries and can send a copy.
+    /// The leader has applied those entries and can send a snapshot.
     ResyncGrant {
         through: LogIndex,
     },
-    /// A member that cannot tell what it has promised asks how far the others are.
+    /// State recovery: asks a peer for its term and log position.
     WhereAreYou {
         token: u64,
     },
@@ -54,25 +51,25 @@ pub enum Message {
         token: u64,
         here: PeerLocation,
     },
-    /// Opaque here; handed to the [`crate::Observer`].
+    /// An opaque payload that is passed to the [`crate::Observer`].
     Gossip(Vec<u8>),
 }
 
-/// Where a member is that is asked.
+/// A peer's term and log position, reported during state recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerLocation {
     pub term: Term,
-    /// The end of all that it has acknowledged.
+    /// The last position that the peer has acknowledged.
     pub last: (LogIndex, Term),
-    /// It can tell that itself.
+    /// False if the peer is itself in state recovery.
     pub is_sure: bool,
 }
 
-/// What a message weighs beside what it carries.
+/// Estimated memory overhead per message and per entry.
 const BARE_WEIGHT: usize = 128;
 
 impl Message {
-    /// About how much memory it takes.
+    /// Estimates the message's memory usage.
     pub fn weight(&self) -> usize {
         let carried = match self {
             Message::Consensus(consensus) => {
@@ -87,7 +84,8 @@ impl Message {
         carried.saturating_add(BARE_WEIGHT)
     }
 
-    /// Heartbeats and votes: a set whose members do not hear them in time elects somebody else.
+    /// Returns whether this is a heartbeat or vote message, whose delay could cause or prolong an
+    /// election.
     pub fn keeps_alive(&self) -> bool {
         use ConsensusKind::{PreVote, PreVoteResponse, Vote, VoteResponse};
         let is_vote = |kind| matches!(kind, PreVote | PreVoteResponse | Vote | VoteResponse);
@@ -97,13 +95,14 @@ impl Message {
         }
     }
 
-    /// Says that the sender lives, or that it knows the receiver to.
+    /// Returns whether this is a heartbeat or heartbeat response.
     pub(crate) fn is_sign_of_life(&self) -> bool {
         use ConsensusKind::{Heartbeat, HeartbeatResponse};
         matches!(self, Message::Consensus(Consensus { kind: Heartbeat | HeartbeatResponse, .. }))
     }
 
-    /// Whether what follows from it takes no longer than what it carries. Copies of the state do.
+    /// Returns whether processing time is proportional to the message's size, which is not true of
+    /// snapshot messages.
     pub(crate) fn is_soon_done(&self) -> bool {
         match self {
             Message::Consensus(consensus) => consensus.kind != ConsensusKind::CopyOffer,
@@ -113,7 +112,7 @@ impl Message {
     }
 }
 
-/// The kinds of messages that the core of the algorithm exchanges.
+/// Raft message types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConsensusKind {
     Append,
@@ -124,13 +123,13 @@ pub enum ConsensusKind {
     PreVoteResponse,
     Heartbeat,
     HeartbeatResponse,
-    /// The receiver is too far behind for the log: it needs a copy of the state.
+    /// The receiver needs purged entries and must install a snapshot.
     CopyOffer,
-    /// Stand for election at once, without asking first.
+    /// Tells the receiver to start an election immediately, skipping the pre-vote.
     TimeoutNow,
 }
 
-/// A message of the core of the algorithm.
+/// A Raft protocol message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Consensus {
     pub kind: ConsensusKind,
@@ -148,7 +147,7 @@ pub struct Consensus {
 }
 
 impl Consensus {
-    /// A message from one member to another that says nothing but its kind and term.
+    /// Returns a message with only its kind, sender, recipient and term set.
     pub fn bare(kind: ConsensusKind, (from, to): (u64, u64), term: Term) -> Consensus {
         Consensus {
             kind,
@@ -166,18 +165,18 @@ impl Consensus {
         }
     }
 
-    /// The bytes of its entries.
+    /// Returns the total payload size of the entries.
     pub(crate) fn payload_bytes(&self) -> usize {
         self.entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
     }
 }
 
-/// Brings messages to other members, or loses them. Never blocks.
+/// Best-effort, non-blocking delivery of messages to peers.
 pub trait Transport: Send + Sync {
     fn send(&self, to: u64, message: Message);
 }
 
-/// The transport of a set of one.
+/// The transport of a single-node replica set, which discards all messages.
 #[derive(Debug)]
 pub struct NoPeers;
 

@@ -1,31 +1,31 @@
-//! How a member is started.
+//! Startup options of a Raft member.
 
 use crate::retention::Retention;
 use std::time::Duration;
 
-/// In what way a node takes part.
+/// Whether a node starts as a standalone server or as a replica set member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// A set of one that needs no configuration.
+    /// A single-node replica set that needs no configuration.
     Alone,
-    /// A member of the set that its state names; of none, as long as it names none.
+    /// A member of the replica set in its stored configuration, or uninitialised if it has none.
     InSet,
 }
 
-/// Bounds and tuning of a replica.
+/// Limits and tuning options of a replica.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaOptions {
-    /// This member's id; never zero.
+    /// This member's Raft id. Must not be zero.
     pub node: u64,
-    /// Where the randomness of elections comes from.
+    /// Seed for randomised election timeouts.
     pub seed: u64,
-    /// Proposals that may wait at once; more are refused.
+    /// Maximum number of queued proposals; further ones are rejected.
     pub queue_entries_max: usize,
-    /// Payload bytes that may wait at once; more are refused.
+    /// Maximum total payload size of queued proposals; further ones are rejected.
     pub queue_bytes_max: usize,
-    /// Payload bytes committed with one sync.
+    /// Maximum payload bytes per group commit.
     pub group_bytes_max: usize,
-    /// A proposer commits by itself only while syncs are quicker than this.
+    /// Proposers commit on their own thread only while the average commit is faster than this.
     pub inline_sync_max: Duration,
     pub retention: Retention,
 }

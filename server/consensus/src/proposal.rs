@@ -1,8 +1,8 @@
-//! Proposals on their way to being committed.
+//! Proposals and the tickets with which proposers await their commit.
 //!
-//! Owns the promise a proposer holds. A ticket ends in one of two ways: the entry is committed and
-//! applied here, or its fate is not known to this node. It never says "definitely not written",
-//! because an entry whose sync failed may still be on disk.
+//! A ticket resolves in one of two ways: the entry is committed and applied locally, or its outcome
+//! is unknown to this node. It never promises that the entry was not written, because an entry
+//! whose sync failed may still be on disk.
 
 use futures_channel::oneshot;
 use quire_log::{Bytes, LogIndex, Term, Timestamp};
@@ -10,7 +10,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// Where a proposal ended up, once it is committed and its effects can be read here.
+/// The log position of a proposal that is committed and locally visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed {
     pub index: LogIndex,
@@ -18,40 +18,41 @@ pub struct Committed {
     pub timestamp: Timestamp,
 }
 
-/// Why the outcome of a proposal is not known here.
+/// Why a proposal failed or has an unknown outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LostCause {
-    /// This node is not, or no longer, the one that accepts proposals.
+    /// This node is not, or is no longer, the leader.
     NotLeader,
-    /// The node is going down.
+    /// The node is shutting down.
     ShuttingDown,
-    /// The disk is full; the entry was refused before or while it was written.
+    /// The disk was full before or while the entry was written.
     NoSpace,
-    /// The log cannot take more until it has caught up.
+    /// Backpressure: no more proposals are accepted until the log catches up.
     Overloaded,
-    /// No message to another member could carry it; nothing was written.
+    /// The entry exceeds the maximum message size. Nothing was written.
     TooLong,
-    /// A proposal that this one was planned over has been lost; nothing was written.
+    /// The proposal depended on an earlier one that was lost. Nothing was written.
     Superseded,
-    /// The entry is committed and could not be applied here yet; it will be, and other members may be
-    /// quicker.
+    /// The entry is committed, but applying it locally failed and will be retried. Other members
+    /// may apply it sooner.
     Stalled,
-    /// The same on a node that is alone: it takes effect once the disk is well again, or has room.
+    /// On a standalone server: the entry is committed and will be applied once the disk recovers or
+    /// has space.
     Unapplied { no_space: bool },
     /// A committed entry cannot be applied because this node's data is corrupt.
     Corrupt,
-    /// The local log or state failed.
+    /// The local log or state machine failed.
     Failed,
 }
 
-/// The outcome of a proposal is unknown to this node.
+/// The error of a proposal whose outcome is unknown to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the outcome of the write is unknown: {cause:?}")]
 pub struct Lost {
     pub cause: LostCause,
 }
 
-/// Waits for one proposal. Dropping it does not take the proposal back.
+/// A future for the commit of one proposal. Dropping it does not cancel the proposal.
 #[derive(Debug)]
 pub struct Ticket {
     state: State,
@@ -68,7 +69,7 @@ impl Ticket {
         Ticket { state: State::Done(outcome) }
     }
 
-    /// Takes an answer that is there already out of its channel.
+    /// Takes the outcome out of the channel if it has already arrived.
     pub(crate) fn at_once(mut self) -> Ticket {
         if let State::Waiting(receiver) = &mut self.state
             && let Ok(Some(outcome)) = receiver.try_recv()
@@ -78,7 +79,7 @@ impl Ticket {
         self
     }
 
-    /// The outcome, if there is one already.
+    /// Returns the outcome without waiting, if it is available.
     pub fn outcome(&mut self) -> Option<Result<Committed, Lost>> {
         match &mut self.state {
             State::Done(outcome) => Some(*outcome),
@@ -103,23 +104,23 @@ impl Future for Ticket {
     }
 }
 
-/// What an entry carries, and what is kept in memory for it until it is applied.
+/// An entry's payload, and the memory charged for it until it is applied.
 #[derive(Clone, Debug)]
 pub struct Payload {
     pub(crate) bytes: Bytes,
     pub(crate) weight: usize,
-    /// It does not count where there is only so much room: whoever proposes it answers for that.
+    /// Exempt from the queue's size limit. The proposer must bound this memory itself.
     pub(crate) is_exempt: bool,
 }
 
 impl Payload {
-    /// Keeps so many bytes beside its own, which count where there is only so much room.
+    /// Creates a payload that is charged `more` bytes in addition to its own size.
     pub fn with_more(bytes: Bytes, more: usize) -> Payload {
         let weight = bytes.len().saturating_add(more);
         Payload { bytes, weight, is_exempt: false }
     }
 
-    /// What it weighs, unless that counts.
+    /// Returns the payload's weight if it is exempt from the queue limit, otherwise zero.
     pub(crate) fn exempt_bytes(&self) -> usize {
         if self.is_exempt { self.weight } else { 0 }
     }
@@ -137,33 +138,32 @@ impl From<Vec<u8>> for Payload {
     }
 }
 
-/// What to write.
+/// A timestamped payload to append to the log.
 #[derive(Debug)]
 pub(crate) struct Proposal {
     pub(crate) timestamp: Timestamp,
     pub(crate) payload: Payload,
 }
 
-/// A queued proposal: what to write, and whom to tell.
+/// A queued proposal and the waiter to notify of its outcome.
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(crate) proposal: Proposal,
     pub(crate) waiter: Waiter,
 }
 
-/// The other end of a ticket.
+/// The sending half of a [`Ticket`].
 #[derive(Debug)]
 pub(crate) struct Waiter(oneshot::Sender<Result<Committed, Lost>>);
 
 impl Waiter {
-    /// A ticket and its other end.
     pub(crate) fn pair() -> (Waiter, Ticket) {
         let (sender, receiver) = oneshot::channel();
         (Waiter(sender), Ticket { state: State::Waiting(receiver) })
     }
 
     pub(crate) fn answer(self, outcome: Result<Committed, Lost>) {
-        // The client may have gone; the write stands all the same.
+        // The client may have disconnected; the write stands regardless.
         let _ = self.0.send(outcome);
     }
 }

@@ -1,7 +1,5 @@
-//! What waits for the member's attention.
-//!
-//! Owns the queue itself: what it takes, and how much of it is dealt with at once. Whose turn that is
-//! is the business of `turns`.
+//! The member's input queue of proposals and peer messages, with admission limits and group commit
+//! batching.
 
 use crate::message::Message;
 use crate::options::ReplicaOptions;
@@ -9,51 +7,51 @@ use crate::proposal::{LostCause, Queued};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Messages that may wait; more are lost, as a network may lose them.
+/// Maximum number of queued peer messages. Further ones are dropped, which Raft tolerates.
 const MESSAGES_MAX: usize = 4_096;
 
-/// What a receiving thread deals with itself weighs no more than this together: it has other
+/// Maximum total size of the messages that a network thread processes inline, since it serves other
 /// connections too.
 const BRIEF_BYTES_MAX: usize = 256 << 10;
 
-/// How long proposals are gathered while others are on their way to the members: until those are
-/// committed, and no longer than this. Each round costs every member a sync and a message whatever it
-/// carries; where the members are far away, a round is not waited for.
+/// Maximum time to batch proposals while the previous batch is still replicating. Each round costs
+/// every member a sync and a message, whatever its size; the limit avoids waiting a full round trip
+/// to distant members.
 const GATHERED_MAX: Duration = Duration::from_millis(4);
 
-/// So much is worth a round of its own.
+/// A batch of this size is sent without further delay.
 const GATHERED_BYTES_MAX: usize = 256 << 10;
 
-/// The queue and who is at work on it.
+/// Queued proposals and messages, and whether a thread is currently driving the member.
 #[derive(Default)]
 pub(crate) struct ProposalQueue {
     pub(crate) waiting: VecDeque<Queued>,
     pub(crate) bytes: usize,
-    /// So many of them do not count when there is room to be found.
+    /// The part of `bytes` that is exempt from the size limit.
     exempt_bytes: usize,
     pub(crate) messages: VecDeque<(u64, Message)>,
-    /// Somebody spoke to the member directly, and what follows has to be carried out.
+    /// Set when the member was called directly and may have pending work.
     pub(crate) poked: bool,
-    /// It is somebody's turn, since then.
+    /// When the current batch started, if a thread is driving the member.
     pub(crate) busy_since: Option<Instant>,
     pub(crate) closed: Option<LostCause>,
-    /// Proposals are not taken at the moment.
+    /// Why proposals are currently rejected, if they are.
     pub(crate) refusing: Option<LostCause>,
-    /// They are not taken because of an order.
+    /// Whether proposals were paused explicitly, as before a step-down.
     pub(crate) held: bool,
     /// When proposals were last taken.
     taken_at: Option<Instant>,
-    /// The thread wakes up by itself when what is gathered is to go.
+    /// Whether the replica thread has a timer set for the end of the batching delay.
     pub(crate) will_be_taken: bool,
 }
 
 impl ProposalQueue {
-    /// Empty. A member that does not lead yet may have something to say at once.
+    /// Creates an empty queue. A member that is not yet the leader may have initial work pending.
     pub(crate) fn new(refusing: Option<LostCause>) -> ProposalQueue {
         ProposalQueue { refusing, poked: refusing.is_some(), ..ProposalQueue::default() }
     }
 
-    /// Nobody is at work and nothing waits to be proposed.
+    /// Returns whether no thread is driving the member and no proposals are queued.
     pub(crate) fn is_idle(&self) -> bool {
         !self.is_busy() && self.waiting.is_empty()
     }
@@ -62,20 +60,20 @@ impl ProposalQueue {
         self.busy_since.is_some()
     }
 
-    /// Somebody's turn begins.
+    /// Marks the member as being driven by the calling thread.
     pub(crate) fn begin(&mut self) {
         self.busy_since = Some(Instant::now());
     }
 
-    /// Takes a message, or loses it.
+    /// Queues a peer message, dropping it if the queue is full or closed.
     pub(crate) fn hear(&mut self, from: u64, message: Message) {
         if self.messages.len() < MESSAGES_MAX && self.closed.is_none() {
             self.messages.push_back((from, message));
         }
     }
 
-    /// Whether it would hear the same once more: a member that is long at work is told again and again
-    /// that another one lives.
+    /// Returns whether an identical heartbeat is already queued, as happens while the member is
+    /// busy.
     pub(crate) fn has_heard(&self, from: u64, message: &Message) -> bool {
         let is_same = |(sender, heard): &(u64, Message)| *sender == from && heard == message;
         message.is_sign_of_life() && self.messages.iter().any(is_same)
@@ -95,7 +93,7 @@ impl ProposalQueue {
             && taken.saturating_add(bytes) <= options.queue_bytes_max
     }
 
-    /// Something waits that does not count there.
+    /// Returns whether any queued proposal is exempt from the size limit.
     pub(crate) fn has_exempt(&self) -> bool {
         self.exempt_bytes > 0
     }
@@ -107,20 +105,20 @@ impl ProposalQueue {
         self.waiting.push_back(queued);
     }
 
-    /// Takes proposals while the member is writable and no order holds them back.
+    /// Accepts proposals only if the member is writable and proposals are not paused.
     pub(crate) fn refuse_unless(&mut self, writable: bool, refusal: LostCause) {
         let held = self.held.then_some(LostCause::NotLeader);
         self.refusing = if writable { held } else { Some(refusal) };
     }
 
-    /// How much longer proposals are to be gathered, when others are on their way.
+    /// Returns the remaining batching delay for when earlier proposals are still replicating.
     pub(crate) fn gathers_for(&self, now: Instant) -> Option<Duration> {
         let since = now.saturating_duration_since(self.taken_at?);
         let left = GATHERED_MAX.checked_sub(since).filter(|left| !left.is_zero());
         left.filter(|_| self.bytes < GATHERED_BYTES_MAX)
     }
 
-    /// A proposal, or a group of them, is taken in the turn that has just begun.
+    /// Records that the current batch includes proposals.
     pub(crate) fn note_taken(&mut self) {
         self.taken_at = self.busy_since;
     }
@@ -142,7 +140,7 @@ impl ProposalQueue {
         group
     }
 
-    /// Takes what is left, which will never be proposed.
+    /// Removes all queued proposals so that the caller can fail them.
     pub(crate) fn take_all(&mut self) -> VecDeque<Queued> {
         (self.bytes, self.exempt_bytes) = (0, 0);
         std::mem::take(&mut self.waiting)
@@ -162,9 +160,9 @@ mod tests {
     }
 
     #[test]
-    fn proposals_are_gathered_for_a_while_unless_there_is_much_of_them() {
+    fn batching_delay_ends_at_timeout_or_size() {
         let mut queue = ProposalQueue::new(None);
-        assert_eq!(queue.gathers_for(Instant::now()), None, "nothing was taken before");
+        assert_eq!(queue.gathers_for(Instant::now()), None, "no delay before the first batch");
         queue.begin();
         queue.note_taken();
         let taken = queue.taken_at.unwrap();

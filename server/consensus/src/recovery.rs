@@ -1,7 +1,7 @@
-//! From what is on disk to a running member.
+//! Startup recovery of a Raft member.
 //!
-//! Owns the checks that log and state belong together, and what of the log counts when a member
-//! starts: its term and vote, and as committed at least what was applied.
+//! Checks that the log and the state machine belong together, and derives the initial hard state
+//! and membership.
 
 use crate::Membership;
 use crate::incarnation::{incarnation_of, is_absurd, later_than_any_vote};
@@ -11,7 +11,7 @@ use quire_log::{
     StateMachine,
 };
 
-/// Why a node cannot start from its disk.
+/// Why a node cannot start from its data directory.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RecoveryError {
     #[error(transparent)]
@@ -24,8 +24,8 @@ pub enum RecoveryError {
     )]
     LogBehindData { log_last: LogIndex, applied: LogIndex },
     #[error(
-        "the log ends at entry {log_last}, and entries up to {acknowledged} were acknowledged: its \
-         newest part was lost, or it was replaced by an older one"
+        "the log ends at entry {log_last} but entries up to {acknowledged} were acknowledged: the \
+         end of the log was lost or the log was replaced by an older copy"
     )]
     Missing { log_last: LogIndex, acknowledged: LogIndex },
     #[error(
@@ -34,24 +34,26 @@ pub enum RecoveryError {
     )]
     DataBehindLog { log_first: LogIndex, applied: LogIndex },
     #[error(
-        "entry {applied} of the log is not the one that the data holds: \
-         the log directory belongs to other data or was replaced"
+        "log entry {applied} does not match the last entry applied to the data: the log directory \
+         belongs to different data or was replaced"
     )]
     OtherHistory { applied: LogIndex },
     #[error(
-        "the data belongs to a member of a replica set: start it with --replSet and the set's name"
+        "the data directory belongs to a replica set member; start the server with --replSet and \
+         the replica set name"
     )]
     BelongsToASet,
-    #[error("the state is not whole: a copy of another member's is needed or on its way")]
+    #[error("the data is incomplete: initial sync from another member is required or in progress")]
     Partial,
-    #[error("the data's configuration was written by a version that this one cannot read")]
+    #[error("the stored replica set configuration has an unsupported format; it may require a newer \
+         version")]
     UnknownConfiguration,
 }
 
-/// Checks that log and state belong together, and finishes a copy that had arrived. True when the
-/// state is not whole and a copy is needed.
+/// Checks that the log and state belong together, and completes an interrupted snapshot install.
+/// Returns true if the state is incomplete and needs a snapshot.
 ///
-/// A member of a set whose log has lost something starts all the same: others have it.
+/// A replica set member starts even if its log has lost entries, because its peers have them.
 pub(crate) fn check(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
@@ -60,7 +62,7 @@ pub(crate) fn check(
     match machine.completeness() {
         Completeness::Partial => return Ok(true),
         Completeness::Arrived => match follow_copy(log, machine) {
-            // It stands before what this log has forgotten: another one is needed.
+            // The snapshot is older than the start of the log, so another one is needed.
             Err(RecoveryError::DataBehindLog { .. }) => return Ok(true),
             followed => followed?,
         },
@@ -72,7 +74,7 @@ pub(crate) fn check(
         return Err(RecoveryError::LogBehindData { log_last: last, applied: applied.index });
     }
     if applied.index > last {
-        // If that is news, nobody noted how far it went.
+        // Without a recorded gap, it is unknown how far the log went.
         log.set_gap(log.gap().or(Some(Gap::UNKNOWN)))?;
         log.restart_after(applied.index, applied.term)?;
     }
@@ -86,8 +88,8 @@ pub(crate) fn check(
                 target: "STORAGE",
                 id = 7_100_075,
                 last = last.0,
-                "It cannot be told whether the log holds everything that was acknowledged: the note of \
-                 it is gone. Nothing is missing as far as the log itself tells"
+                "The log acknowledgement file is missing or was copied, so lost writes cannot be \
+                 detected; the log itself is consistent"
             );
             log.set_gap(None)?;
         }
@@ -96,8 +98,8 @@ pub(crate) fn check(
             id = 7_200_087,
             last = last.0,
             acknowledged = (gap != Gap::UNKNOWN).then_some(gap.through.0),
-            "The log has lost entries that this member had acknowledged, or cannot tell: it does not \
-             stand for election before a primary has sent them"
+            "The log has or may have lost acknowledged entries; this member will not stand for \
+             election until a primary has resent them"
         ),
     }
     if applied.index.next() < log.first_index() {
@@ -108,7 +110,7 @@ pub(crate) fn check(
     Ok(false)
 }
 
-/// The entry that was applied last is in the log, or just fell out of it, and must be the same.
+/// Checks that the last applied entry matches the log's entry or compaction point at that index.
 fn check_history(log: &dyn LogStore, applied: AppliedPosition) -> Result<(), RecoveryError> {
     let AppliedPosition { index, term, timestamp } = applied;
     if index == LogIndex::ZERO {
@@ -122,8 +124,8 @@ fn check_history(log: &dyn LogStore, applied: AppliedPosition) -> Result<(), Rec
     if same { Ok(()) } else { Err(RecoveryError::OtherHistory { applied: index }) }
 }
 
-/// Lets the log begin behind a copy of the state. Entries behind the copy that follow from it stay:
-/// this member vouched for them. A log of an earlier incarnation vouches for nothing any more.
+/// Restarts the log after an installed snapshot. Later entries that follow from it are kept,
+/// because this member acknowledged them. A log from an earlier incarnation is discarded.
 pub(crate) fn follow_copy(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
@@ -147,7 +149,7 @@ pub(crate) fn follow_copy(
     Ok(())
 }
 
-/// The set that the state names.
+/// Returns the membership stored in the state machine.
 pub(crate) fn membership(
     machine: &dyn StateMachine,
     start: Start,
@@ -163,13 +165,14 @@ pub(crate) fn membership(
     }
 }
 
-/// How far the log is applied. A state that is not whole may stand anywhere, outside of the log too.
+/// Returns the applied position, or zero for an incomplete state, whose position may lie outside
+/// the log.
 pub(crate) fn applied(machine: &dyn StateMachine, partial: bool) -> AppliedPosition {
     if partial { AppliedPosition::default() } else { machine.applied() }
 }
 
-/// Term and vote as they were promised; committed is at least what was applied, which the log may
-/// have learned after it last wrote down how far it was.
+/// Returns the initial hard state. The stored commit index may lag, so it is raised to the applied
+/// index.
 pub(crate) fn hard_state(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
@@ -179,7 +182,7 @@ pub(crate) fn hard_state(
     let commit = kept.commit.max(machine.applied().index).min(log.last_index());
     let commit = commit.max(LogIndex(log.first_index().0.saturating_sub(1)));
     if is_absurd(kept.term) && !is_absurd(last_term) {
-        // Nobody else would ever believe it, so what was voted for in it does not matter.
+        // Peers would never accept this impossible term, so the vote cast in it can be discarded.
         return Ok(HardState { term: later_than_any_vote(last_term), vote: 0, commit });
     }
     let vote = if last_term > kept.term { 0 } else { kept.vote };

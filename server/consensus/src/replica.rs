@@ -1,7 +1,5 @@
-//! One member's handle on the replicated log.
-//!
-//! Owns starting, orders from outside, figures and going down. Who carries out a turn is decided in
-//! `turns`; what a turn does is the member's business.
+//! The public handle to a member's replicated log: startup, proposals, control operations, metrics
+//! and shutdown.
 
 use crate::member::{Member, MemberView};
 use crate::message::{ENTRY_BYTES_MAX, Message, NoPeers, Transport};
@@ -20,30 +18,30 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
-/// A proposer commits by itself only what weighs no more than this: its thread serves others too.
+/// Largest payload that a proposer commits on its own thread, which also serves other clients.
 const INLINE_BYTES_MAX: usize = 2 << 20;
 
-/// Hears of what happens to a member. Called from the thread that did it; must not block. What is
-/// true then is asked of the replica: whoever begins to listen may do so between two changes.
+/// Receives notifications about a member. Called on the thread that drives the member, so it must
+/// not block. Notifications carry no state; query the replica for the current one.
 pub trait Observer: Send + Sync {
-    /// The member's place in the set changed.
+    /// Called when the member's role or status changes.
     fn changed(&self);
 
-    /// Another member got further.
+    /// Called when a peer's replication progress advances.
     fn progressed(&self);
 
-    /// Another member says something that is not about the log.
+    /// Called with an opaque gossip message from a peer.
     fn gossip(&self, from: u64, bytes: &[u8]);
 
-    /// The seconds since the epoch by the clock that the log's times are of: delayed members wait by it, and the log
-    /// forgets by it. It is the machine's, unless somebody has set another one.
+    /// Returns the current Unix time in seconds, used for delayed members and log retention.
+    /// Defaults to the system clock.
     fn wall_seconds(&self) -> u32 {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         since.map_or(0, |since| u32::try_from(since.as_secs()).unwrap_or(u32::MAX))
     }
 }
 
-/// For a set of one, which has nothing to tell.
+/// An observer that ignores all notifications, for single-node replica sets.
 #[derive(Debug)]
 pub struct NoObserver;
 
@@ -53,7 +51,7 @@ impl Observer for NoObserver {
     fn gossip(&self, _: u64, _: &[u8]) {}
 }
 
-/// What a replica is connected to.
+/// The transport and observer that a replica uses.
 pub struct Surroundings {
     pub transport: Arc<dyn Transport>,
     pub observer: Arc<dyn Observer>,
@@ -65,7 +63,7 @@ impl Default for Surroundings {
     }
 }
 
-/// Figures for serverStatus and metrics.
+/// Replication statistics for `serverStatus` and metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaStats {
     pub term: Term,
@@ -75,28 +73,28 @@ pub struct ReplicaStats {
     pub groups: u64,
     pub inline_groups: u64,
     pub replayed_at_start: u64,
-    /// How often the log has forgotten something.
+    /// Number of times the log has been compacted.
     pub truncations: u64,
     pub log: LogStats,
 }
 
-/// A running replica. Dropping it stops its thread after what is queued.
+/// A running replica. Dropping it finishes the queued work and stops its threads.
 pub struct Replica {
     shared: Arc<ReplicaShared>,
     log: Arc<dyn LogStore>,
     machine: Arc<dyn StateMachine>,
     replayed: u64,
-    /// As the member has it, told without waiting for its turn.
+    /// A copy of the member's retention policy, readable without locking the member.
     retention: Mutex<Retention>,
-    /// Held by whoever changes it, from what it was until what it is.
+    /// Serialises read-modify-write updates of the retention policy.
     retention_change: Mutex<()>,
-    /// The number of the candidacy that the member has.
+    /// Version of the last candidacy passed to the member.
     candidacy_told: AtomicU64,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Replica {
-    /// Recovers from disk and starts as a set of one, which accepts proposals when this returns.
+    /// Recovers from disk and starts a single-node replica set, which is writable on return.
     pub fn open(
         log: Arc<dyn LogStore>,
         machine: Arc<dyn StateMachine>,
@@ -105,7 +103,7 @@ impl Replica {
         Replica::start(log, machine, options, Start::Alone, Surroundings::default())
     }
 
-    /// Recovers from disk and takes part in the set that the state names.
+    /// Recovers from disk and joins the replica set in the stored configuration.
     pub fn join(
         log: Arc<dyn LogStore>,
         machine: Arc<dyn StateMachine>,
@@ -147,11 +145,10 @@ impl Replica {
         })
     }
 
-    /// Puts an entry on its way. The caller has stamped it, calls in the order of the stamps, and
-    /// tells which [`Replica::epoch`] it planned in: what was planned over lost proposals must not
-    /// follow them.
+    /// Proposes an entry. Calls must be made in timestamp order. `epoch` is the [`Replica::epoch`]
+    /// in which the write was prepared, so that a write based on lost proposals is rejected.
     ///
-    /// A refusal is certain: nothing was written.
+    /// An error guarantees that nothing was written.
     pub fn propose(
         &self,
         epoch: u64,
@@ -161,8 +158,8 @@ impl Replica {
         self.submit(epoch, Proposal { timestamp, payload: payload.into() }, true)
     }
 
-    /// [`Replica::propose`] for those who have more to propose before they wait: always by way of
-    /// the queue, so that what follows shares a sync with it.
+    /// Like [`Replica::propose`], but never commits inline, so that the caller's next proposals can
+    /// share the same sync.
     pub fn enqueue(
         &self,
         epoch: u64,
@@ -172,11 +169,11 @@ impl Replica {
         self.submit(epoch, Proposal { timestamp, payload: payload.into() }, false)
     }
 
-    /// Puts an entry on its way behind others that belong to it. Nothing comes between them in the log; when
-    /// they are lost, some of the first may be there without the rest. The ticket is that of the last.
+    /// Proposes several consecutive entries and returns the ticket of the last. No other entry
+    /// comes between them, but after a failure only a prefix may be in the log.
     ///
-    /// They may be many, and nobody else is refused for that. So whoever proposes them answers for the memory,
-    /// and has no more of them wait while some do ([`Replica::has_parts_waiting`]).
+    /// The leading parts are exempt from the queue's size limit, so the caller must bound their
+    /// memory and not submit more while [`Replica::has_parts_waiting`] is true.
     pub fn propose_in_parts(
         &self,
         epoch: u64,
@@ -191,14 +188,14 @@ impl Replica {
         self.check_taken(&queue, epoch, 0)?;
         for (timestamp, payload) in parts {
             let payload = Payload { is_exempt: true, ..payload };
-            // Nobody waits for a part alone.
+            // Only the last part has a waiter.
             let (waiter, _) = Waiter::pair();
             queue.push(Queued { proposal: Proposal { timestamp, payload }, waiter });
         }
         Ok(self.queue_up(queue, Proposal { timestamp, payload }))
     }
 
-    /// Whether entries that belong together wait for their place in the log.
+    /// Returns whether parts of a multi-entry proposal are still queued.
     pub fn has_parts_waiting(&self) -> bool {
         self.shared.queue.lock().has_exempt()
     }
@@ -225,7 +222,7 @@ impl Replica {
         Ok(self.queue_up(queue, proposal))
     }
 
-    /// Fails unless proposals of so many bytes are taken now.
+    /// Checks that a proposal of `bytes` bytes from `epoch` can be accepted now.
     fn check_taken(&self, queue: &ProposalQueue, epoch: u64, bytes: usize) -> Result<(), Lost> {
         if let Some(cause) = queue.closed.or(queue.refusing) {
             return Err(Lost { cause });
@@ -251,20 +248,20 @@ impl Replica {
         Submitted::queued(ticket)
     }
 
-    /// Refuses proposals, or takes them again: what a member does that is about to hand over.
+    /// Pauses or resumes accepting proposals, for example before a leadership transfer.
     pub fn refuse_proposals(&self, refuse: bool) {
         self.shared.queue.lock().held = refuse;
         self.shared.refresh_refusal();
     }
 
-    /// Proposes the next membership, in order with everything that was proposed before.
+    /// Proposes a membership change, ordered after all earlier proposals.
     pub fn propose_membership(
         &self,
         epoch: u64,
         timestamp: Timestamp,
         next: &Membership,
     ) -> Result<Ticket, Lost> {
-        // What waits in the queue has older stamps and must get there first.
+        // Queued proposals have older timestamps and must reach the log first.
         self.shared.drain_queue();
         if epoch != self.shared.epoch() {
             return Err(Lost { cause: LostCause::Superseded });
@@ -272,25 +269,25 @@ impl Replica {
         self.shared.direct(|member| member.propose_membership(timestamp, next))
     }
 
-    /// Makes this node the only voter of a new set; the configuration is to be proposed next, as
-    /// soon as the view says that it is writable.
+    /// Makes this node the only voter of a new replica set. The caller must propose the
+    /// configuration once the replica is writable.
     pub fn bootstrap(&self) -> Result<(), RecoveryError> {
         self.shared.direct(Member::bootstrap)
     }
 
-    /// Makes this node the only voter of a later incarnation of its set, as [`Replica::bootstrap`]
-    /// does of a new one.
+    /// Forced reconfiguration: makes this node the only voter of a new incarnation of its replica
+    /// set. Continue as after [`Replica::bootstrap`].
     pub fn force(&self) -> Result<(), RecoveryError> {
         self.shared.direct(Member::force)
     }
 
-    /// See [`Member::set_witnesses`].
+    /// Sets the arbiters. See [`Member::set_witnesses`].
     pub fn set_witnesses(&self, witnesses: BTreeSet<u64>, own: Option<bool>) {
         self.shared.ask(|member| member.set_witnesses(witnesses, own));
     }
 
-    /// Changes how much of the log stays: to what is made of what it was, unless that fails. One
-    /// change follows another, also where making it takes a write to a disk.
+    /// Updates the log retention policy with `change`, unless that fails. Updates are serialised,
+    /// so `change` may write to disk.
     pub fn change_retention<Failure>(
         &self,
         change: impl FnOnce(Retention) -> Result<Retention, Failure>,
@@ -302,39 +299,40 @@ impl Replica {
         Ok(retention)
     }
 
-    /// How much of the log stays for members that were away and for readers of the past.
+    /// Returns the log retention policy.
     pub fn retention(&self) -> Retention {
         *self.retention.lock()
     }
 
-    /// Who keeps what a forced configuration makes this member give up.
+    /// Sets the archive for entries discarded after a forced reconfiguration.
     pub fn set_keeper(&self, keeper: Arc<dyn crate::Keeper>) {
         self.shared.ask(|member| member.set_keeper(keeper));
     }
 
-    /// A promise that everything acknowledged before now can be read here when it is kept.
+    /// Starts a linearizable read barrier. When the ticket resolves, all writes acknowledged before
+    /// this call are visible locally.
     pub fn read_barrier(&self) -> Result<Ticket, Lost> {
         self.shared.direct(Member::read_barrier)
     }
 
-    /// Hands leadership to a voter that has caught up.
+    /// Transfers leadership to a voter once it has caught up.
     pub fn transfer(&self, to: u64) {
         self.shared.direct(|member| member.transfer(to));
     }
 
-    /// Stops leading without a successor.
+    /// Steps down without choosing a successor.
     pub fn resign(&self) {
         self.shared.direct(Member::resign);
     }
 
-    /// Stands for election at once.
+    /// Starts an election immediately.
     pub fn campaign(&self) {
         self.shared.direct(Member::campaign);
     }
 
-    /// Whether and how eagerly it stands for election. Who tells counts from one, in the order in
-    /// which it made up its mind: threads may overtake each other on their way here, and what is
-    /// older is passed over. Gives whether it was taken.
+    /// Sets whether and how eagerly this member stands for election. `number` is a version starting
+    /// at 1, so that a stale update from a slower thread is ignored. Returns whether the update was
+    /// applied.
     pub fn set_candidacy(&self, number: u64, candidacy: Candidacy) -> bool {
         self.shared.ask(|member| {
             let is_newer = self.candidacy_told.fetch_max(number, Ordering::Relaxed) < number;
@@ -345,60 +343,59 @@ impl Replica {
         })
     }
 
-    /// Holds entries back until they are so old.
+    /// Sets the apply delay of a delayed secondary (`secondaryDelaySecs`).
     pub fn set_delay(&self, seconds: u32) {
         self.shared.ask(|member| member.set_delay(seconds));
     }
 
-    /// How long a tick lasts; an election timeout is [`crate::ELECTION_TICKS`] of them.
+    /// Sets the tick duration. An election timeout is [`crate::ELECTION_TICKS`] ticks.
     pub fn set_tick(&self, tick: Duration) {
         self.shared.set_tick(tick);
     }
 
-    /// A message of another member arrived. Too many at once are dropped, as a network may. Nothing
-    /// follows from it before [`Replica::attend`].
+    /// Queues a peer message, dropping it if the queue is full. The caller must then trigger
+    /// processing of the queued messages.
     pub fn receive(&self, from: u64, message: Message) {
         self.shared.receive(from, message);
     }
 
-    /// Has what was received dealt with. Takes as long as a sync at times, as a proposal's
-    /// [`Submitted::commit`] does.
+    /// Processes the queued messages, inline if that is cheap. May block for one log sync.
     pub fn attend(&self) {
         self.shared.attend();
     }
 
-    /// [`Replica::attend`] for a thread that must not wait: leaves it to the member's own.
+    /// Wakes the replica thread to process the queued messages, without blocking.
     pub fn attend_soon(&self) {
         self.shared.attend_soon();
     }
 
-    /// A member's host refuses connections: its process is gone.
+    /// Reports that a peer's process has exited, as shown by refused connections.
     pub fn peer_is_dead(&self, node: u64) {
         self.shared.direct(|member| member.peer_is_dead(node));
     }
 
-    /// The member as it last saw itself.
+    /// Returns the member's last published status.
     pub fn view(&self) -> MemberView {
         self.shared.view()
     }
 
-    /// Counts the times that proposals were lost. Plans made over proposals of an earlier epoch are
-    /// void. Once it has changed, [`StateMachine::lost`] is called.
+    /// Returns the epoch, which increases whenever in-flight proposals are lost. Writes prepared in
+    /// an earlier epoch are invalid. The state machine is notified after each change.
     pub fn epoch(&self) -> u64 {
         self.shared.epoch()
     }
 
-    /// Whether the set has no other member, not even one that does not vote.
+    /// Returns whether the replica set has no other members, voting or not.
     pub fn is_alone(&self) -> bool {
         self.shared.is_alone.load(Ordering::Relaxed)
     }
 
-    /// True while proposals are taken.
+    /// Returns whether proposals are currently accepted.
     pub fn is_writable(&self) -> bool {
         self.refusal().is_none()
     }
 
-    /// Why no proposals are taken now, if so.
+    /// Returns why proposals are currently rejected, if they are.
     pub fn refusal(&self) -> Option<LostCause> {
         let queue = self.shared.queue.lock();
         queue.closed.or(queue.refusing)
@@ -412,13 +409,12 @@ impl Replica {
         self.machine.applied()
     }
 
-    /// The last entry of the log, committed or not, and the last one known to be committed, as of the
-    /// last turn.
+    /// Returns the last log index and the commit index, as of the last processed batch.
     pub fn log_position(&self) -> (LogIndex, LogIndex) {
         self.shared.counters.log_position()
     }
 
-    /// The log itself, for readers of the past.
+    /// Returns the log store, for readers such as change streams.
     pub fn log(&self) -> &Arc<dyn LogStore> {
         &self.log
     }
@@ -443,7 +439,7 @@ impl Replica {
         }
     }
 
-    /// Makes the applied state durable and lets the log forget what it no longer needs.
+    /// Flushes the state machine and purges log entries that are no longer needed.
     pub fn checkpoint(&self) -> Result<(), quire_log::Fatal> {
         self.machine.flush()?;
         let truncations = self.shared.ask(|member| {
@@ -454,8 +450,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Refuses new proposals, finishes the queued ones and flushes. What cannot be finished now is
-    /// left to the next start.
+    /// Rejects new proposals, finishes the queued ones and flushes. Unfinished entries are resolved
+    /// after the next start.
     pub fn shut_down(&self) -> Result<(), quire_log::Fatal> {
         self.shared.close(LostCause::ShuttingDown);
         self.shared.wait_until_idle();
@@ -463,7 +459,7 @@ impl Replica {
     }
 }
 
-/// Carries a set of one to where it accepts proposals.
+/// Drives a single-node replica set until it is elected and writable.
 fn settle_alone(member: &mut Member) -> Result<(), RecoveryError> {
     loop {
         let settled = member.settle(&NoPeers);
@@ -474,7 +470,7 @@ fn settle_alone(member: &mut Member) -> Result<(), RecoveryError> {
             return Ok(());
         }
         if !settled.more {
-            let stuck = "a set of one could not elect itself".to_owned();
+            let stuck = "the single-node replica set failed to elect itself".to_owned();
             return Err(RecoveryError::Log(quire_log::LogError::Corruption(stuck)));
         }
     }

@@ -1,16 +1,17 @@
-//! How much of the log stays behind what is durably applied.
+//! Log (oplog) retention policy.
 //!
-//! Owns the rule by which entries are forgotten. Nothing but members that were away and readers of the
-//! past need them, so any rule is safe; a member that needs more gets a copy of the state.
+//! Durably applied entries are needed only by lagging members and by readers such as change
+//! streams, so any policy is safe: a member that needs purged entries receives a snapshot.
 
 use quire_log::{LogError, LogIndex, LogStore, Timestamp};
 
-/// What the log keeps of entries that nobody needs to recover.
+/// How much of the log to retain beyond the entries needed for crash recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// So many entries, whatever they take.
+    /// Retains this many entries, regardless of size.
     Entries(u64),
-    /// As many as fit into `bytes`, and those of the last `seconds` whatever they take.
+    /// Retains the newest entries up to `bytes`, and all entries of the last `seconds` regardless
+    /// of size.
     Size { bytes: u64, seconds: u64 },
 }
 
@@ -21,8 +22,8 @@ impl Default for Retention {
 }
 
 impl Retention {
-    /// The first entry that stays, when the clock shows `now`; one below the first kept where all
-    /// of them do.
+    /// Returns the index of the first entry to retain at `now_seconds`. It may precede the start of
+    /// the log.
     pub(crate) fn kept_from(
         self,
         log: &dyn LogStore,
@@ -40,16 +41,16 @@ impl Retention {
                 }
                 let seconds = u32::try_from(seconds).unwrap_or(u32::MAX);
                 let oldest = Timestamp::new(now_seconds.saturating_sub(seconds), 0);
-                // A little more may stay: nothing is read for it, so that nothing that cannot be read
-                // stays for ever.
+                // Use the estimate, which may retain a little more. It reads no entries, so a
+                // corrupt segment can still be purged.
                 Ok(log.first_since_about(oldest)?.min(by_size))
             }
         }
     }
 }
 
-/// The first number from `low` on that has a property which all behind it have too; `high` when none
-/// below that has it.
+/// Binary search: returns the first number in `low..high` that satisfies a monotonic predicate, or
+/// `high`.
 fn first_that(
     mut low: u64,
     mut high: u64,

@@ -1,9 +1,9 @@
-//! Who drives the member, and when.
+//! Decides which thread drives the Raft member, and runs the replica thread.
 //!
-//! Owns whose turn it is at the member that has the queue before it: on an idle node the proposer's (no
-//! thread hop, which costs 30 us on an idle machine), under load that of one thread, which takes all
-//! that is queued with one sync. Brief messages find the same turn on the thread that received them;
-//! ticks and second attempts are always the thread's.
+//! On an idle node the proposer commits inline, which saves a thread handoff of about 30 µs. Under
+//! load, the replica thread takes everything queued and commits it with one sync (group commit).
+//! Small peer messages are likewise processed on the receiving thread. Ticks and retries always run
+//! on the replica thread.
 
 use crate::alarms::Alarms;
 use crate::member::{Member, MemberView, SettledWork};
@@ -20,10 +20,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long a failed apply or a full disk waits before the next attempt.
+/// Delay before retrying after a failed apply or a full disk.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// What one turn carries.
+/// The input processed in one pass over the member.
 #[derive(Default)]
 struct Turn {
     messages: VecDeque<(u64, Message)>,
@@ -32,14 +32,14 @@ struct Turn {
     tells_commit: bool,
 }
 
-/// Figures, readable while the member is at work.
+/// Metrics that can be read without locking the member.
 #[derive(Debug, Default)]
 pub(crate) struct TurnCounters {
     pub(crate) entries: AtomicU64,
     pub(crate) groups: AtomicU64,
     pub(crate) inline_groups: AtomicU64,
     pub(crate) truncations: AtomicU64,
-    /// The last entry of the log, and the last one known to be committed.
+    /// The last log index; `committed` is the commit index.
     last: AtomicU64,
     committed: AtomicU64,
 }
@@ -65,7 +65,7 @@ impl TurnCounters {
     }
 
     pub(crate) fn log_position(&self) -> (LogIndex, LogIndex) {
-        // In this order: what is committed is never behind the end.
+        // Load the commit index first, so that it never exceeds the reported last index.
         let committed = self.committed.load(Ordering::Relaxed);
         let last = self.last.load(Ordering::Relaxed);
         (LogIndex(last.max(committed)), LogIndex(committed))
@@ -74,40 +74,41 @@ impl TurnCounters {
 
 pub(crate) struct ReplicaShared {
     pub(crate) queue: Mutex<ProposalQueue>,
-    /// Only the thread waits here.
+    /// Wakes the replica thread, its only waiter.
     pub(crate) work: Condvar,
     idle: Condvar,
-    /// Where the second thread waits for the next heartbeat.
+    /// Wakes the keepalive thread.
     pub(crate) pulse: Condvar,
     member: Mutex<Member>,
     pub(crate) meter: Arc<WorkMeter>,
     pub(crate) seen_step: Mutex<SeenStep>,
     view: Mutex<MemberView>,
-    /// Of the view, for those who ask with each write.
+    /// Cached from the view, because it is read on every write.
     pub(crate) is_alone: AtomicBool,
     machine: Arc<dyn StateMachine>,
     pub(crate) transport: Arc<dyn Transport>,
     observer: Arc<dyn Observer>,
     pub(crate) counters: TurnCounters,
-    /// Changes only while the queue is locked.
+    /// Modified only while the queue is locked.
     epoch: AtomicU64,
     pub(crate) options: ReplicaOptions,
     tick_micros: AtomicU64,
-    /// A moving average of the time that a turn with effects to log takes, whosever it is: what only
-    /// proposers' own turns told would stay what it is once there are none.
+    /// Moving average of the duration of batches that log effects, on any thread. Measuring only
+    /// inline commits would freeze the average once they stop.
     turn_nanos: AtomicU64,
     has_room: AtomicBool,
-    /// Little is left to apply, so that whoever has the turn is soon done.
+    /// Whether the apply backlog is small enough for inline processing.
     is_light: AtomicBool,
     awaits_others: AtomicBool,
     wants_retry: AtomicBool,
     has_commit_to_tell: AtomicBool,
-    /// The thread has its alarm set for that. Changes only while the queue is locked.
+    /// Whether the replica thread has a timer set for the commit broadcast. Modified only while the
+    /// queue is locked.
     will_tell_commit: AtomicBool,
 }
 
-/// A proposal whose place in the log is taken. [`Submitted::commit`] must be called outside of any
-/// lock that other proposers need, because it may do the commit itself.
+/// A proposal whose order in the log is fixed. [`Submitted::commit`] may commit inline, so it must
+/// be called without holding any lock that other proposers need.
 pub struct Submitted {
     state: Pending,
 }
@@ -119,7 +120,7 @@ enum Pending {
 }
 
 impl Submitted {
-    /// The proposer has the turn and must use it.
+    /// Creates an inline submission. The proposer has exclusive use of the member and must commit.
     pub(crate) fn inline(shared: Arc<ReplicaShared>, proposal: Proposal) -> Submitted {
         Submitted { state: Pending::Inline(shared, proposal) }
     }
@@ -128,7 +129,7 @@ impl Submitted {
         Submitted { state: Pending::Queued(ticket) }
     }
 
-    /// Commits now, if this proposal came to an idle node, or gives the ticket to wait on.
+    /// Commits inline if the node was idle, and returns the ticket to wait on.
     pub fn commit(mut self) -> Ticket {
         match std::mem::replace(&mut self.state, Pending::Taken) {
             Pending::Inline(shared, proposal) => shared.commit_inline(proposal),
@@ -139,7 +140,7 @@ impl Submitted {
 }
 
 impl Drop for Submitted {
-    /// A proposal that was submitted is carried out even if its proposer gave up in between.
+    /// A submitted proposal is committed even if the proposer drops it.
     fn drop(&mut self) {
         if let Pending::Inline(shared, proposal) =
             std::mem::replace(&mut self.state, Pending::Taken)
@@ -204,14 +205,14 @@ impl ReplicaShared {
         Duration::from_micros(self.tick_micros.load(Ordering::Relaxed))
     }
 
-    /// Speaks to the member outside of its turns; the thread carries out what follows.
+    /// Calls the member directly and wakes the replica thread to execute the resulting work.
     pub(crate) fn direct<T>(&self, order: impl FnOnce(&mut Member) -> T) -> T {
         let answer = order(&mut self.member.lock());
         self.poke();
         answer
     }
 
-    /// Asks the member something, or tells it what has no consequences before its next turn.
+    /// Calls the member directly, for operations that create no immediate work.
     pub(crate) fn ask<T>(&self, order: impl FnOnce(&mut Member) -> T) -> T {
         order(&mut self.member.lock())
     }
@@ -237,17 +238,18 @@ impl ReplicaShared {
         }
     }
 
-    /// Has the thread deal with what was received.
+    /// Wakes the replica thread to process the queued messages.
     pub(crate) fn attend_soon(&self) {
         if !self.queue.lock().is_busy() {
             self.work.notify_one();
         }
     }
 
-    /// Deals with what was received: now, if nobody is at work and it is soon done.
+    /// Processes the queued messages inline if the member is idle and they are cheap; otherwise
+    /// leaves them to the replica thread.
     pub(crate) fn attend(&self) {
         let mut queue = self.queue.lock();
-        // Whoever is at work finds it at the end of the turn.
+        // A thread that is driving the member checks the queue when it finishes.
         if queue.is_busy() || queue.messages.is_empty() || queue.closed.is_some() {
             return;
         }
@@ -262,13 +264,13 @@ impl ReplicaShared {
             if self.take_turn(now) {
                 self.poke();
             }
-            // What it committed may let those go on who were gathered meanwhile.
+            // A commit may have ended the batching delay of queued proposals.
             turn = if carried_proposals { None } else { self.turn_for_gathered() };
         }
         self.release();
     }
 
-    /// The turn goes on with proposals, if there are any to take.
+    /// Starts another batch if queued proposals are ready to be committed inline.
     fn turn_for_gathered(&self) -> Option<Turn> {
         let mut queue = self.queue.lock();
         let takes = !queue.waiting.is_empty() && self.gathers_for(&queue).is_none();
@@ -281,7 +283,8 @@ impl ReplicaShared {
         waits.then(|| queue.gathers_for(Instant::now())).flatten()
     }
 
-    /// Inline commits block the proposer's thread for one sync, which pays while syncs are quick.
+    /// Returns whether to process inline. That blocks the calling thread for one sync, so it pays
+    /// only while syncs are fast.
     pub(crate) fn inline_pays(&self) -> bool {
         let usual = Duration::from_nanos(self.turn_nanos.load(Ordering::Relaxed));
         usual <= self.options.inline_sync_max
@@ -290,7 +293,7 @@ impl ReplicaShared {
             && !self.wants_retry.load(Ordering::Relaxed)
     }
 
-    /// Uses the proposer's turn.
+    /// Commits a proposal on the proposer's thread.
     fn commit_inline(&self, proposal: Proposal) -> Ticket {
         let (waiter, ticket) = Waiter::pair();
         let started = Instant::now();
@@ -312,7 +315,8 @@ impl ReplicaShared {
         self.turn_nanos.store(usual / 8 * 7 + taken / 8, Ordering::Relaxed);
     }
 
-    /// Has the member do what follows, and tells everybody what came of it.
+    /// Executes the member's pending work, publishes its status and answers waiters. Returns
+    /// whether more work is pending.
     fn settle(
         &self,
         mut member: parking_lot::MutexGuard<'_, Member>,
@@ -354,8 +358,8 @@ impl ReplicaShared {
             queue.refuse_unless(writable, refusal);
         }
         let (changed, progressed, more) = (settled.changed, settled.progressed, settled.more);
-        // Whoever hears that a proposal was lost must find the new epoch, and whoever asks then who
-        // leads must not hear what was true before.
+        // Notify the observer first, so that a waiter whose proposal was lost sees the new epoch
+        // and the current leader.
         if changed {
             self.observer.changed();
         }
@@ -371,7 +375,7 @@ impl ReplicaShared {
         self.queue.lock().refuse_unless(writable, LostCause::NotLeader);
     }
 
-    /// Ends a turn.
+    /// Ends exclusive use of the member and wakes the replica thread if work remains.
     fn release(&self) {
         let mut queue = self.queue.lock();
         queue.busy_since = None;
@@ -391,7 +395,7 @@ impl ReplicaShared {
         }
     }
 
-    /// Refuses proposals from now on.
+    /// Permanently rejects new proposals and wakes the threads so that they exit.
     pub(crate) fn close(&self, cause: LostCause) {
         self.queue.lock().closed.get_or_insert(cause);
         self.work.notify_all();
@@ -405,12 +409,12 @@ impl ReplicaShared {
         }
     }
 
-    /// Waits until everything that is queued now has its place in the log.
+    /// Waits until all queued proposals have been passed to the member.
     pub(crate) fn drain_queue(&self) {
         self.wait_until_idle();
     }
 
-    /// The thread: takes what there is, until closed.
+    /// Main loop of the replica thread. Runs until the queue is closed.
     pub(crate) fn run(&self) {
         let mut alarms = Alarms::default();
         let mut more = false;
@@ -418,7 +422,7 @@ impl ReplicaShared {
             more = self.take_turn(turn);
             self.release();
         }
-        // What is still on its way is left to the next start, or to the next leader.
+        // In-flight entries are resolved after the next start or by the next leader.
         let mut settled = SettledWork::default();
         self.member.lock().give_up(&mut settled);
         if settled.has_answers() {
@@ -430,7 +434,7 @@ impl ReplicaShared {
         settled.answer();
     }
 
-    /// Waits for work; `None` when there will be none.
+    /// Waits for the next batch. Returns `None` at shutdown.
     fn next_turn(&self, alarms: &mut Alarms, more: bool) -> Option<Turn> {
         let waiting_since = Instant::now();
         let mut queue = self.queue.lock();
@@ -486,7 +490,7 @@ impl ReplicaShared {
         Turn { messages, group, ..Turn::default() }
     }
 
-    /// The node goes down and the log takes no more.
+    /// Fails all queued proposals at shutdown.
     fn give_up_waiting(&self, queue: &mut ProposalQueue) {
         for queued in queue.take_all() {
             queued.waiter.answer(Err(Lost { cause: LostCause::ShuttingDown }));
@@ -501,7 +505,7 @@ impl ReplicaShared {
         let groups = member.group_commits();
         let mut settled = SettledWork::default();
         let guard = EndsTheProcess;
-        // Before the ticks: a leader's sign of life may be among them.
+        // Process messages before ticks, so that a queued heartbeat prevents an election timeout.
         for (from, message) in messages {
             member.receive(from, message);
         }
@@ -516,14 +520,15 @@ impl ReplicaShared {
         }
         std::mem::forget(guard);
         let more = self.settle(member, settled);
-        // What was not synced says nothing of syncs.
+        // Only batches that synced effects count towards the average.
         if self.counters.groups.load(Ordering::Relaxed) != groups {
             self.note_turn(started);
         }
         more
     }
 
-    /// After a loss everything in the queue, which was planned over what was lost, is lost too.
+    /// Starts a new epoch after proposals were lost. Returns the queued proposals, which may depend
+    /// on the lost ones and must fail too.
     fn note(&self, lost: Lost) -> VecDeque<Queued> {
         let mut queue = self.queue.lock();
         self.epoch.fetch_add(1, Ordering::AcqRel);
@@ -537,7 +542,8 @@ impl ReplicaShared {
     }
 }
 
-/// A panic in the member leaves its state unknown: nothing may be acknowledged after it.
+/// Aborts the process if the member panics, because its state is then unknown and nothing may be
+/// acknowledged.
 struct EndsTheProcess;
 
 impl Drop for EndsTheProcess {
@@ -545,7 +551,7 @@ impl Drop for EndsTheProcess {
         tracing::error!(
             target: "REPL",
             id = 7_200_003,
-            "The replication core failed; the process ends, because its state is unknown"
+            "The replication core panicked; aborting because its state is unknown"
         );
         std::process::abort();
     }

@@ -1,14 +1,14 @@
-//! What a member is doing, and whether it gets on.
+//! Tracks the progress of a busy member, to distinguish slow I/O from a hang.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long one append to the log, or one step of applying, may take before it counts as hanging; and a
-/// second more for each of so many bytes, as the slowest disk takes them.
+/// Time after which a log append or apply step counts as hung. One second is added per MiB, to
+/// allow for slow disks.
 const STEP_MAX: Duration = Duration::from_secs(10);
 const BYTES_A_SECOND: u64 = 1 << 20;
 
-/// What the member is doing, readable while it does it.
+/// The member's current step and its size, readable from other threads.
 #[derive(Debug, Default)]
 pub(crate) struct WorkMeter {
     steps: AtomicU64,
@@ -16,14 +16,14 @@ pub(crate) struct WorkMeter {
 }
 
 impl WorkMeter {
-    /// The next step begins, which takes as long as so many bytes do.
+    /// Records the start of a step that processes `bytes` bytes.
     pub(crate) fn begin_step(&self, bytes: usize) {
         self.bytes.store(bytes as u64, Ordering::Relaxed);
         self.steps.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// The step that was seen last, and since when.
+/// The last observed step and when it was first observed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SeenStep {
     step: u64,
@@ -35,7 +35,7 @@ impl SeenStep {
         SeenStep { step: 0, since: Instant::now() }
     }
 
-    /// Whether the work of a turn that began then gets on.
+    /// Returns whether the batch that started at `batch_start` is still making progress.
     pub(crate) fn gets_on(&mut self, meter: &WorkMeter, turn_since: Instant) -> bool {
         let step = meter.steps.load(Ordering::Relaxed);
         if step != self.step {
@@ -53,16 +53,16 @@ mod tests {
     use std::time::{Duration, Instant};
 
     #[test]
-    fn work_gets_on_while_there_are_steps_and_a_large_one_may_take_longer() {
+    fn hang_timeout_resets_per_step_and_scales_with_size() {
         let meter = WorkMeter::default();
         let long_ago = |seconds| Instant::now().checked_sub(Duration::from_secs(seconds));
         let Some(since) = long_ago(12) else { return };
         let mut seen = SeenStep { step: 0, since };
-        assert!(seen.gets_on(&meter, Instant::now()), "the turn has only begun");
+        assert!(seen.gets_on(&meter, Instant::now()), "a batch that just started is not hung");
         assert!(!seen.gets_on(&meter, since));
         meter.begin_step(4 << 20);
-        assert!(seen.gets_on(&meter, since), "a new step");
+        assert!(seen.gets_on(&meter, since), "a new step resets the timeout");
         seen.since = since;
-        assert!(seen.gets_on(&meter, since), "four megabytes may take four seconds more");
+        assert!(seen.gets_on(&meter, since), "4 MiB extend the timeout by four seconds");
     }
 }

@@ -13,23 +13,23 @@ use quire_request::command::{
 use quire_request::reply::Reply;
 use std::fmt;
 
-/// How a command runs.
+/// The function that executes a command.
 #[derive(Clone, Copy)]
 pub enum Handler {
-    /// Answers at once.
+    /// Returns its reply without waiting.
     Now(for<'a> fn(&'a Context<'a>) -> Result<Reply>),
-    /// Waits for something: a commit, a timer, or its turn on the thread.
+    /// May wait, for example for a commit or a timer, or yield the thread.
     Later(for<'a> fn(&'a Context<'a>) -> BoxedFuture<'a, Result<Reply>>),
 }
 
-/// A command: what is to be known of it, and its work.
+/// A command's properties and handler.
 pub struct Command {
     pub properties: CommandProperties,
     pub run: Handler,
 }
 
 impl Command {
-    /// A command, and what has to be said of each. The rest is said behind it where it applies:
+    /// Defines a command with its mandatory properties. Optional ones are chained:
     /// `Command::new(…).on_collection().in_api(Api::V1)`.
     pub const fn new(
         name: &'static str,
@@ -42,19 +42,18 @@ impl Command {
         Command { properties, run }
     }
 
-    /// Other names of it.
     pub const fn also_called(mut self, aliases: &'static [&'static str]) -> Command {
         self.properties.aliases = aliases;
         self
     }
 
-    /// It is only sent to the database `admin`.
+    /// Restricts the command to the `admin` database.
     pub const fn in_admin(mut self) -> Command {
         self.properties.scope = DatabaseScope::Admin;
         self
     }
 
-    /// Its first field names a collection.
+    /// Declares that the command's first field names a collection.
     pub const fn on_collection(mut self) -> Command {
         self.properties.scope = DatabaseScope::Collection;
         self
@@ -65,13 +64,13 @@ impl Command {
         self
     }
 
-    /// It refuses a read concern for what a request does with it.
+    /// Adds a check that can reject a read concern level depending on the request.
     pub const fn checking_read_level(mut self, check: CheckReadLevel) -> Command {
         self.properties.check_read_level = Some(check);
         self
     }
 
-    /// It may be a statement of a transaction.
+    /// Allows the command in multi-document transactions.
     pub const fn in_transactions(mut self) -> Command {
         self.properties.in_transactions = true;
         self
@@ -97,7 +96,7 @@ impl Command {
         self
     }
 
-    /// Only versions that do this have it.
+    /// Offers the command only in emulated versions that have this behaviour.
     pub const fn known_with(mut self, behaviour: Behaviour) -> Command {
         self.properties.known = Some(behaviour);
         self
@@ -125,12 +124,12 @@ impl CommandRegistry {
         CommandRegistry { by_name: by_name.collect() }
     }
 
-    /// The command of this name or alias.
+    /// Looks up a command by name or alias.
     pub fn find(&self, name: &str) -> Option<&'static Command> {
         self.by_name.get(name).copied()
     }
 
-    /// What is to be known of all commands, in the order of their names.
+    /// Returns the properties of all commands, sorted by name.
     pub fn all(&self) -> Vec<&'static CommandProperties> {
         let named = self.by_name.iter().map(|(name, command)| (*name, &command.properties));
         let mut all: Vec<_> =

@@ -1,7 +1,7 @@
-//! Collections that are stored nowhere: what this member knows, shown as documents.
+//! Virtual collections, such as `local.oplog.rs`, whose documents are generated on demand instead
+//! of stored.
 //!
-//! Owns the table of their names. They are read through every command that reads a view, and written
-//! by none; their documents are made while they are asked for.
+//! They are read-only, and work with every command that can read a view.
 
 pub mod buckets;
 mod data_version;
@@ -17,12 +17,13 @@ use quire_execution::{ComputedDocuments, DocumentMaker, DocumentSource};
 use quire_oplog::oplog_view;
 use std::fmt;
 
-/// What stands under a name.
+/// The registration of a virtual collection.
 struct Entry {
-    /// `None` for a collection of each database.
+    /// `None` if the collection exists in every database.
     database: Option<&'static str>,
     collection: &'static str,
-    /// `None` where there is no such thing, and the name is one like any other.
+    /// Opens the collection, or returns `None` if the name should be treated as an ordinary
+    /// collection.
     open: fn(&Context<'_>, &Namespace) -> Option<Computed>,
 }
 
@@ -38,27 +39,27 @@ const ALL: &[Entry] = &[
     Entry { database: None, collection: views::NAME, open: views::open },
 ];
 
-/// What a collection looks like to those who read it.
+/// How a virtual collection behaves for readers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// Documents in no order of their own, as those of a view.
+    /// Unordered documents, as in a view.
     Set,
-    /// A capped collection: its documents stand in an order, and readers may wait for more.
+    /// Like a capped collection: ordered, with support for tailable cursors.
     Log,
 }
 
-/// How a query walks over documents.
+/// Parameters of a scan over a virtual collection.
 #[derive(Clone, Copy, Debug)]
 pub struct ComputedWalk<'a> {
-    /// What is asked for. Documents that do not match may come all the same.
+    /// The query filter, as a hint. The scan may also return non-matching documents.
     pub filter: RawDoc<'a>,
-    /// Against the order that a log has.
+    /// Whether to scan in reverse natural order.
     pub backwards: bool,
 }
 
 type Begin = dyn Fn(&ComputedWalk<'_>) -> Box<dyn DocumentMaker> + Send + Sync;
 
-/// A collection that is computed; it can be read as often as one likes.
+/// A virtual collection, which can be scanned any number of times.
 pub struct Computed {
     shape: Shape,
     begin: Box<Begin>,
@@ -72,7 +73,7 @@ impl Computed {
         Computed { shape, begin: Box::new(move |walk| Box::new(begin(walk))) }
     }
 
-    /// A collection whose documents come from makers that all begin anew.
+    /// Creates an unordered virtual collection that calls `maker` for each scan.
     fn from_makers<M: DocumentMaker + 'static>(
         maker: impl Fn() -> M + Send + Sync + 'static,
     ) -> Computed {
@@ -83,7 +84,7 @@ impl Computed {
         self.shape
     }
 
-    /// Its documents, for one query.
+    /// Starts a scan for one query.
     pub fn source(&self, walk: &ComputedWalk<'_>) -> DocumentSource {
         DocumentSource::Made(ComputedDocuments::by((self.begin)(walk)))
     }
@@ -95,7 +96,7 @@ impl fmt::Debug for Computed {
     }
 }
 
-/// What is computed under this name, if anything is.
+/// Returns the virtual collection with this namespace, if any.
 pub(crate) fn find(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
     let named = |entry: &&Entry| {
         entry.collection == asked.collection()
@@ -110,7 +111,7 @@ pub fn exists(context: &Context<'_>, asked: &Namespace) -> bool {
     find(context, asked).is_some()
 }
 
-/// The elements of `listCollections` for what a client expects to find there though it is stored nowhere.
+/// Returns the `listCollections` entries of the virtual collections in the current database.
 pub fn listed(context: &Context<'_>, name_only: bool) -> impl Iterator<Item = DocBuf> {
     [
         data_version::listed(context, name_only),

@@ -26,7 +26,7 @@ use quire_transactions::checkouts::TransactionStatement;
 use quire_transactions::concerns::Concerns;
 use std::sync::{Arc, OnceLock};
 
-/// One command on its way.
+/// The execution context of one command.
 pub struct Context<'a> {
     pub server: &'a Arc<Server>,
     pub client: &'a Arc<Client>,
@@ -34,13 +34,13 @@ pub struct Context<'a> {
     pub generic: &'a GenericArguments,
     pub concerns: &'a Concerns,
     pub operation: &'a Arc<Operation>,
-    /// The transaction that the command is a statement of.
+    /// The transaction that the command runs in.
     pub transaction: Option<&'a TransactionStatement<'a>>,
-    /// What a fail point has in mind for this command.
+    /// The `failCommand` fault to inject into this command.
     pub injected: Option<&'a FailCommand>,
     /// Collects the figures for `$queryStats`; unset if the query is not sampled.
     pub query_record: &'a OnceLock<Arc<QueryRecord>>,
-    /// The scripts of this command; empty until it has need of the query language.
+    /// The command's JavaScript context, created on first use.
     pub scripts: OnceLock<Arc<dyn Scripts>>,
 }
 
@@ -53,12 +53,12 @@ impl<'a> Context<'a> {
         self.request.database()
     }
 
-    /// The same operation at a command that is a part of its own.
+    /// Returns a context for a nested command of the same operation.
     pub fn at_part<'p>(&'p self, part: &'p Request) -> Context<'p> {
         Context { request: part, scripts: self.scripts.clone(), ..*self }
     }
 
-    /// The same command as a statement of its transaction.
+    /// Returns a copy of this context that runs in the given transaction.
     pub fn within<'p>(&'p self, transaction: &'p TransactionStatement<'p>) -> Context<'p> {
         Context { transaction: Some(transaction), scripts: self.scripts.clone(), ..*self }
     }
@@ -76,27 +76,27 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The log and the documents that the command is about.
+    /// Returns the Raft group of the command's database.
     pub fn group(&self) -> &'a RaftGroup {
         self.server.groups().of(self.database())
     }
 
-    /// The set this server is a member of.
+    /// Returns the replica set, or an error on a standalone.
     pub fn replica_set(&self) -> Result<&'a ReplicaSet> {
         self.server.replica_set().map(Arc::as_ref).ok_or_else(status::not_replicated)
     }
 
-    /// The command's own fields.
+    /// Returns the command's non-generic arguments.
     pub fn arguments(&self) -> Result<FieldReader<'a>> {
         read_arguments(self.operation.command.name, self.body())
     }
 
-    /// The value of the command's first field.
+    /// Returns the value of the command's first field.
     pub fn target(&self) -> RawValue<'a> {
         self.body().nth(0).map_or(RawValue::Null, |element| element.value())
     }
 
-    /// The name in the command's first field.
+    /// Returns the collection name in the command's first field.
     pub fn target_name(&self) -> Result<&'a str> {
         let target = self.target();
         target.as_str().ok_or_else(|| {
@@ -105,19 +105,18 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// The collection that the first field names.
+    /// Returns the namespace named by the command's first field.
     pub fn namespace(&self) -> Result<Namespace> {
         namespace(self.database(), self.target_name()?)
     }
 
-    /// The collection that the first field names, for a command that makes none: a name that no collection
-    /// can have is that of one that is not there.
+    /// Returns the target namespace of a command that creates no collection. A name that is invalid
+    /// for creation is treated as nonexistent.
     pub fn sought_namespace(&self) -> Result<Namespace> {
         Namespace::sought(self.database(), self.target_name()?).map_err(invalid_namespace)
     }
 
-    /// The state to read for a while: that of now, or that of the moment or transaction which the command
-    /// reads.
+    /// Returns a read view of the command's transaction, its snapshot or the latest state.
     pub fn view(&self) -> Result<ReadView> {
         if let Some(transaction) = self.transaction {
             return transaction.open().view();
@@ -125,7 +124,7 @@ impl<'a> Context<'a> {
         self.concerns.view(self.group())
     }
 
-    /// The catalogue of the state that is read.
+    /// Returns the catalog that the command reads from.
     pub fn catalog(&self) -> Result<Arc<Catalog>> {
         match self.concerns.snapshot().filter(|_| self.transaction.is_none()) {
             Some(_) => Ok(self.concerns.view(self.group())?.catalog().clone()),
@@ -133,7 +132,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The catalogue that writes are planned for.
+    /// Returns the catalog against which writes are planned.
     pub fn newest_catalog(&self) -> Arc<Catalog> {
         match self.transaction {
             Some(transaction) => transaction.open().catalog(),
@@ -141,19 +140,19 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The set's time; a standalone has none.
+    /// Returns the cluster time, or `None` on a standalone.
     fn cluster_time(&self) -> Option<(u32, u32)> {
         let time = self.server.replica_set()?.cluster_time();
         Some((time.time, time.increment))
     }
 
-    /// As they were when the command was let in; nobody has none.
+    /// Returns `$$USER_ROLES` as of authorisation; empty for an unauthenticated client.
     fn user_roles(&self) -> Arc<[quire_bson::Bson]> {
         self.client.login.current().map(|user| user.role_documents()).unwrap_or_default()
     }
 
-    /// What the query language may know of the world, with the command's `let` variables and the
-    /// order in which it compares.
+    /// Builds the evaluation constants for the command's queries, with its `let` variables and
+    /// collation order.
     pub fn constants(
         &self,
         variables: Option<RawDoc<'_>>,
@@ -162,7 +161,7 @@ impl<'a> Context<'a> {
         self.constants_with(variables, order, None)
     }
 
-    /// The same for a command that may say itself whether its stages use the disk.
+    /// Builds the evaluation constants for a command that accepts `allowDiskUse`.
     pub fn constants_with(
         &self,
         variables: Option<RawDoc<'_>>,

@@ -1,11 +1,8 @@
-//! What collections need that no client asked for.
+//! Background maintenance: TTL deletion, trimming of capped collections, session expiry, and
+//! cleanup of orphaned temporary collections and index builds.
 //!
-//! Owns the passes a process runs again and again: expired documents go and what is too much in capped
-//! collections, records of sessions that
-//! nobody uses any more go, collections that were left half filled go, and index builds that lost
-//! their builder are finished or dropped. What a restart or a step-down interrupted is among those.
-//! On a set all that is the primary's business; the others follow its log. What a member has for itself it looks after
-//! in every state.
+//! On a replica set only the primary maintains replicated data; secondaries follow its log. Each
+//! member maintains its own `local` database in any state.
 
 use crate::Server;
 use quire_errors::{Code, CommandError, Result};
@@ -19,10 +16,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// Work of the server itself, which goes on as long as it may write.
+/// Interruption checks for background work on replicated data, which stops on step-down or
+/// shutdown.
 pub struct BackgroundWork<'a>(pub &'a Server);
 
-/// The same on what a member has for itself, which goes on in every state.
+/// Interruption checks for background work on the local group, which stops only on shutdown.
 struct OwnWork<'a>(&'a Server);
 
 impl Watch for OwnWork<'_> {
@@ -53,7 +51,7 @@ impl Watch for BackgroundWork<'_> {
     }
 }
 
-/// Logs that this member writes to, and what work on each heeds.
+/// The Raft groups that this member can write to, each with its interruption checks.
 type TendedGroups<'a> = Vec<(&'a RaftGroup, Box<dyn Watch + 'a>)>;
 
 impl Server {
@@ -72,7 +70,7 @@ impl Server {
         }
     }
 
-    /// What this member looks after as things are.
+    /// Returns the groups that this member must currently maintain.
     fn tended(&self) -> TendedGroups<'_> {
         let watch = |needs_primary| -> Box<dyn Watch + '_> {
             match needs_primary {
@@ -86,19 +84,19 @@ impl Server {
             .collect()
     }
 
-    /// Deletes what has expired. To be called every `ttlMonitorSleepSecs`.
+    /// Runs one TTL monitor pass. Called every `ttlMonitorSleepSecs`.
     pub async fn ttl_pass(&self) {
         if let Err(error) = self.delete_expired().await {
             tracing::warn!(
                 target: "INDEX",
                 id = 22537,
                 error = %error,
-                "Expired documents could not be deleted; the next pass tries again"
+                "Failed to delete expired documents; retrying in the next TTL pass"
             );
         }
     }
 
-    /// Deletes what has expired by now, and tells how many documents that were.
+    /// Deletes expired documents and returns how many were deleted.
     pub async fn delete_expired(&self) -> Result<u64> {
         let (now, tended) = (self.now_millis(), self.tended());
         self.counters().ttl_passes.fetch_add(u64::from(!tended.is_empty()), Ordering::Relaxed);
@@ -108,14 +106,13 @@ impl Server {
             let counted = *deleted.as_ref().unwrap_or(&0);
             self.counters().ttl_deleted.fetch_add(counted, Ordering::Relaxed);
             self.counters().docs_deleted.fetch_add(counted, Ordering::Relaxed);
-            // Where one log takes nothing, another one may.
+            // A failure in one group does not stop the others.
             all = all.and_then(|all| deleted.map(|deleted| all.saturating_add(deleted)));
         }
         all
     }
 
-    /// Does what the time brings by which a test has set the clock forward: whatever is over by then is gone when
-    /// this ends, and nobody has to wait until the next pass.
+    /// Runs all expiry work immediately after a test has advanced the clock by `time`.
     pub async fn time_has_passed(&self, time: Duration) {
         self.session_upkeep().keep_sessions_in_use(self.now_millis());
         self.cursors().grow_older(time);
@@ -126,17 +123,17 @@ impl Server {
         }
         self.forget_sessions().await;
         if self.groups().takes_writes() {
-            // A pass of the server itself may be on its way with some of them.
+            // A concurrent background pass may still have deletions in flight.
             self.groups().replicated().sequencer.caught_up().await;
         }
     }
 
-    /// Deletes what is too much in capped collections. False when it has to be tried again.
+    /// Trims capped collections to their limits. Returns false if it must be retried.
     pub async fn trim_capped(&self) -> bool {
         let mut is_done = true;
         for (group, watch) in self.tended() {
             let trimmed = trim_capped(&group.sequencer, watch.as_ref()).await;
-            // Who is no longer primary leaves it to its successor.
+            // After a step-down, the next primary takes over.
             if let Err(error) = trimmed
                 && watch.check().is_ok()
             {
@@ -144,7 +141,7 @@ impl Server {
                     target: "STORAGE",
                     id = 7_100_092,
                     error = %error,
-                    "Capped collections could not be brought within their bounds; it is tried again"
+                    "Failed to trim capped collections; retrying"
                 );
                 is_done = false;
             }
@@ -152,8 +149,7 @@ impl Server {
         is_done
     }
 
-    /// Forgets what sessions have written that nobody uses any more. To be called every
-    /// `logicalSessionRefreshMillis`.
+    /// Deletes the records of expired sessions. Called every `logicalSessionRefreshMillis`.
     pub async fn forget_sessions(&self) {
         if self.replica_set().is_none() || !self.groups().takes_writes() {
             return;
@@ -167,7 +163,7 @@ impl Server {
         let ended = forgotten.as_ref().map_or(0, |n| usize::try_from(*n).unwrap_or(usize::MAX));
         let (took, at_millis) = (began.elapsed(), self.now_millis());
         self.sessions().figures.reaped(Job { took, at_millis, ended, ..Job::default() });
-        // Who is no longer primary leaves the rest to its successor.
+        // After a step-down, the next primary takes over.
         if let Err(error) = forgotten
             && self.groups().takes_writes()
         {
@@ -175,13 +171,13 @@ impl Server {
                 target: "CONTROL",
                 id = 7_100_030,
                 error = %error,
-                "Records of sessions could not be forgotten; the next pass tries again"
+                "Failed to delete expired session records; retrying in the next pass"
             );
         }
     }
 
-    /// Finishes or drops index builds without a builder. To be called when the process starts and
-    /// whenever [`Server::builder_wanted`] says so.
+    /// Finishes or drops abandoned index builds. Called at startup and whenever a build is
+    /// abandoned or the role changes.
     pub async fn tend_index_builds(&self) {
         for (group, watch) in self.tended() {
             self.tend_index_builds_of(group, watch.as_ref()).await;
@@ -193,20 +189,20 @@ impl Server {
         let (pool, supervisor) = (self.compute_pool(), Unattended(self.compute_pool().clone()));
         let tending = Computing::new(Box::pin(tending), Arc::new(supervisor), pool.as_ref());
         let failures = tending.await;
-        // Who is no longer primary has not failed: its successor goes on.
+        // A step-down is not a failure: the next primary continues the build.
         for (collection, error) in failures.into_iter().filter(|_| watch.check().is_ok()) {
             tracing::warn!(
                 target: "INDEX",
                 id = 7_100_020,
                 namespace = %collection.namespace,
                 error = %error,
-                "An index build that had lost its builder failed"
+                "Failed to resume an abandoned index build"
             );
         }
     }
 
-    /// Drops the collections that were left half filled. To be called when the process starts and
-    /// whenever [`Server::orphans_left`] says so. False when it failed and should be tried again.
+    /// Drops orphaned temporary collections. Called at startup and whenever one is orphaned or the
+    /// role changes. Returns false if it must be retried.
     pub async fn drop_orphans(&self) -> bool {
         let mut is_done = true;
         for (group, watch) in self.tended() {
@@ -217,17 +213,17 @@ impl Server {
                             target: "STORAGE",
                             id = 7_100_072,
                             namespace = %namespace,
-                            "A temporary collection that nobody fills any more was dropped"
+                            "Dropped an orphaned temporary collection"
                         );
                     }
                 }
-                // Who is no longer primary leaves them to its successor.
+                // After a step-down, the next primary takes over.
                 Err(error) if watch.check().is_ok() => {
                     tracing::warn!(
                         target: "STORAGE",
                         id = 7_100_073,
                         error = %error,
-                        "Temporary collections could not be dropped; it is tried again"
+                        "Failed to drop orphaned temporary collections; retrying"
                     );
                     is_done = false;
                 }
@@ -237,8 +233,8 @@ impl Server {
         is_done
     }
 
-    /// Notes when rows arrived that came before that was noted, where most of a collection is. To be
-    /// called now and then.
+    /// Backfills the insertion-order index of collections in which most rows are already indexed.
+    /// Called periodically.
     pub async fn settle_arrivals(&self) {
         for (group, watch) in self.tended() {
             let settled = settle_arrivals(&group.sequencer, watch.as_ref()).await;
@@ -249,30 +245,31 @@ impl Server {
                     target: "STORAGE",
                     id = 7_100_074,
                     error = %error,
-                    "The order of older documents could not be noted; the next pass tries again"
+                    "Failed to backfill the insertion-order index; retrying in the next pass"
                 );
             }
         }
     }
 
-    /// How often collections were left or this member's role changed; to be read before orphans are
-    /// dropped.
+    /// Returns the signal generations for orphaned collections and role changes. Read them before
+    /// dropping orphans.
     pub fn orphans_left_seen(&self) -> (u64, u64) {
         (self.temporaries().changed().generation(), self.topology().changed.generation())
     }
 
-    /// Waits until a collection was left or this member's role has changed since.
+    /// Waits until a temporary collection is orphaned or this member's role changes.
     pub async fn orphans_left(&self, (collections, role): (u64, u64)) {
         let left = self.temporaries().changed().changed_since(collections);
         race(left, self.topology().changed.changed_since(role)).await;
     }
 
-    /// How often builds were left or this member's role changed; to be read before builds are tended.
+    /// Returns the signal generations for abandoned index builds and role changes. Read them before
+    /// resuming builds.
     pub fn builder_wanted_seen(&self) -> (u64, u64) {
         (self.index_builds().changed().generation(), self.topology().changed.generation())
     }
 
-    /// Waits until a build was left or this member's role has changed since.
+    /// Waits until an index build is abandoned or this member's role changes.
     pub async fn builder_wanted(&self, (builds, role): (u64, u64)) {
         let builds = self.index_builds().changed().changed_since(builds);
         race(builds, self.topology().changed.changed_since(role)).await;

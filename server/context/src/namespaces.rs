@@ -25,14 +25,14 @@ use quire_query::Constants;
 use quire_security::access::refusal;
 use std::sync::Arc;
 
-/// The resource that privileges on a collection or view are checked against.
+/// Returns the access target for a collection or view.
 pub fn target_of(namespace: &Namespace) -> AccessTarget {
     AccessTarget::collection(namespace.database(), namespace.collection())
 }
 
 impl<'a> Context<'a> {
-    /// Whether the rights with which the command was admitted allow all `actions`. A command that needs no login
-    /// has no rights.
+    /// Returns whether the rights with which the command was admitted allow all `actions`. A
+    /// command that needs no login has no rights.
     pub fn allows(&self, target: &AccessTarget, actions: &[PrivilegeAction]) -> bool {
         let rights = self.operation.rights.get();
         !self.server.security().is_enforced()
@@ -91,7 +91,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Opens the catalogue to create, change or drop a collection, a view or their indexes.
+    /// Opens the catalog to create, change or drop a collection, a view or their indexes.
     pub fn catalog_writer(
         &self,
         namespace: &Namespace,
@@ -101,7 +101,7 @@ impl<'a> Context<'a> {
         self.sequencer_of(namespace.database())
     }
 
-    /// Opens the catalogue for a change whose privileges are on a whole database.
+    /// Opens the catalog for a change that requires privileges on a whole database.
     pub fn database_writer(
         &self,
         database: &str,

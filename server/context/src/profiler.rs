@@ -21,10 +21,10 @@ use std::time::Instant;
 
 const COLLECTION: &str = "system.profile";
 
-/// The collection's size; as in MongoDB it holds the last of the records.
+/// Size of the capped `system.profile` collection, as in MongoDB.
 const COLLECTION_BYTES_MAX: i64 = 1 << 20;
 
-/// Looks at one finished command: it may be worth a line in the log, and a record.
+/// Logs and profiles a finished command if the settings require it.
 pub async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
     let may_be_slow = finished.command.admission != Admission::Always;
     let interest =
@@ -34,12 +34,12 @@ pub async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
             context.server.counters().slow.fetch_add(1, Ordering::Relaxed);
         }
         let reported = Reported::of_command(context.operation, context.request, finished);
-        // Seldom, and every command would have room for it.
+        // Boxed to keep the common future small.
         Box::pin(tell(context, &reported, interest)).await;
     }
 }
 
-/// A statement that is carried out.
+/// Measures one `update` or `delete` statement.
 pub struct StatementTimer {
     began: Instant,
     before: WorkDone,
@@ -48,12 +48,12 @@ pub struct StatementTimer {
 impl StatementTimer {
     pub fn begin(context: &Context<'_>) -> StatementTimer {
         let figures = &context.operation.figures;
-        // The statement before had a plan of its own.
+        // Clear the previous statement's plan.
         figures.plan.lock().take();
         StatementTimer { began: Instant::now(), before: WorkDone::of(figures) }
     }
 
-    /// Looks at the statement as [`note`] does at a command. It is only described when it is told of.
+    /// Logs and profiles the statement if the settings require it. `describe` is called only then.
     pub async fn end<'s>(
         self,
         context: &Context<'_>,
@@ -88,7 +88,7 @@ async fn tell(context: &Context<'_>, reported: &Reported<'_>, interest: Interest
     }
 }
 
-/// Creates the collection for a database's records unless it is there.
+/// Creates a database's `system.profile` collection if it does not exist.
 pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namespace> {
     let namespace = namespace(database, COLLECTION)?;
     let group = server.groups().for_write(database)?;
@@ -96,7 +96,7 @@ pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namesp
         group.documents.catalog().find(&namespace).map(|found| found.capped().is_some());
     match is_capped {
         Some(true) => {}
-        // It would keep all records for ever.
+        // An uncapped collection would grow without bound.
         Some(false) => {
             let why = format!("{namespace} exists but isn't capped");
             return Err(CommandError::new(Code::NamespaceExists, why));
@@ -111,12 +111,12 @@ pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namesp
     Ok(namespace)
 }
 
-/// Writes a record into the database that it is about. That it cannot be written is no fault of what it
-/// tells of.
+/// Writes a profiler record to the operation's database. A failure is logged and does not fail the
+/// operation.
 async fn write(context: &Context<'_>, reported: &Reported<'_>) {
     let Some((database, _)) = reported.namespace.split_once('.') else { return };
-    // While writes are held for a backup, the command that releases them must not wait for them.
-    // Nor can anything be written on a member that is not primary.
+    // Skip under the fsync lock, where `fsyncUnlock` would block on its own record, and on members
+    // that cannot write.
     let server = context.server;
     if server.groups().replicated().sequencer.holds() > 0 || !server.groups().takes_writes() {
         return;
@@ -144,7 +144,7 @@ async fn insert(context: &Context<'_>, database: &str, record: DocBuf) {
             id = 20703,
             db = database,
             error = error.message(),
-            "An operation could not be recorded in system.profile"
+            "Failed to write a profiler record to system.profile"
         );
     }
 }

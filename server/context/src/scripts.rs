@@ -6,7 +6,7 @@ use quire_query::scripts::{Check, Scripting, Scripts};
 use quire_request::operations::Operation;
 use std::sync::Arc;
 
-/// By which scripts learn that their operation has to stop, and let others compute.
+/// Returns the callback with which a running script checks for interruption and yields the CPU.
 pub fn check(operation: &Arc<Operation>) -> Check {
     let operation = operation.clone();
     Arc::new(move || {
@@ -16,7 +16,7 @@ pub fn check(operation: &Arc<Operation>) -> Check {
 }
 
 impl Context<'_> {
-    /// Whether the command's query may bring scripts, and by whom they are run.
+    /// Returns the command's JavaScript context, or `Off` if scripting is disabled.
     pub fn scripting(&self) -> Scripting {
         match self.server.script_engine() {
             Some(engine) => {
@@ -29,7 +29,7 @@ impl Context<'_> {
         }
     }
 
-    /// The scripts that the command has compiled.
+    /// Returns the command's JavaScript context if it has compiled any script.
     pub fn scripts_used(&self) -> Option<Arc<dyn Scripts>> {
         self.scripts.get().filter(|scripts| scripts.are_used()).cloned()
     }

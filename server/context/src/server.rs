@@ -34,16 +34,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What takes longer is slow, unless an operator says otherwise.
+/// The default slow operation threshold (`slowms`).
 const SLOW_MILLIS: u64 = 100;
 
 /// The parts of a server that its process chooses.
 pub struct ServerParts {
     pub commands: &'static CommandRegistry,
     pub group: RaftGroup,
-    /// What a member of a set has for itself; `None` where `local` is a database like all others.
+    /// The separate group for a replica set member's `local` database; `None` if `local` is an
+    /// ordinary database.
     pub own_group: Option<OwnGroup>,
-    /// The set this server is a member of, or is by itself; `None` on a standalone.
+    /// The replica set, possibly single-node; `None` on a standalone.
     pub replica_set: Option<Arc<ReplicaSet>>,
     pub host: Arc<dyn Host>,
     pub facts: Facts,
@@ -184,17 +185,17 @@ impl Server {
         &self.parameters
     }
 
-    /// Where requests compute that take long.
+    /// The thread pool for CPU-intensive requests.
     pub fn compute_pool(&self) -> &Arc<dyn ComputePool> {
         &self.compute_pool
     }
 
-    /// What all requests may take together: memory, and files where there is a disk.
+    /// The memory budget and spill storage shared by all requests.
     pub fn workspace(&self) -> &Workspace {
         &self.workspace
     }
 
-    /// What runs scripts; `None` where they are switched off.
+    /// The JavaScript engine; `None` if scripting is disabled.
     pub fn script_engine(&self) -> Option<&Arc<dyn ScriptEngine>> {
         self.script_engine.as_ref()
     }
@@ -223,7 +224,7 @@ impl Server {
         &self.transactions
     }
 
-    /// The log of the group, as change streams read it.
+    /// The shared log reader for change streams.
     pub fn changes(&self) -> &Arc<ChangeFeed> {
         &self.changes
     }
@@ -252,7 +253,7 @@ impl Server {
         &self.commit_quorums
     }
 
-    /// Collections that operations are filling.
+    /// Temporary collections that operations are filling.
     pub fn temporaries(&self) -> &TemporaryCollections {
         &self.temporaries
     }
@@ -270,17 +271,18 @@ impl Server {
         self.parameters.failpoints()
     }
 
-    /// The wall clock in milliseconds since the epoch.
+    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     pub fn now_millis(&self) -> i64 {
         self.host.now_millis()
     }
 
-    /// Whether a new connection from there may be served.
+    /// Applies admission control to a new connection.
     pub fn admit_connection(&self, remote: Option<SocketAddr>) -> ConnectionVerdict {
         self.ingress.connect(&self.parameters, remote.map(|remote| remote.ip()))
     }
 
-    /// What `hello` shows of the set has changed.
+    /// Handles a replica set topology change: wakes `hello` waiters, and interrupts writes unless
+    /// this member is primary.
     pub fn set_changed(&self) {
         self.topology().change();
         if !self.groups.leads() {
@@ -288,19 +290,19 @@ impl Server {
         }
     }
 
-    /// This member takes no writes any more: those that run come to their end.
+    /// Interrupts running writes because this member has stopped accepting them.
     pub fn stepped_down(&self) {
         self.operations.stop_writes(self.groups.leads());
     }
 
-    /// This member has lost its role to another. Who was told to step down sees to the rest itself.
+    /// Handles losing leadership to another member. An explicit step-down does its own cleanup.
     pub fn deposed(&self) {
         if self.facts.persona.has(Behaviour::CloseOnStepDown) {
             self.host.close_connections();
         }
     }
 
-    /// Another member tells of its clients.
+    /// Called with a notice from a peer about its clients.
     pub fn told(&self, notice: Notice) {
         match notice {
             Notice::SnapshotReads | Notice::SnapshotPinned(_) => {
@@ -317,11 +319,11 @@ impl Server {
                         target: "STORAGE",
                         id = 7_100_070,
                         error = %error,
-                        "The state of now could not be kept for reads of the past"
+                        "Failed to retain a read snapshot"
                     );
                 }
             }
-            // Should the primary have changed meanwhile, its successor hears at the next time.
+            // If the primary has changed, the new one gets these sessions with the next refresh.
             Notice::Sessions(uses) if self.groups.takes_writes() => {
                 self.sessions.hear(&Changes::from(uses), self.parameters.sessions_max());
             }
@@ -329,7 +331,8 @@ impl Server {
         }
     }
 
-    /// Limits an operation's time from now on, as far as fail points let it.
+    /// Applies `maxTimeMS` to an operation, subject to the `maxTimeNeverTimeOut` and
+    /// `maxTimeAlwaysTimeOut` fail points.
     pub fn limit(&self, operation: &Operation, limit: Duration) {
         let concerned = |whose: &AppNameFilter| whose.includes(operation.client.app_name());
         if self.failpoints().max_time_never_time_out.enter_if(concerned).is_some() {
@@ -339,7 +342,7 @@ impl Server {
         operation.limit_to(if over { Duration::ZERO } else { limit });
     }
 
-    /// Forgets cursors and sessions that nobody came back for.
+    /// Expires idle cursors and sessions.
     pub fn expire_idle(&self) {
         self.groups.replicated().history.set_window(self.parameters.snapshot_window_seconds());
         let those_of_sessions = self.parameters.cursors_of_sessions_time_out();
@@ -362,9 +365,9 @@ impl IdentitySource for Server {
     }
 }
 
-/// The id as it would be, had it been made at another time.
+/// Replaces the timestamp of an ObjectId.
 fn made_at(millis: i64, id: ObjectId) -> ObjectId {
-    // An id has the lowest four bytes of the seconds.
+    // An ObjectId holds the low 32 bits of the seconds.
     let seconds = (millis.div_euclid(1000) & i64::from(u32::MAX)) as u32;
     let [a, b, c, d] = seconds.to_be_bytes();
     let [_, _, _, _, e, f, g, h, i, j, k, l] = id.bytes();

@@ -11,7 +11,7 @@ use quire_request::namespaces::namespace;
 use std::sync::Arc;
 
 impl Context<'_> {
-    /// Puts a document in the place of the one before; it is given without its `_id`.
+    /// Upserts the setting's document. `setting` must not contain `_id`.
     pub async fn store_setting(&self, key: &SharedSetting<'_>, setting: RawDoc<'_>) -> Result<()> {
         let namespace = namespace(DATABASE, key.collection)?;
         let constants = self.constants(None, ValueOrder::BYTES)?;
@@ -29,7 +29,7 @@ impl Context<'_> {
         writes::update(&writer, &statement).await.map(drop)
     }
 
-    /// Removes the document, if there is one.
+    /// Removes the setting's document, if it exists.
     pub async fn remove_setting(&self, key: &SharedSetting<'_>) -> Result<()> {
         let namespace = namespace(DATABASE, key.collection)?;
         let constants = self.constants(None, ValueOrder::BYTES)?;

@@ -1,8 +1,9 @@
-//! What a name stands for: a collection, a view over one, something computed, or nothing.
+//! Namespace resolution: maps a name to a collection, a view or a virtual collection.
 //!
-//! Owns following views to the collection below, and the pipeline that all of them make together. The planner
-//! reads only a [`Resolved`], and each function that returns one checks the user's privileges. A view needs the
-//! privilege on the view alone: the namespaces in its definition were checked when it was defined.
+//! Follows views down to their base collection and concatenates their pipelines. The planner reads
+//! only a resolved namespace, and every function that returns one checks the user's privileges. A
+//! view needs the privilege on the view alone: the namespaces in its definition were checked when
+//! it was defined.
 
 use crate::computed::{self, Computed, Shape};
 use crate::context::Context;
@@ -17,26 +18,26 @@ use quire_security::access::own_digest;
 use quire_transactions::sessions::{Listing, collection_namespace};
 use std::sync::Arc;
 
-/// How many views may stand over each other.
+/// Maximum depth of nested views.
 pub const DEPTH_MAX: usize = 20;
 
-/// What a query on a name reads.
+/// A namespace resolved for a query, after its privilege check.
 #[derive(Debug)]
 pub struct Resolved {
-    /// The collection below all views.
+    /// The base collection, after following all views.
     pub namespace: Namespace,
-    /// `None` when it does not exist, which reads as empty.
+    /// `None` if the collection does not exist, in which case it reads as empty.
     pub collection: Option<Arc<Collection>>,
-    /// The pipelines of the views, the lowest first; empty for a collection.
+    /// The views that were followed, innermost first; empty for a collection.
     views: Vec<Arc<Collection>>,
-    /// What is no collection: its documents are read as through a view.
+    /// The virtual collection, if the name refers to one. It is read like a view.
     pub computed: Option<Computed>,
     pub is_view: bool,
-    /// Where the collection is stored, for those who plan to read it.
+    /// The store that holds the collection.
     pub documents: Arc<Documents>,
-    /// What is set for the query that reads.
+    /// The query settings that apply to the query.
     settings: Option<Arc<QuerySettings>>,
-    /// It is a view, and the user may not read everything that its definition reads.
+    /// Whether this is a view whose sources the user may not read directly.
     hides_source: bool,
 }
 
@@ -45,7 +46,7 @@ pub struct Resolved {
 #[non_exhaustive]
 pub struct DescribedNamespace {
     pub namespace: Namespace,
-    /// `None` when it does not exist or is virtual.
+    /// `None` if the collection does not exist or is virtual.
     pub collection: Option<Arc<Collection>>,
 }
 
@@ -54,7 +55,8 @@ pub fn resolve(context: &Context<'_>, asked: Namespace) -> Result<Resolved> {
     resolve_for(context, asked, PrivilegeAction::Find)
 }
 
-/// Like [`resolve`], for a command that scans documents under another privilege and does not return them.
+/// Opens a namespace for a command that scans documents under another privilege and does not return
+/// them.
 pub fn resolve_for(
     context: &Context<'_>,
     asked: Namespace,
@@ -64,7 +66,8 @@ pub fn resolve_for(
     open(context, &*context.catalog()?, asked)
 }
 
-/// Like [`resolve`], for a stage such as `$lookup` that was parsed with `constants`.
+/// Opens a namespace for a stage such as `$lookup` that was parsed with `constants`. Requires
+/// `find`, except inside a view definition.
 pub fn resolve_foreign(
     context: &Context<'_>,
     catalog: &Catalog,
@@ -125,7 +128,7 @@ fn require_for_stage(
     }
 }
 
-/// The caller has checked the privileges.
+/// Resolves a namespace. The caller must have checked the privileges.
 fn open(context: &Context<'_>, catalog: &Catalog, asked: Namespace) -> Result<Resolved> {
     let documents = context.group().documents.clone();
     let settings = context.operation.query_settings.get().cloned();
@@ -138,7 +141,8 @@ fn open(context: &Context<'_>, catalog: &Catalog, asked: Namespace) -> Result<Re
     Ok(Resolved { settings, hides_source, ..found })
 }
 
-/// Whether the user may read the collection below a view, and everything that the view's stages name.
+/// Returns whether the user may read a view's base collection and every collection that its stages
+/// name.
 fn may_read_sources(context: &Context<'_>, view: &Resolved) -> bool {
     let (database, base) = (view.namespace.database(), view.namespace.collection());
     let may_read =
@@ -189,7 +193,7 @@ impl Resolved {
         }
     }
 
-    /// The collection below all views, for a view whose definition reads its statistics.
+    /// Returns the base collection, for a view whose definition reads its statistics.
     pub fn described(&self) -> DescribedNamespace {
         DescribedNamespace {
             namespace: self.namespace.clone(),
@@ -197,20 +201,20 @@ impl Resolved {
         }
     }
 
-    /// The only indexes that the query may use, if an operator has told it.
+    /// Returns the indexes that query settings restrict the query to, if any.
     pub fn allowed_indexes(&self) -> Option<RawDoc<'_>> {
         self.settings.as_ref()?.allowed_indexes(&self.namespace)
     }
 
-    /// What is computed and reads like a capped collection.
+    /// Returns the virtual collection if it behaves like a capped collection, as the oplog does.
     pub fn log(&self) -> Option<&Computed> {
         self.computed.as_ref().filter(|computed| computed.shape() == Shape::Log)
     }
 
-    /// The order in which a query compares: as it asks, or as the collection or view has it. That
-    /// of a view is not for queries to choose.
+    /// Returns the query's collation: the requested one, or the collection's default. A view's
+    /// collation cannot be overridden.
     pub fn order(&self, asked: Option<ValueOrder>) -> Result<ValueOrder> {
-        // The lowest view comes first, the one that was asked for last.
+        // The last view is the one that the query names.
         let Some(view) = self.views.last() else {
             let own = || self.collection.as_ref().map(|collection| collection.order());
             return Ok(asked.or_else(own).unwrap_or_default());
@@ -229,7 +233,7 @@ impl Resolved {
         self.views.iter().filter_map(|view| view.option("pipeline")?.as_array())
     }
 
-    /// The stages of all views, in the order in which they run.
+    /// Returns the stages of all views in execution order.
     fn view_stages(&self) -> impl Iterator<Item = RawValue<'_>> {
         self.pipelines().flatten().map(|stage| stage.value())
     }

@@ -18,7 +18,8 @@ const BLOCKS: &str = "blockUserWrites";
 
 const INTERNAL_DATABASES: [&str; 3] = ["admin", "config", "local"];
 
-/// Turns the block on or off. When it is on and this returns, no user write is in progress.
+/// Turns the user write block on or off. After turning it on, waits until no user write is in
+/// progress.
 pub async fn set(context: &Context<'_>, blocks: bool) -> Result<()> {
     context.store_setting(&SETTING, DocBuf::from(&doc! { BLOCKS: blocks }).as_raw()).await?;
     if !blocks {

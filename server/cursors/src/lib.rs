@@ -1,7 +1,7 @@
-//! Open cursors.
+//! The cursor registry: ids, ownership checks and timeouts.
 //!
-//! Owns the registry: ids, who may use a cursor, and when it is forgotten. A cursor that is in use is
-//! out of the registry's hands; killing it stops the operation that has it.
+//! A cursor in use is checked out of the registry; killing it interrupts the operation that holds
+//! it.
 
 use parking_lot::Mutex;
 use quire_access::Demands;
@@ -19,48 +19,48 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// The most cursors that may be open at once.
+/// Maximum number of open cursors.
 const OPEN_MAX: usize = 100_000;
 
-/// A query that has more to give.
+/// An open cursor: a query with results left to return.
 pub struct Cursor {
     pub id: i64,
     pub namespace: String,
     pub query: Query,
     pub lsid: Option<DocBuf>,
-    /// The digest of the user whose it is; `None` for one of nobody.
+    /// Digest of the owning user's name; `None` if the client was unauthenticated.
     pub owner: Option<[u8; 32]>,
-    /// What its user has to be allowed for as long as he reads from it.
+    /// Privileges that the user must still hold for each `getMore`.
     pub demands: Demands,
-    /// The transaction in which it was opened.
+    /// The transaction in which the cursor was opened.
     pub transaction: Option<CursorOwner>,
-    /// The API under which it was opened, and under which alone it is read.
+    /// The Stable API parameters of the originating command, which `getMore` must repeat.
     pub api: Declared,
     pub no_timeout: bool,
     pub tailable: bool,
     pub await_data: bool,
-    /// The command that opened it, for `currentOp` and slow-operation lines.
+    /// The originating command, for `currentOp` and the slow query log.
     pub originating: Arc<DocBuf>,
-    /// Where it is noted what its query takes, if that is counted.
+    /// The query statistics record to update, if statistics are collected.
     pub query_record: Option<Arc<QueryRecord>>,
     pub comment: Option<Bson>,
     pub plan_summary: String,
     pub usage: CursorUse,
-    /// The time its commands may still take together; `None` is no limit.
+    /// Remaining `maxTimeMS` budget across all batches; `None` means no limit.
     pub time_left: Option<Duration>,
     /// A document that did not fit into the last batch.
     pub held_back: Option<DocBuf>,
-    /// How many documents it may still give; `None` is no limit.
+    /// Remaining document limit; `None` means no limit.
     pub left: Option<u64>,
-    /// The moment that all its batches show; `None` where each shows the state of its own.
+    /// The snapshot that all batches read; `None` if each batch reads the latest state.
     pub snapshot: Option<Arc<ReadSnapshot>>,
-    /// The scripts that its query brings. They rest while nobody reads from it.
+    /// The query's JavaScript state, suspended while the cursor is idle.
     pub scripts: Option<Arc<dyn Scripts>>,
-    /// What it takes of the server's memory beside the stages of its query.
+    /// The cursor's memory charge, excluding its pipeline stages.
     pub memory: MemoryCharge,
 }
 
-/// How a cursor was used until now, for `currentOp`.
+/// Cursor usage statistics for `currentOp`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CursorUse {
     pub opened_millis: i64,
@@ -70,12 +70,12 @@ pub struct CursorUse {
 }
 
 impl CursorUse {
-    /// With its first batch.
+    /// Returns the statistics after the first batch.
     pub fn opened(now_millis: i64, documents: u64) -> CursorUse {
         CursorUse { opened_millis: now_millis, last_millis: now_millis, batches: 1, documents }
     }
 
-    /// A further batch was read.
+    /// Records another batch.
     pub fn read(&mut self, now_millis: i64, documents: u64) {
         self.last_millis = now_millis;
         self.batches = self.batches.saturating_add(1);
@@ -83,19 +83,19 @@ impl CursorUse {
     }
 }
 
-/// A transaction whose statements alone read a cursor, and with which it ends.
+/// The transaction that owns a cursor. Only its statements may use the cursor, which ends with it.
 #[derive(Clone, Debug)]
 pub struct CursorOwner {
     pub number: i64,
-    /// Gone once the transaction is over.
+    /// Can no longer be upgraded once the transaction has ended.
     pub life: Weak<()>,
 }
 
-/// About what a cursor takes with a query that has nothing to keep.
+/// Approximate memory used by a cursor whose query has no state.
 const OWN_BYTES: usize = 4 << 10;
 
 impl Cursor {
-    /// Puts it aside, when there is memory for that.
+    /// Suspends the cursor and charges its memory. Fails if the memory limit is exceeded.
     fn rest(&mut self) -> Result<()> {
         self.scripts.iter().for_each(|scripts| scripts.rest());
         let held_back = self.held_back.as_ref().map_or(0, |doc| doc.as_bytes().len());
@@ -105,8 +105,7 @@ impl Cursor {
     }
 }
 
-/// A cursor that one command has. Unless it is put back it is gone, also when the command is dropped
-/// halfway.
+/// A cursor checked out by one command. It is closed on drop unless it is put back.
 pub struct CheckedOutCursor<'a> {
     cursors: &'a Cursors,
     cursor: Option<Box<Cursor>>,
@@ -114,14 +113,13 @@ pub struct CheckedOutCursor<'a> {
 }
 
 impl CheckedOutCursor<'_> {
-    /// The cursor; there is one until it was put back.
     pub fn get(&mut self) -> Result<&mut Cursor> {
         let id = self.id;
         self.cursor.as_deref_mut().ok_or_else(|| not_found(id))
     }
 
-    /// Keeps the cursor for the next command. Fails, and forgets it, when there is no memory for what
-    /// it has to keep.
+    /// Returns the cursor to the registry. Fails and closes it if its state exceeds the memory
+    /// limit.
     pub fn put_back(mut self) -> Result<()> {
         self.get()?.rest()?;
         if let Some(cursor) = self.cursor.take() {
@@ -153,7 +151,7 @@ enum Slot {
     },
 }
 
-/// Figures for serverStatus.
+/// Cursor metrics for `serverStatus`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CursorCounts {
     pub open: u64,
@@ -163,7 +161,6 @@ pub struct CursorCounts {
     pub total_opened: u64,
 }
 
-/// All open cursors.
 #[derive(Default)]
 pub struct Cursors {
     slots: Mutex<BTreeMap<i64, Slot>>,
@@ -172,14 +169,14 @@ pub struct Cursors {
 }
 
 impl Cursors {
-    /// Keeps a new cursor; `random` makes its id.
+    /// Registers a new cursor and returns its id, derived from `random`.
     pub fn open(&self, mut cursor: Cursor, random: u64) -> Result<i64> {
         cursor.rest()?;
         let mut slots = self.slots.lock();
         if slots.len() >= OPEN_MAX {
             return Err(CommandError::new(
                 Code::IngressRequestRateLimitExceeded,
-                format!("{OPEN_MAX} cursors are open; close some or read them to their end"),
+                format!("too many open cursors (limit {OPEN_MAX}); close or exhaust some cursors"),
             ));
         }
         let mut id = i64::try_from(random >> 1).unwrap_or(i64::MAX).max(1);
@@ -192,7 +189,7 @@ impl Cursors {
         Ok(id)
     }
 
-    /// Whether the query of an idle cursor brings scripts.
+    /// Returns whether an idle cursor's query uses JavaScript.
     pub fn runs_scripts(&self, id: i64) -> bool {
         match self.slots.lock().get(&id) {
             Some(Slot::Idle { cursor, .. }) => cursor.scripts.is_some(),
@@ -200,7 +197,7 @@ impl Cursors {
         }
     }
 
-    /// Takes a cursor out for one command.
+    /// Checks out a cursor for one command, verifying its namespace, user, session and transaction.
     pub fn check_out(
         &self,
         id: i64,
@@ -244,7 +241,7 @@ impl Cursors {
         }
     }
 
-    /// Gives a cursor back, unless it was killed meanwhile.
+    /// Marks a cursor as idle, or removes it if it was killed while in use.
     fn put_back(&self, cursor: Box<Cursor>) {
         let mut slots = self.slots.lock();
         let id = cursor.id;
@@ -258,12 +255,12 @@ impl Cursors {
         }
     }
 
-    /// Forgets a cursor that came to its end or failed.
+    /// Removes an exhausted or failed cursor.
     fn close(&self, id: i64) {
         self.slots.lock().remove(&id);
     }
 
-    /// Whose a cursor is, and its namespace; `None` when there is no such cursor.
+    /// Returns a cursor's owner and namespace, or `None` if it does not exist.
     pub fn owner_of(&self, id: i64) -> Option<(Option<[u8; 32]>, String)> {
         Some(match self.slots.lock().get(&id)? {
             Slot::Idle { cursor, .. } => (cursor.owner, cursor.namespace.clone()),
@@ -271,7 +268,7 @@ impl Cursors {
         })
     }
 
-    /// Kills a cursor; false when there is none.
+    /// Kills a cursor. Returns false if it does not exist.
     pub fn kill(&self, id: i64) -> bool {
         let mut slots = self.slots.lock();
         match slots.get_mut(&id) {
@@ -288,7 +285,8 @@ impl Cursors {
         }
     }
 
-    /// Kills all cursors that `matches` picks by namespace and session, and tells how many.
+    /// Kills the cursors whose namespace and session satisfy `matches`. Returns how many were
+    /// killed.
     pub fn kill_where(&self, matches: impl Fn(&str, Option<&DocBuf>) -> bool) -> usize {
         let ids: Vec<i64> = {
             let slots = self.slots.lock();
@@ -301,8 +299,8 @@ impl Cursors {
         ids.into_iter().filter(|id| self.kill(*id)).count()
     }
 
-    /// Forgets cursors nobody asked for since `timeout`. Those of sessions end with these, unless
-    /// they are to be treated like others; those of transactions end with these.
+    /// Closes cursors idle for `timeout`, and those whose transaction has ended. Cursors in a
+    /// session are exempt from the timeout unless `include_sessions` is set.
     pub fn expire(&self, timeout: Duration, those_of_sessions: bool) {
         let now = Instant::now();
         let mut slots = self.slots.lock();
@@ -320,7 +318,7 @@ impl Cursors {
         self.timed_out.fetch_add(gone, Ordering::Relaxed);
     }
 
-    /// Time has passed that no clock of the machine knows of.
+    /// Ages all idle cursors, for tests that advance the clock.
     pub fn grow_older(&self, by: Duration) {
         for slot in self.slots.lock().values_mut() {
             if let Slot::Idle { since, .. } = slot {
@@ -342,7 +340,7 @@ impl Cursors {
         }
     }
 
-    /// Calls `show` with the session of every cursor that has one.
+    /// Visits the session id of every cursor that has one.
     pub fn for_each_session(&self, mut show: impl FnMut(&DocBuf)) {
         for slot in self.slots.lock().values() {
             let lsid = match slot {
@@ -353,7 +351,7 @@ impl Cursors {
         }
     }
 
-    /// Calls `show` with every idle cursor.
+    /// Visits every idle cursor.
     pub fn for_each_idle(&self, mut show: impl FnMut(&Cursor)) {
         for slot in self.slots.lock().values() {
             if let Slot::Idle { cursor, .. } = slot {
@@ -363,7 +361,7 @@ impl Cursors {
     }
 }
 
-/// A user's cursor is read by him alone.
+/// Rejects access to a cursor by any user but its owner.
 fn check_owner(cursor: &Cursor, operation: &Operation) -> Result<()> {
     match cursor.owner.is_none() || cursor.owner == operation.client.login.digest() {
         true => Ok(()),
@@ -395,7 +393,7 @@ fn check_session(cursor: &Cursor, lsid: Option<&DocBuf>) -> Result<()> {
     Err(CommandError::location(code, format!("Cannot run getMore on cursor {id}, which {why}")))
 }
 
-/// A cursor is read by statements of its own transaction alone.
+/// Rejects access to a cursor from outside its own transaction.
 fn check_transaction(cursor: &Cursor, asked: Option<i64>) -> Result<()> {
     let own = cursor.transaction.as_ref().map(|owner| owner.number);
     let (code, why) = match (own, asked) {
@@ -415,7 +413,7 @@ fn check_transaction(cursor: &Cursor, asked: Option<i64>) -> Result<()> {
     Err(CommandError::location(code, format!("Cannot run getMore on cursor {id}, which {why}")))
 }
 
-/// The error drivers know for a cursor that is gone.
+/// Returns the `CursorNotFound` error.
 pub fn not_found(id: i64) -> CommandError {
     CommandError::new(Code::CursorNotFound, format!("cursor id {id} not found"))
 }

@@ -24,7 +24,7 @@ use startup::serve;
 use std::process::ExitCode;
 use tools::{check_health, stop_other};
 
-/// Does what the arguments of this process ask for.
+/// Runs the program according to its command line.
 pub fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|first| first == quire_javascript::WORKER_FLAG) {
         return quire_javascript::worker_main();
@@ -53,7 +53,7 @@ fn run() -> Result<(), FatalError> {
         Launch::Run(settings) if settings.process.check_health => {
             check_health::run(settings.net.admin)
         }
-        // A check serves nobody, so there is nothing to go on with in the background.
+        // `--repair` serves no clients, so it runs in the foreground even with `--fork`.
         Launch::Run(settings) if settings.storage.repair => serve::serve(*settings),
         Launch::Run(settings) if settings.process.fork && !fork::is_child() => fork::launch(),
         Launch::Run(settings) => {

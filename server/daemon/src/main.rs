@@ -1,6 +1,6 @@
 //! The `quired` binary: selects the global allocator and runs the daemon.
 
-/// One allocator for our own code and for RocksDB's; `.cargo/config.toml` says how it is set.
+/// jemalloc, for both Rust code and RocksDB. It is configured in `.cargo/config.toml`.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -1,7 +1,7 @@
-//! `quired replay`, `quired lint` and `quired matrix`: what the program does with recordings, besides serving.
+//! The subcommands that work with traffic recordings: `quired replay`, `quired lint` and `quired
+//! matrix`.
 //!
-//! Owns nothing but who does which. They block, have threads of their own where they need some, and tell people what
-//! came out: the exit code is 1 where something differs or fails.
+//! They are synchronous, print a report, and exit with code 1 if anything differs or fails.
 
 pub(crate) mod check_health;
 mod files;

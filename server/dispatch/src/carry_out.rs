@@ -1,7 +1,7 @@
-//! Running a command, and waiting for what it needs.
+//! Command execution: waits for the read concern, joins the transaction, runs the handler and waits
+//! for the write concern.
 //!
-//! Owns the order of it all: what its concerns ask for first, its transaction, its work, and what its concerns
-//! ask for in the end. Any of it ends when the command's time is over, or when it is told to stop.
+//! Every step can be ended by `maxTimeMS` or an interruption.
 
 use quire_context::{Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -15,7 +15,7 @@ use quire_transactions::labels::TransactionRole;
 use quire_transactions::transactions;
 use std::pin::pin;
 
-/// Runs a command, with everything that it waits for.
+/// Executes a command, including the waits for its read and write concern.
 pub(super) async fn execute(run: Handler, context: &Context<'_>) -> Result<Reply> {
     if context.concerns.need_waiting(context.server.groups()) {
         return execute_with_concerns(run, context).await;
@@ -26,13 +26,13 @@ pub(super) async fn execute(run: Handler, context: &Context<'_>) -> Result<Reply
 async fn carry_out(run: Handler, context: &Context<'_>) -> Result<Reply> {
     let role = TransactionRole::of(context.operation.command, context.generic);
     if role == TransactionRole::InTransaction {
-        // Every other command would have room for it.
+        // Boxed to keep the common future small.
         return Box::pin(carry_out_in_transaction(run, context)).await;
     }
     work(run, context).await
 }
 
-/// Carries a statement of a transaction out. If it fails, or is given up, the transaction is over.
+/// Executes a statement in a transaction. A failure or cancellation aborts the transaction.
 async fn carry_out_in_transaction(run: Handler, context: &Context<'_>) -> Result<Reply> {
     let statement = limited(transactions::join(&context.session()), context).await?;
     let worked = work_within(&statement, run, context).await;
@@ -48,7 +48,7 @@ async fn work_within(
 ) -> Result<Reply> {
     let left = statement.time_left(context.server.now_millis());
     let context = context.within(statement);
-    // Most statements never wait, and need no timer.
+    // Create the timer lazily: most statements never wait.
     let time_is_up = async { context.server.host().sleep(left).await };
     match race(work(run, &context), time_is_up).await {
         Either::First(outcome) => outcome,
@@ -56,7 +56,7 @@ async fn work_within(
     }
 }
 
-/// The command itself, on whatever threads it needs.
+/// Runs the command's handler, moving it to the compute pool if it runs long.
 async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
     let supervisor = context.operation.clone();
     match run {
@@ -68,7 +68,7 @@ async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
     }
 }
 
-/// Waits before and after the command as its concerns ask.
+/// Executes a command between the waits for its read concern and its write concern.
 async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Reply> {
     if context.concerns.need_waiting_first() {
         limited(Box::pin(concerns::before(&context.session())), context).await?;
@@ -76,21 +76,21 @@ async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Re
     let outcome = carry_out(run, context).await;
     let is_over = match &outcome {
         Ok(reply) => reply.is_from_primary,
-        // Whoever is not primary has nothing to wait for.
+        // A member that is not primary cannot wait for a write concern.
         Err(error) => ends_command(error) || !context.server.groups().takes_writes(),
     };
     if is_over {
         return outcome;
     }
-    // What is written is done: whatever ends the waiting is told beside the results, or beside what
-    // has failed.
+    // The write stands, so any failure of the wait is reported as `writeConcernError` alongside the
+    // result or error.
     let left = match outcome.is_err() && !context.operation.wrote() {
         true => Left::Nothing,
         false => Left::Writes,
     };
     context.server.operations().note_carried_out(context.operation);
     if context.injected.is_some_and(|injected| injected.write_concern_error().is_some()) {
-        // The reply will say so whatever is true.
+        // A fail point injects a `writeConcernError` regardless of the real outcome.
         return outcome;
     }
     let waited = limited(Box::pin(concerns::after(&context.session(), left)), context).await;
@@ -105,9 +105,9 @@ async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Re
     }
 }
 
-/// Ends work when its time is over, or when it is told to stop.
+/// Runs `work` until it finishes, exceeds `maxTimeMS` or is interrupted.
 async fn limited<T>(work: impl Future<Output = Result<T>>, context: &Context<'_>) -> Result<T> {
-    // What is handed on is copied whole, unless it is pinned.
+    // Pin first, so that the future is not copied into each wrapper.
     let work = pin!(work);
     let work = pin!(interruptible(work, context));
     let Some(limit) = context.operation.time_left() else { return work.await };
@@ -120,7 +120,7 @@ async fn limited<T>(work: impl Future<Output = Result<T>>, context: &Context<'_>
     }
 }
 
-/// Ends a waiting command when it is told to stop.
+/// Runs `work` until it finishes or the operation is interrupted.
 async fn interruptible<T>(
     work: impl Future<Output = Result<T>>,
     context: &Context<'_>,

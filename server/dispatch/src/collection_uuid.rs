@@ -1,4 +1,5 @@
-//! `collectionUUID`: a command that is meant for one collection, and for no other of the same name.
+//! The `collectionUUID` argument, which makes a command fail if its collection has a different
+//! UUID.
 
 use quire_bson::{DocBuilder, RawValue, fields};
 use quire_context::Server;
@@ -6,8 +7,8 @@ use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{CommandProperties, DatabaseScope};
 use quire_request::operations::Operation;
 
-/// Refuses a command whose collection has another UUID than it says. A collection that gets its name
-/// while the command runs is not noticed.
+/// Rejects a command whose collection does not have the expected UUID. A rename while the command
+/// runs is not detected.
 pub fn check(
     server: &Server,
     command: &CommandProperties,
@@ -41,7 +42,7 @@ mod tests {
     use quire_rig::Rig;
 
     #[test]
-    fn a_command_meant_for_another_collection_is_refused() {
+    fn collection_uuid_mismatch_is_rejected() {
         let rig = Rig::new();
         for name in ["a", "b"] {
             rig.ok("db", doc! {"insert": name, "documents": [{"_id": name}]});

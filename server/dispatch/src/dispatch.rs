@@ -1,7 +1,5 @@
-//! From a request to its reply.
-//!
-//! Owns what happens around every command: finding it, its generic arguments, its registration as a
-//! running operation, its time limit, counting, slow-operation lines, and the form of its reply.
+//! The request lifecycle: command lookup, generic arguments, operation registration, checks,
+//! execution, metrics, slow query logging and the reply.
 
 use crate::carry_out::execute;
 use crate::trailer::Trailer;
@@ -34,14 +32,14 @@ use quire_transactions::concerns::Concerns;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-/// What goes back to the client.
+/// The response to a request.
 pub enum Response {
     Answer(Answer),
-    /// Nothing: the connection is closed without a word.
+    /// Close the connection without a reply.
     HangUp,
 }
 
-/// Runs one request to its end. Dropping the future stops the command.
+/// Runs one request to completion. Dropping the future cancels the command.
 pub async fn run(server: &Arc<Server>, client: &Arc<Client>, request: &Request) -> Response {
     match respond(server, client, request).await {
         Ok(response) => response,
@@ -52,7 +50,7 @@ pub async fn run(server: &Arc<Server>, client: &Arc<Client>, request: &Request) 
     }
 }
 
-/// The same; the error is for a request that did not even become an operation.
+/// Runs a request. Returns `Err` only if it fails before being registered as an operation.
 async fn respond(
     server: &Arc<Server>,
     client: &Arc<Client>,
@@ -134,25 +132,25 @@ async fn respond(
     Ok(if operation.hangs_up() { Response::HangUp } else { Response::Answer(answer) })
 }
 
-/// Counts a reply against the memory that all requests have together.
+/// Charges a reply to the server's memory budget.
 fn accounted(server: &Server, mut reply: Reply, has_written: bool) -> Result<Reply> {
     reply.memory.account(reply.bytes(), &server.workspace().memory, has_written)?;
     Ok(reply)
 }
 
-/// What a command does, told in place of doing it.
+/// Returns the reply for `help: true`.
 fn help(command: &CommandProperties) -> Reply {
     Reply::with(|reply| {
         reply.append_str("help", &format!("help for: {} {}", command.name, command.help));
     })
 }
 
-/// The error for a command that does not exist.
+/// Returns the `CommandNotFound` error.
 fn unknown(name: &str) -> CommandError {
     CommandError::new(Code::CommandNotFound, format!("no such command: '{name}'"))
 }
 
-/// Refuses a command that was sent to the wrong database.
+/// Rejects a command sent to a database where it cannot run.
 fn check_target(command: &CommandProperties, request: &Request) -> Result<()> {
     let database = request.database();
     if command.scope == DatabaseScope::Admin && database != "admin" {
@@ -162,7 +160,7 @@ fn check_target(command: &CommandProperties, request: &Request) -> Result<()> {
         ));
     }
     if database == EXTERNAL {
-        // It has users and nothing else.
+        // `$external` holds only users and is not a valid database name otherwise.
         return Ok(());
     }
     quire_documents::check_database(database)
@@ -187,7 +185,7 @@ fn new_operation(
     new
 }
 
-/// Checks everything that does not depend on the command itself.
+/// Runs the checks common to all commands and returns the request's read and write concern.
 fn admit(
     server: &Server,
     command: &CommandProperties,
@@ -199,7 +197,7 @@ fn admit(
     match injected.map(|injected| &injected.outcome) {
         None | Some(CommandOutcome::Run | CommandOutcome::WriteConcernError(_)) => {}
         Some(CommandOutcome::Fail(error)) => {
-            // If this is a round of a stream of hellos, it is the last one.
+            // An injected error ends a streaming `hello`.
             operation.client.note_streamed(None);
             return Err(error.clone());
         }
@@ -227,7 +225,7 @@ fn admit(
     if is_own {
         operation.outlast_step_down();
     }
-    // No other member hears of what is written there.
+    // Writes to the local group are not replicated, so they have no write concern to wait for.
     let concerns = Concerns::read(
         server.transactions(),
         command,
@@ -239,14 +237,14 @@ fn admit(
         let key = session_key(lsid.as_raw())?;
         server.sessions().touch(&key, now, server.parameters().sessions_max())?;
     }
-    // getMore's limit bounds its wait for new documents, not the command.
+    // For `getMore`, `maxTimeMS` bounds the wait for new documents, not the command.
     let limit = match generic.max_time_millis {
         _ if command.class == OperationClass::GetMore => None,
         None if command.data_use.latency() == LatencyClass::Reads => default_read_limit(server)?,
         _ => generic.time_limit(),
     };
     if let Some(limit) = limit {
-        // What a fail point made it wait counts too.
+        // Time spent blocked by a fail point counts too.
         let limit = limit.saturating_sub(operation.started.elapsed());
         server.limit(operation, limit);
     }
@@ -254,17 +252,17 @@ fn admit(
     Ok(concerns)
 }
 
-/// What logs say of a command whose client is not answered.
+/// Returns the error that is logged when a fail point closes the connection.
 fn hung_up() -> CommandError {
     CommandError::location(50985, "Failing command via 'failCommand' failpoint")
 }
 
-/// The namespace by which logs and `currentOp` know an operation.
+/// Returns an operation's namespace for logs and `currentOp`.
 fn namespace_of(command: &CommandProperties, database: &str, body: RawDoc<'_>) -> String {
     let target = match command.class {
-        // getMore names the cursor first, and then its collection.
+        // The first field of `getMore` is the cursor id.
         OperationClass::GetMore => body.get("collection"),
-        // The collections stand with the statements; this is where its cursor is.
+        // `bulkWrite` names collections per operation; this is its cursor's namespace.
         OperationClass::BulkWrite => Some(RawValue::String("$cmd.bulkWrite")),
         _ if command.scope == DatabaseScope::Collection => {
             body.nth(0).map(|element| element.value())
@@ -280,7 +278,7 @@ fn namespace_of(command: &CommandProperties, database: &str, body: RawDoc<'_>) -
 fn count(server: &Server, class: OperationClass) {
     let counters = server.counters();
     let counter = match class {
-        // Writes are counted by the statement, by their commands.
+        // Write commands count each of their statements themselves.
         OperationClass::Insert
         | OperationClass::Update
         | OperationClass::Delete
@@ -292,7 +290,7 @@ fn count(server: &Server, class: OperationClass) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Whether a query looked at every document. What comes after its first batch is the same look.
+/// Returns the kind of collection scan that a command started. A `getMore` is not a new scan.
 fn scan_of(context: &Context<'_>, command: &CommandProperties) -> CollectionScan {
     let plan = context.operation.figures.plan.lock();
     let is_scan = plan.as_deref() == Some(COLLECTION_SCAN);
@@ -305,7 +303,7 @@ fn scan_of(context: &Context<'_>, command: &CommandProperties) -> CollectionScan
     }
 }
 
-/// Counts a finished command and leaves its traces.
+/// Records a finished command in the metrics, query statistics, slow query log and profiler.
 async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
     let FinishedCommand { command, took, error, .. } = *finished;
     let (counters, figures) = (context.server.counters(), &context.operation.figures);

@@ -1,7 +1,7 @@
-//! Which commands a member of a replica set takes in which state.
+//! Checks whether this member may run a command in its current replica set state, given the read
+//! preference.
 //!
-//! Owns the checks before a command runs that depend on the set and not on the command's own fields.
-//! On a standalone everything runs. What the numbers that clients give demand is in `numbers`.
+//! A standalone server runs everything, except writes in read-only mode.
 
 mod numbers;
 
@@ -16,7 +16,7 @@ use quire_request::command::{CommandProperties, DataUse, DatabaseScope};
 use quire_request::generic::GenericArguments;
 use quire_security::access::hear_time;
 
-/// Refuses what this server may not run now.
+/// Rejects a command that this server may not run in its current state.
 pub fn check(
     (server, client): (&Server, &Client),
     command: &CommandProperties,
@@ -30,7 +30,7 @@ pub fn check(
         hear_time(server.security(), client, set, time)?;
     }
     if set.is_lone() {
-        // It is primary for as long as it lives.
+        // A single-node replica set is always primary.
         return Ok(());
     }
     if !generic.in_transaction && is_own(server, command, database) {
@@ -50,14 +50,14 @@ pub fn check(
     check_may_serve(place, generic.read_preference, local_status.state, local_status.is_writable)
 }
 
-/// Whether a command is about documents that no other member has, and about none besides.
+/// Returns whether a command accesses only the unreplicated `local` database.
 pub fn is_own(server: &Server, command: &CommandProperties, database: &str) -> bool {
     command.scope == DatabaseScope::Collection
         && !matches!(command.data_use, DataUse::ReadsOrWrites(..))
         && server.groups().keeps_for_itself(database)
 }
 
-/// Data that can only be read refuse what writes with the text of MongoDB's read-only mode.
+/// Rejects writes in read-only mode.
 fn check_standalone(server: &Server, command: &CommandProperties, body: RawDoc<'_>) -> Result<()> {
     if !server.facts().read_only || !command.data_use.is_write(body) {
         return Ok(());
@@ -69,7 +69,7 @@ fn check_standalone(server: &Server, command: &CommandProperties, body: RawDoc<'
     ))
 }
 
-/// An explanation runs where the command could that it explains.
+/// Returns which members may run a request. `explain` follows the command that it explains.
 fn place_of(server: &Server, command: &CommandProperties, body: RawDoc<'_>) -> CommandPlace {
     if !matches!(command.data_use, DataUse::Explains) {
         let goes_anywhere = server.facts().persona.has(Behaviour::SinksOnSecondaries);

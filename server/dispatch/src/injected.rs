@@ -11,8 +11,8 @@ use quire_request::operations::Operation;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Lets `failCommand` have its way with a request of which nothing is done yet. Its waiting comes
-/// before the command's time limit counts, as MongoDB's does.
+/// Evaluates `failCommand` before a request starts. As in MongoDB, its delay does not count towards
+/// `maxTimeMS`.
 pub async fn before_command(
     server: &Server,
     client: &Client,
@@ -36,7 +36,7 @@ pub async fn before_command(
         id = 7_100_070,
         ctx = thread,
         command = command.name,
-        "A command meets the fail point 'failCommand'"
+        "Fail point 'failCommand' activated"
     );
     if injected.is_tripwire && injected.ends_command() {
         server.counters().asserts_tripwire.fetch_add(1, Ordering::Relaxed);

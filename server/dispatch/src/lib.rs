@@ -1,7 +1,7 @@
-//! From a request to its reply.
+//! Command dispatch: takes a request to its reply.
 //!
-//! Owns the registry of all commands and what happens around each: finding it, admission, its time
-//! limit, and the form of its reply.
+//! Holds the command registry and the steps around every command: lookup, admission control,
+//! authorisation, time limits and reply formatting.
 
 mod carry_out;
 mod collection_uuid;

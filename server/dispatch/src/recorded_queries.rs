@@ -1,4 +1,4 @@
-//! Which requests are counted for `$queryStats`, and what they take.
+//! Selects the requests recorded for `$queryStats` and adds their metrics.
 
 use quire_bson::RawValue;
 use quire_context::Context;
@@ -9,10 +9,10 @@ use quire_telemetry::reported::FinishedCommand;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// A longer request is not counted: what it has in common with others would take long to tell.
+/// Larger requests are not recorded, because computing their shape is too expensive.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 
-/// Opens a record for a query that is to be counted.
+/// Starts a statistics record if the query is selected for recording.
 pub fn begin(context: &Context<'_>) {
     let (server, operation) = (context.server, context.operation);
     let reads =
@@ -33,7 +33,7 @@ pub fn begin(context: &Context<'_>) {
     }
 }
 
-/// What a query reads, in MongoDB's words.
+/// Returns the query's `collectionType`, as MongoDB names it.
 fn kind_of(context: &Context<'_>, catalog: &Catalog) -> &'static str {
     let RawValue::String(name) = context.target() else { return "virtual" };
     match catalog.find_by_name(context.database(), name) {
@@ -44,7 +44,7 @@ fn kind_of(context: &Context<'_>, catalog: &Catalog) -> &'static str {
     }
 }
 
-/// Puts a request into its record, be it the first of a query or one that goes on with it.
+/// Adds the metrics of a successful query or `getMore` to its record.
 pub fn end(context: &Context<'_>, finished: &FinishedCommand<'_>) {
     let Some(record) = context.query_record.get().filter(|_| finished.error.is_none()) else {
         return;

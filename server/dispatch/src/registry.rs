@@ -1,6 +1,4 @@
-//! Which commands there are.
-//!
-//! Owns the one index of their names. How a command is added says `quire-commands`.
+//! The global command registry, built from the command tables of `quire-commands`.
 
 use quire_commands::FAMILIES;
 use quire_context::CommandRegistry;
@@ -8,7 +6,7 @@ use std::sync::LazyLock;
 
 static REGISTRY: LazyLock<CommandRegistry> = LazyLock::new(|| CommandRegistry::new(FAMILIES));
 
-/// Every command, by its names.
+/// Returns the registry of all commands.
 pub fn registry() -> &'static CommandRegistry {
     &REGISTRY
 }
@@ -20,18 +18,18 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn no_name_leads_to_two_commands() {
+    fn command_names_are_unique() {
         let mut names = HashSet::new();
         for command in FAMILIES.iter().flat_map(|family| family.iter()) {
             let command = &command.properties;
             for name in std::iter::once(&command.name).chain(command.aliases) {
-                assert!(names.insert(*name), "{name} is there twice");
+                assert!(names.insert(*name), "duplicate command name {name}");
             }
         }
     }
 
     #[test]
-    fn every_command_explains_itself() {
+    fn every_command_has_help() {
         for command in registry().all() {
             assert!(!command.help.is_empty(), "{} has no help", command.name);
         }

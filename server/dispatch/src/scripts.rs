@@ -11,14 +11,13 @@ use quire_context::views::DEPTH_MAX;
 use quire_protocol::Request;
 use quire_request::command::Authorization;
 
-/// The operators that bring scripts, as their names stand in a document.
+/// The JavaScript operators, as NUL-terminated BSON field names.
 const NAMES: [&[u8]; 3] = [b"$where\0", b"$function\0", b"$accumulator\0"];
 
-/// The command that is made of scripts.
+/// The spellings of `mapReduce`, which always runs JavaScript.
 const MAP_REDUCE: [&str; 2] = ["mapReduce", "mapreduce"];
 
-/// Whether running a request may run scripts. Without an engine it never does, which is all that
-/// this looks at then.
+/// Returns whether a request may run JavaScript. Always false if scripting is disabled.
 pub fn may_run_scripts(server: &Server, request: &Request) -> bool {
     if server.script_engine().is_none() {
         return false;
@@ -43,8 +42,8 @@ fn explained_name(body: RawDoc<'_>) -> &str {
     command.and_then(|command| command.nth(0)).map_or("", |element| element.key())
 }
 
-/// Commands that need no login run no scripts. Some wait for as long as they are told: with a script's name in them
-/// strangers could hold all threads that there are for scripts.
+/// Returns whether a command needs no authentication. These never run scripts, and some can wait
+/// indefinitely, so they must not be able to occupy the script threads.
 fn is_for_strangers(server: &Server, name: &str) -> bool {
     let known = server.commands().find(name).map(|known| known.properties.authorization);
     matches!(known, Some(Authorization::Anyone))
@@ -59,7 +58,7 @@ fn names_scripts(doc: RawDoc<'_>) -> bool {
     let bytes = doc.as_bytes();
     memchr::memchr_iter(b'$', bytes).any(|at| {
         let rest = bytes.get(at..).unwrap_or_default();
-        // Every request has names with a `$`, and hardly one goes on as these do.
+        // `$` is common in requests, so check the next byte before comparing names.
         let may_be_one = matches!(rest.get(1), Some(b'w' | b'f' | b'a'));
         may_be_one && NAMES.iter().any(|name| rest.starts_with(name))
     })

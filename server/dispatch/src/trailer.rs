@@ -1,8 +1,5 @@
-//! What the server adds to every reply.
-//!
-//! Owns the set's logical time at a reply's end, the labels by which drivers decide to send a command
-//! again, the `topologyVersion` of errors that tell of a change of roles, and what a fail point has
-//! said beside or instead of them.
+//! Completes replies with the fields common to all commands: `ok`, `$clusterTime`, `operationTime`,
+//! error labels and `topologyVersion`, including fail point overrides.
 
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_compat::persona::{Behaviour, Persona};
@@ -17,7 +14,7 @@ use quire_request::reply::{
 };
 use quire_transactions::labels::{self, ReplyFailures, SYSTEM_OVERLOADED, TransactionRole};
 
-/// This member is not what the client took it for.
+/// Errors which mean that this member's role is not what the client assumed.
 const NOT_PRIMARY: &[Code] = &[
     Code::PrimarySteppedDown,
     Code::NotWritablePrimary,
@@ -28,15 +25,15 @@ const NOT_PRIMARY: &[Code] = &[
 
 const SHUTDOWN: &[Code] = &[Code::ShutdownInProgress, Code::InterruptedAtShutdown];
 
-/// The end of one reply.
+/// Appends the common trailing fields to one reply.
 #[derive(Clone, Copy)]
 pub struct Trailer<'a> {
     server: &'a Server,
-    /// `None` for what did not become an operation.
+    /// `None` if the request failed before it became an operation.
     asked: Option<Asked<'a>>,
 }
 
-/// What of the request matters here.
+/// The properties of a request that affect its reply's trailing fields.
 #[derive(Clone, Copy)]
 struct Asked<'a> {
     context: &'a Context<'a>,
@@ -44,15 +41,15 @@ struct Asked<'a> {
     takes_write_concern: bool,
 }
 
-/// What a reply tells of.
+/// The errors in a reply, from which its labels are derived.
 struct Telling<'a> {
     told: ReplyFailures,
-    /// Labels that the errors bring along.
+    /// Labels already attached to the errors.
     labels: &'a [&'static str],
 }
 
 impl Asked<'_> {
-    /// Whether the request opens a change stream, or reads one that it has found.
+    /// Returns whether the request opens a change stream or runs `getMore` on one.
     fn reads_changes(&self) -> bool {
         let operation = self.context.operation;
         let command = match operation.command.name {
@@ -66,14 +63,14 @@ impl Asked<'_> {
 }
 
 impl<'a> Trailer<'a> {
-    /// For a request that did not become an operation.
+    /// Creates a trailer for a request that failed before it became an operation.
     pub fn bare(server: &'a Server) -> Trailer<'a> {
         Trailer { server, asked: None }
     }
 
     pub fn new(context: &'a Context<'a>, command: &CommandProperties) -> Trailer<'a> {
         let numbering = match TransactionRole::of(command, context.generic) {
-            // It was not recorded there, and sent again it would be carried out twice.
+            // Writes to the local group are not recorded, so a retry would execute twice.
             TransactionRole::RetryableWrite
                 if context.server.groups().keeps_for_itself(context.database()) =>
             {
@@ -86,7 +83,7 @@ impl<'a> Trailer<'a> {
         Trailer { server: context.server, asked }
     }
 
-    /// Turns a reply or an error into what is sent.
+    /// Builds the complete reply from a command's result.
     pub fn end(&self, outcome: Result<Reply>) -> Answer {
         match outcome {
             Ok(mut reply) => {
@@ -128,7 +125,6 @@ impl<'a> Trailer<'a> {
         builder.finish()
     }
 
-    /// Whose words the reply speaks.
     fn persona(&self) -> Persona {
         self.server.facts().persona
     }
@@ -137,13 +133,13 @@ impl<'a> Trailer<'a> {
         self.asked.and_then(|asked| asked.context.injected)
     }
 
-    /// What a fail point says of the write concern, whatever became of it.
+    /// Returns the `writeConcernError` injected by a fail point, which overrides the real outcome.
     fn injected_write_concern_error(&self) -> Option<RawDoc<'a>> {
         let asked = self.asked.filter(|asked| asked.takes_write_concern)?;
         asked.context.injected?.write_concern_error()
     }
 
-    /// Sums up what the reply tells of: the command's own failure, or that of its write concern.
+    /// Summarises the reply's command error and write concern error.
     fn telling<'e>(
         &self,
         error: Option<&'e CommandError>,
@@ -162,7 +158,6 @@ impl<'a> Trailer<'a> {
         Telling { told, labels: own.map(CommandError::labels).unwrap_or_default() }
     }
 
-    /// The labels of a reply.
     fn labels(&self, telling: &Telling<'a>) -> Vec<&'a str> {
         let told = &telling.told;
         if told.code.is_none() && told.write_concern_code.is_none() {
@@ -182,7 +177,7 @@ impl<'a> Trailer<'a> {
         all
     }
 
-    /// Appends the labels, and to those of overload how long the client shall wait first.
+    /// Appends the error labels, and the suggested backoff for overload errors.
     fn append_labels(&self, b: &mut DocBuilder, telling: &Telling<'a>) {
         let labels = self.labels(telling);
         append_labels(b, &labels);
@@ -195,7 +190,7 @@ impl<'a> Trailer<'a> {
         }
     }
 
-    /// Appends what stands behind everything else.
+    /// Appends `topologyVersion`, `$clusterTime` and `operationTime` as applicable.
     fn append(&self, b: &mut DocBuilder, telling: &Telling<'_>) {
         let persona = self.server.facts().persona;
         if persona.has(Behaviour::TopologyVersion) && self.tells_of_change(&telling.told) {
@@ -203,7 +198,7 @@ impl<'a> Trailer<'a> {
         }
         let Some(set) = self.server.replica_set() else { return };
         let operation_time = set.operation_time();
-        // A member without a configuration has no time either.
+        // An uninitiated member has no cluster time.
         if operation_time.time == 0 {
             return;
         }
@@ -213,8 +208,8 @@ impl<'a> Trailer<'a> {
 
     fn tells_of_change(&self, told: &ReplyFailures) -> bool {
         let is_ending = self.server.topology().is_shutting_down();
-        // A standalone has no roles. It tells of a change only when it means it, so that drivers which
-        // take it for gone then hear from its monitor at once.
+        // On a standalone, omit `topologyVersion` from injected errors: a driver then marks the
+        // server unknown and rechecks it at once.
         if self.server.replica_set().is_none() && self.injected().is_some_and(FailCommand::fails) {
             return false;
         }
@@ -223,7 +218,8 @@ impl<'a> Trailer<'a> {
         told.code.is_some_and(tells) || told.write_concern_code.is_some_and(tells)
     }
 
-    /// An error that only a fail point speaks of changes nothing, and drivers shall see that.
+    /// Returns the `topologyVersion` for an error. An injected error keeps the current version,
+    /// since nothing has changed.
     fn version_of_refusal(&self) -> Bson {
         let topology = self.server.topology();
         match self.injected().is_some_and(FailCommand::fails) {
@@ -233,7 +229,7 @@ impl<'a> Trailer<'a> {
     }
 }
 
-/// The code in a `writeConcernError` that a test wrote.
+/// Returns the code of an injected `writeConcernError`.
 fn code_of(error: RawDoc<'_>) -> Option<Code> {
     let number = integer(error.get("code")?)?;
     i32::try_from(number).ok().map(Code::from_number)
@@ -243,8 +239,8 @@ fn append_timestamp(b: &mut DocBuilder, name: &str, Timestamp { time, increment 
     b.append(name, RawValue::Timestamp { time, increment });
 }
 
-/// What stands in `$clusterTime`, `{clusterTime: …, signature: {hash: …, keyId: 0}}`, but for its time. Nobody signs
-/// here: drivers pass the signature on and do not look at it. Every reply has it, so it is not put together each time.
+/// A pre-encoded `$clusterTime` document, `{clusterTime: …, signature: {hash: …, keyId: 0}}`, into
+/// which the timestamp is patched. The signature is zero; drivers echo it without checking.
 const GOSSIP: [u8; 88] = *b"\x58\0\0\0\
     \x11clusterTime\0\0\0\0\0\0\0\0\0\
     \x03signature\0\x33\0\0\0\
@@ -252,7 +248,7 @@ const GOSSIP: [u8; 88] = *b"\x58\0\0\0\
     \x12keyId\0\0\0\0\0\0\0\0\0\
     \0\0";
 
-/// Where its time stands there.
+/// Byte offset of the timestamp in `GOSSIP`.
 const TIME_AT: usize = 17;
 
 fn append_cluster_time(b: &mut DocBuilder, Timestamp { time, increment }: Timestamp) {

@@ -1,5 +1,4 @@
-//! The state machine with a bell and a memory: whoever waits for something to be applied hears of it,
-//! and what is about to change is kept for those who read the past.
+//! Wraps the state machine to notify waiters and retain read snapshots on each apply.
 
 use crate::SnapshotHistory;
 use crate::wait::Signal;
@@ -9,7 +8,8 @@ use quire_log::{
 };
 use std::sync::Arc;
 
-/// Wraps the documents and notifies a signal after every applied step, and when steps were lost.
+/// The document state machine, extended to signal waiters whenever entries are applied or proposals
+/// are lost.
 pub struct Announcing {
     documents: Arc<Documents>,
     history: Arc<SnapshotHistory>,
@@ -26,8 +26,8 @@ impl Announcing {
         &self.history
     }
 
-    /// Applies the entries in as many steps as there are states to keep. Those of a step that failed
-    /// may come again, and with them those of the steps before it.
+    /// Applies entries in steps, splitting wherever a read snapshot must be retained. Skips already
+    /// applied entries, since a failed batch is retried in full.
     fn apply_by_steps(&self, entries: &[Entry]) -> Result<(), Fatal> {
         let mut rest = entries;
         loop {
@@ -38,7 +38,7 @@ impl Announcing {
                 return Ok(());
             }
             let step = self.history.next_step(rest).map_err(|error| {
-                Fatal::retryable(format!("the state before a step cannot be kept: {error}"))
+                Fatal::retryable(format!("failed to retain a read snapshot before applying: {error}"))
             })?;
             let (step, behind) = rest.split_at(step.clamp(1, rest.len()));
             self.documents.apply(step)?;
@@ -71,7 +71,7 @@ impl StateMachine for Announcing {
     }
 
     fn pass(&self, entries: &[Entry]) -> Result<(), Fatal> {
-        // An arbiter has no data to read, and nothing else would expire what notices pin.
+        // An arbiter has no data to read, and nothing else would expire snapshots pinned by peers.
         self.history.forget();
         self.documents.pass(entries)?;
         self.applied.notify();
@@ -117,9 +117,9 @@ impl StateMachine for Announcing {
 
     fn finish_install(&self) -> Result<AppliedPosition, Fatal> {
         let applied = self.documents.finish_install()?;
-        // Of what was there before nothing may be taken for the copy's past.
+        // Read snapshots from before the install do not belong to the new state's history.
         self.history.forget();
-        // the copy may contain what somebody waits for
+        // The installed snapshot may contain entries that waiters are waiting for.
         self.applied.notify();
         Ok(applied)
     }

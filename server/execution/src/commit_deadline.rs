@@ -1,12 +1,12 @@
-//! How long a command waits for its commits.
+//! The `wtimeout` deadline for a command's commits.
 //!
-//! Owns the limit that a write concern's `wtimeout` sets. It runs from the command's first wait on.
-//! What is not committed by then keeps its place in the log's queue and may commit later or be lost;
-//! the command answers what it has planned, and whoever writes the answer asks
-//! [`CommitDeadline::is_over`] and says that nothing of it is acknowledged. What the command has to see
-//! before it can plan anything it waits for by [`CommitDeadline::wait_first`], and fails when that does not
-//! come. For that it has a moment at least: who gives little time wants to hear soon how far a write has come, and not
-//! that it is left undone because a collection has to be created first.
+//! The deadline starts at the command's first wait. A write that has not committed by then stays
+//! queued and may still commit or be lost. The command returns its planned result, and the reply
+//! builder checks the deadline and adds a write concern error.
+//!
+//! Prerequisites, such as the implicit creation of a collection, fail the command if they time out.
+//! They get a minimum wait of their own, so that a very short `wtimeout` does not prevent the write
+//! from being attempted.
 
 use crate::wait::{BoxedFuture, Either, race};
 use quire_errors::{Code, CommandError, Result};
@@ -15,10 +15,11 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Where timers come from.
+/// A factory for sleep futures.
 pub type Timer = Box<dyn Fn(Duration) -> BoxedFuture<'static, ()> + Send + Sync>;
 
-/// Until when one command waits for its commits. Without a limit it waits until the outcome is known.
+/// The time limit on one command's commit waits. Without a limit, it waits until the outcome is
+/// known.
 #[derive(Debug, Default)]
 pub struct CommitDeadline {
     limit: Option<Limit>,
@@ -26,52 +27,52 @@ pub struct CommitDeadline {
 
 struct Limit {
     lasts: Duration,
-    /// So long at least it waits for all that has to be there first.
+    /// Minimum total time allowed for prerequisites.
     first_lasts: Duration,
     timer: Timer,
-    /// Set by the first wait.
+    /// The deadline, set by the first wait.
     ends: OnceLock<Instant>,
     over: AtomicBool,
 }
 
 impl CommitDeadline {
-    /// Waits until the outcome is known.
+    /// Returns a deadline that never expires.
     pub const fn endless() -> CommitDeadline {
         CommitDeadline { limit: None }
     }
 
-    /// Waits for so long, all waits together.
+    /// Returns a deadline that limits all waits to `timeout` in total.
     pub fn of(lasts: Duration, timer: Timer) -> CommitDeadline {
         let (ends, over) = (OnceLock::new(), AtomicBool::new(false));
         let first_lasts = Duration::ZERO;
         CommitDeadline { limit: Some(Limit { lasts, first_lasts, timer, ends, over }) }
     }
 
-    /// Waits so long at least for what has to be there before the command can go on, all such waits together.
+    /// Sets the minimum total time allowed for prerequisites.
     pub fn patient(mut self, first_lasts: Duration) -> CommitDeadline {
         self.limit = self.limit.map(|limit| Limit { first_lasts, ..limit });
         self
     }
 
-    /// Waits for what may come too late; `None` when it did.
+    /// Waits for `work`. Returns `None` if the deadline expires first.
     pub async fn wait<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let Some(limit) = &self.limit else { return Some(work.await) };
         limit.wait(limit.left(), work).await
     }
 
-    /// Waits for what has to be there before the command can go on.
+    /// Waits for a prerequisite of the command. Fails with `WriteConcernFailed` on timeout.
     pub async fn wait_first<T>(&self, work: impl Future<Output = T>) -> Result<T> {
         let Some(limit) = &self.limit else { return Ok(work.await) };
         let more = limit.first_lasts.saturating_sub(limit.lasts);
         limit.wait(limit.left_with(more), work).await.ok_or_else(not_carried_out)
     }
 
-    /// Whether something did not come in time, so that what the command answers may not hold.
+    /// Returns whether any wait timed out, so that the command's result is not confirmed.
     pub fn is_over(&self) -> bool {
         self.limit.as_ref().is_some_and(|limit| limit.over.load(Ordering::Relaxed))
     }
 
-    /// The time that is left, when there is a limit.
+    /// Returns the remaining time, or `None` if there is no limit.
     pub fn left(&self) -> Option<Duration> {
         self.limit.as_ref().map(Limit::left)
     }
@@ -80,14 +81,14 @@ impl CommitDeadline {
 fn not_carried_out() -> CommandError {
     CommandError::new(
         Code::WriteConcernFailed,
-        "waiting for replication timed out: a change before this one is not committed, and this one \
-         was not carried out; try again",
+        "waiting for replication timed out: an earlier change is not committed yet, so this \
+         operation was not executed; retry it",
     )
 }
 
 impl Limit {
     async fn wait<T>(&self, lasts: Duration, work: impl Future<Output = T>) -> Option<T> {
-        // Even who has no time left takes what is there already.
+        // `work` is polled first, so a ready result is returned even if no time is left.
         match race(work, (self.timer)(lasts)).await {
             Either::First(outcome) => Some(outcome),
             Either::Second(()) => {
@@ -101,7 +102,7 @@ impl Limit {
         self.left_with(Duration::ZERO)
     }
 
-    /// What is left for whoever has so much more.
+    /// Returns the remaining time with the deadline extended by `more`.
     fn left_with(&self, more: Duration) -> Duration {
         let now = Instant::now();
         let ends = *self.ends.get_or_init(|| now.checked_add(self.lasts).unwrap_or(now));
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_come_in_time_is_remembered() {
+    fn timeout_is_recorded() {
         let deadline = CommitDeadline::of(LONG, Box::new(over));
         assert!(!deadline.is_over());
         assert_eq!(now(deadline.wait(pending::<()>())), Poll::Ready(None));
@@ -150,14 +151,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_already_is_taken_however_little_time_is_left() {
+    fn ready_result_wins_over_expired_deadline() {
         let deadline = CommitDeadline::of(Duration::ZERO, Box::new(over));
         assert_eq!(now(deadline.wait(ready(7))), Poll::Ready(Some(7)));
         assert!(!deadline.is_over());
     }
 
     #[test]
-    fn without_a_limit_or_before_it_the_wait_goes_on() {
+    fn wait_continues_until_deadline() {
         for deadline in [CommitDeadline::endless(), CommitDeadline::of(LONG, Box::new(not_over))] {
             assert_eq!(now(deadline.wait(pending::<()>())), Poll::Pending);
             assert!(!deadline.is_over());
@@ -165,17 +166,17 @@ mod tests {
     }
 
     #[test]
-    fn what_has_to_be_there_first_and_is_not_fails_the_command() {
+    fn prerequisite_timeout_fails_command() {
         let deadline = CommitDeadline::of(LONG, Box::new(over));
         let Poll::Ready(Err(error)) = now(deadline.wait_first(pending::<()>())) else {
-            panic!("it goes on");
+            panic!("the wait must fail");
         };
         assert_eq!(error.code(), Code::WriteConcernFailed);
         assert!(deadline.is_over());
     }
 
     #[test]
-    fn what_has_to_be_there_first_has_its_own_time_however_short_the_limit() {
+    fn prerequisites_get_minimum_timeout() {
         let asked = Arc::new(Mutex::new(Vec::new()));
         let noted = asked.clone();
         let timer = move |lasts| {
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_runs_from_the_first_wait_on() {
+    fn deadline_starts_at_first_wait() {
         let deadline = CommitDeadline::of(LONG, Box::new(not_over));
         let _ = now(deadline.wait(ready(())));
         std::thread::sleep(Duration::from_millis(2));

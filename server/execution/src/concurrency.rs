@@ -1,12 +1,13 @@
-//! Optimistic concurrency control: which writes hold, and in which order they go into the log.
+//! Optimistic concurrency control: validates writes and assigns their order in the log.
 //!
-//! Writers take no locks on rows. They evaluate a statement over what they see, and tell what they saw
-//! with the changes that follow from it. [`ConcurrencyControl`] then admits a change only if that is
-//! still so, and gives it its timestamp. What it admits always holds, so applying it needs no decision.
+//! Writers outside transactions take no row locks. They evaluate a statement and submit its changes
+//! together with the row versions they read. [`ConcurrencyControl`] admits a change only if those
+//! versions are still current, and assigns its timestamp. Applying an admitted change therefore
+//! needs no further validation.
 //!
 //! ```text
 //!  time             1      2      |      3      4      5      |      6
-//!  row a           a=1            |     a=2           a=3     |  a=4 by one who saw a=2: stale
+//!  row a           a=1            |     a=2           a=3     |  a=4, based on a=2: stale
 //!  row b                b, u: "x" |         deleted           |  c, u: "x" is free again: accepted
 //!                                 |                           |
 //!                  applied:       |  pending:                 |  now
@@ -16,22 +17,21 @@
 //!  writers see                    |                a=3, no b  |
 //! ```
 //!
-//! With every entry that is applied the left line moves to the right. When entries are lost, because
-//! another member leads now or a disk is full, a new epoch begins: all that is pending is gone at once,
-//! writers see the applied state again, and whatever was concluded from lost writes is void.
+//! Each applied entry moves the left boundary to the right. When entries are lost (a leader change
+//! or a full disk), a new epoch starts: all pending writes are discarded, writers see the applied
+//! state again, and results derived from lost writes are invalid.
 //!
-//! Owns no lock, no clock and no thread, and reads nothing but the state it is given. Who drives it says
-//! what time it is and how far the log got: [`crate::Sequencer`] in the server, and the simulator under
-//! `tests/sim`.
+//! This module has no lock, clock or thread. The caller supplies the time and the log's progress:
+//! [`crate::Sequencer`] in the server, or the simulator in `tests/sim`.
 //!
-//! | what changed since the writer looked | answer |
+//! | change since the writer's read | result |
 //! |---|---|
-//! | the row was written by somebody else | [`ChangeVerdict::Stale`]: read it again and evaluate again |
+//! | another writer modified the row | [`ChangeVerdict::Stale`]: re-read and re-evaluate |
 //! | a unique value is taken | [`ChangeVerdict::Duplicate`] |
-//! | the entry is as expensive to apply as one may be | [`ChangeVerdict::Deferred`]: submit the rest again |
-//! | the collection was altered or dropped | [`BatchRefusal::CatalogChanged`]: plan again |
-//! | a change of the catalogue is on its way | [`BatchRefusal::CatalogBusy`]: wait for it, then plan again |
-//! | a transaction is writing the row | [`BatchRefusal::Claimed`]: wait for its end, then plan again |
+//! | the entry reached its apply cost limit | [`ChangeVerdict::Deferred`]: resubmit the rest |
+//! | the collection was altered or dropped | `CatalogChanged`: replan |
+//! | a catalog change is pending | `CatalogBusy`: wait for it, then replan |
+//! | a transaction has locked the row | `Locked`: wait for it to end, then replan |
 
 mod arrivals;
 mod batch;
@@ -73,56 +73,57 @@ use row::RowStamps;
 use std::collections::{HashMap, VecDeque};
 use unique::PreparedChange;
 
-/// What an entry of many rows weighs, but for the row that fills it: whoever comes next waits for it.
+/// Target size of a multi-row log entry; only the last row may exceed it. Bounds how long later
+/// writers wait.
 pub(crate) const ENTRY_BYTES_AIM: usize = 4 << 20;
 
-/// An entry takes no further change once its index entries cost this much ([`quire_documents::KeyGenerator`]).
-/// With the limit for one document, this bounds the memory and time that applying an entry takes.
+/// A log entry accepts no more changes once its index keys reach this cost
+/// ([`quire_documents::KeyGenerator`]). Together with the per-document limit, this bounds the
+/// memory and time needed to apply an entry.
 pub(crate) const ENTRY_KEY_COST_AIM: usize = 4 << 20;
 
-/// An entry whose index entries cost this much takes milliseconds to apply, however short it is.
+/// Index key cost at which a log entry takes milliseconds to apply, regardless of its size.
 pub(crate) const EXPENSIVE_KEY_COST: usize = 1 << 20;
 
-/// How many losses are remembered; nobody holds on to a timestamp for longer.
+/// Number of lost timestamp ranges to retain. No writer holds a timestamp across more epochs than
+/// this.
 const VOIDED_MAX: usize = 16;
 
-/// How far the log and the applied state are. Looked at in this order: what happens in between is
-/// then seen now, or raises the generation behind the one that was seen.
+/// Progress of the log and the applied state. Read the fields in declaration order, so that a
+/// concurrent change is either observed or advances the generation past the one read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// Counts how often something was applied or lost, for those who have to wait until it is again.
+    /// Incremented whenever entries are applied or lost. Waiters block until it advances.
     pub generation: u64,
-    /// Counts how often entries were lost that were on their way.
+    /// Incremented whenever proposed entries are lost.
     pub epoch: u64,
-    /// Everything up to here is applied.
+    /// All entries up to this timestamp are applied.
     pub applied: Timestamp,
 }
 
-/// Decides over writes. Knows all that is pending.
+/// Validates and orders writes, and tracks those that are proposed but not yet applied.
 #[derive(Debug)]
 pub struct ConcurrencyControl {
     pending: Pending,
     greatest: GreatestKeys,
-    /// The last timestamp given out.
+    /// The last timestamp assigned.
     last: Timestamp,
-    /// The last one that reached the log.
+    /// The last timestamp proposed to the log.
     proposed: Timestamp,
-    /// That of the last catalogue change that was proposed.
+    /// Timestamp of the last proposed catalog change.
     catalog_change: Timestamp,
-    /// What was last heard of the log.
     progress: Progress,
-    /// Timestamps that were lost: above the first of a pair, up to the second.
+    /// Ranges of lost timestamps, each as (exclusive start, inclusive end).
     voided: VecDeque<(Timestamp, Timestamp)>,
-    /// The keys up to which capped collections have no rows any more.
+    /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
     claims: KeyClaims,
-    /// Ids below these were given to transactions.
+    /// Ids below these are reserved for transactions.
     reserved: NextIds,
     entry_sizes: EntrySizes,
 }
 
 impl ConcurrencyControl {
-    /// Nothing is pending.
     pub fn new(progress: Progress) -> ConcurrencyControl {
         ConcurrencyControl {
             pending: Pending::over(progress.applied),
@@ -139,15 +140,15 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Hears how far the log got: forgets pending writes that have been applied, and all of them when
-    /// some were lost. To be called before anything is asked.
+    /// Updates the log's progress. Drops pending writes that have been applied, or all of them if
+    /// entries were lost. Must be called before any other operation.
     pub fn catch_up(&mut self, progress: Progress) {
         if progress.epoch != self.progress.epoch {
             self.forget_lost(progress.applied);
         }
         self.progress = progress;
         if progress.applied > self.proposed {
-            // By another leader, or before something was lost.
+            // Entries from another leader or an earlier epoch were applied.
             self.pending.note_others(progress.applied);
         }
         self.pending.forget_through(progress.applied);
@@ -156,13 +157,14 @@ impl ConcurrencyControl {
     fn forget_lost(&mut self, applied: Timestamp) {
         self.catalog_change = Timestamp::ZERO;
         self.evicted.clear();
-        // Some of it may still be applied; who rests on it has to look again in any case.
+        // Some of these writes may still be applied, but writers that depend on them must re-read
+        // anyway.
         self.voided.push_back((self.progress.applied, self.last));
         self.proposed = applied;
         // Another leader's clock may have been ahead of ours.
         self.last = self.last.max(applied);
-        // Whoever has seen a row with a write that was lost must not find it unchanged, so what is
-        // known begins behind every timestamp that was ever given out.
+        // A row read from a lost write must not pass validation, so restart write tracking after
+        // the last timestamp ever assigned.
         self.pending = Pending::over(self.last.next());
         self.greatest = GreatestKeys::default();
         if self.voided.len() > VOIDED_MAX {
@@ -170,17 +172,16 @@ impl ConcurrencyControl {
         }
     }
 
-    /// What was last heard of the log.
     pub fn progress(&self) -> Progress {
         self.progress
     }
 
-    /// Checks a batch, and gives what holds of it as one entry. That is pending from now on and has to
-    /// be proposed before anything else is asked: [`ConcurrencyControl::note_proposed`] or
-    /// [`ConcurrencyControl::take_back`] says what came of it.
+    /// Validates a batch and returns its accepted changes as one log entry. The entry is now
+    /// pending: the caller must propose it and then call `note_proposed` or `withdraw_entry` before
+    /// any other operation.
     ///
-    /// `read` was taken after the last [`ConcurrencyControl::catch_up`], and is a snapshot where
-    /// [`WriteBatch::needs_snapshot`] says so.
+    /// `read` must be taken after the last [`ConcurrencyControl::catch_up`], and must be a snapshot
+    /// if [`WriteBatch::needs_snapshot`] is true.
     pub fn admit(
         &mut self,
         read: &ReadView,
@@ -214,8 +215,8 @@ impl ConcurrencyControl {
         Ok(Admitted { verdicts, rests_on, entry, leaves_surplus })
     }
 
-    /// Goes through the changes in their order; false when an atomic batch does not hold. What was
-    /// drafted until then, or until an error, is pending and has to be withdrawn.
+    /// Validates the changes in order. Returns false if an atomic batch fails. After a failure or
+    /// an error, the changes drafted so far are still pending and must be withdrawn.
     fn draft(
         &mut self,
         read: &ReadView,
@@ -285,16 +286,16 @@ impl ConcurrencyControl {
         Ok(ChangeVerdict::Accepted)
     }
 
-    /// Plans an entry of effects that no writer can be in the way of: a change of the catalogue, once
-    /// [`ConcurrencyControl::check_not_busy`] lets it, or a chunk of an index build.
+    /// Plans a log entry for effects that cannot conflict with writers: an index build chunk, or a
+    /// catalog change that has passed [`ConcurrencyControl::check_not_busy`].
     pub fn plan(
         &mut self,
         catalog: &Catalog,
         effects: Vec<Effect>,
         now_millis: i64,
     ) -> PlannedEntry {
-        // As many timestamps in a row as there are effects, for those that carry none themselves: the
-        // oplog's readers tell them apart by these. The last is the entry's.
+        // Reserve one consecutive timestamp per effect, so that oplog readers can distinguish
+        // effects that carry none. The last one is the entry's timestamp.
         self.next_timestamp(now_millis);
         let more = (effects.len() as u64).saturating_sub(1);
         self.last = Timestamp(self.last.0.saturating_add(more));
@@ -319,7 +320,7 @@ impl ConcurrencyControl {
         }
     }
 
-    /// The entry has its place in the log.
+    /// Records that the entry was proposed to the log.
     pub fn note_proposed(&mut self, entry: &PlannedEntry) {
         self.proposed = entry.timestamp;
         if entry.changes_catalog {
@@ -330,13 +331,14 @@ impl ConcurrencyControl {
         }
     }
 
-    /// The entry did not get into the log.
+    /// Rolls back the pending state of an entry that could not be proposed.
     pub fn take_back(&mut self, entry: &PlannedEntry) {
         let parts = entry.parts.iter().map(|(_, part)| part);
         self.withdraw(parts.chain([&entry.effects]).flat_map(|content| &content.effects));
     }
 
-    /// Nobody may plan over effects that do not reach the log. They were drafted last.
+    /// Removes the most recently drafted effects from the pending state, so that no writer depends
+    /// on effects that never reach the log.
     fn withdraw<'e>(&mut self, effects: impl Iterator<Item = &'e Effect>) {
         self.pending.forget_above(self.proposed);
         let mut before = None;
@@ -347,12 +349,12 @@ impl ConcurrencyControl {
         }
     }
 
-    /// A membership was proposed with this timestamp, which is the last one.
+    /// Records that a membership change was proposed at `timestamp`, the last timestamp assigned.
     pub fn note_membership(&mut self, timestamp: Timestamp) {
         self.proposed = timestamp;
     }
 
-    /// Fails while a change of the catalogue is in the log and not applied.
+    /// Fails while a catalog change is proposed but not yet applied.
     pub fn check_not_busy(&self) -> Result<(), BatchRefusal> {
         let Progress { generation, applied, .. } = self.progress;
         if applied < self.catalog_change {
@@ -361,12 +363,13 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// Whether nothing is on its way that was proposed here.
+    /// Returns true if every entry proposed by this member has been applied.
     pub fn is_all_applied(&self) -> bool {
         self.progress.applied >= self.proposed
     }
 
-    /// The row that the next write would find at this key; `None` when there is none.
+    /// Returns the timestamps of the row at this key, including pending writes, or `None` if there
+    /// is no row.
     fn row_stamps(
         &self,
         read: &ReadView,
@@ -386,21 +389,23 @@ impl ConcurrencyControl {
         Ok(found)
     }
 
-    /// The next timestamp: the clock's second while it moves forward, never twice the same.
+    /// Returns the next timestamp. Timestamps follow the wall clock's seconds but always increase
+    /// strictly.
     pub fn next_timestamp(&mut self, now_millis: i64) -> Timestamp {
-        // A clock before 1970 must not be taken for one behind 2106.
+        // Clamp so that a clock before 1970 is not treated as one after 2106.
         let seconds = u32::try_from(now_millis.max(0) / 1000).unwrap_or(u32::MAX);
         self.last = self.last.next().max(Timestamp::new(seconds, 1));
         self.last
     }
 
-    /// Lets every later timestamp be greater than this one, which a client has seen elsewhere.
+    /// Ensures that all later timestamps exceed `seen`, a timestamp that a client observed
+    /// elsewhere.
     pub fn stamp_after(&mut self, seen: Timestamp) {
         self.last = self.last.max(seen);
     }
 }
 
-/// Fails unless the collection is the one that a batch was planned for.
+/// Fails if the collection was altered or dropped after the batch was planned.
 fn check_unchanged(catalog: &Catalog, planned: &Collection) -> Result<(), BatchRefusal> {
     match catalog.collection(planned.id) {
         Some(now) if now.version == planned.version => Ok(()),

@@ -1,8 +1,7 @@
-//! Creating collections.
+//! Creation of collections and views.
 //!
-//! Owns what a new collection gets: its ids, a random uuid, and its place in the catalogue, decided
-//! under the catalogue's own order so that two creators make one collection. Which options are legal
-//! is the command's affair.
+//! Assigns ids and a random UUID as part of a serialised catalog change, so concurrent attempts
+//! create only one collection. Commands validate the options.
 
 use crate::{CommitDeadline, Sequencer};
 use quire_bson::{DocBuf, ObjectId};
@@ -12,12 +11,12 @@ use quire_documents::{
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// Where identities come from: the process has the clock and the randomness.
+/// Source of ObjectIds and random numbers, injected by the process.
 pub trait IdentitySource: Send + Sync {
-    /// An `_id` for a document that has none.
+    /// Generates an `_id` for a document that has none.
     fn object_id(&self) -> ObjectId;
 
-    /// Sixty-four random bits.
+    /// Returns 64 random bits.
     fn random(&self) -> u64;
 }
 
@@ -25,16 +24,16 @@ pub trait IdentitySource: Send + Sync {
 #[derive(Clone, Debug)]
 pub struct NewCollection {
     pub namespace: Namespace,
-    /// As `listCollections` shows them.
+    /// Collection options, as reported by `listCollections`.
     pub options: DocBuf,
     pub layout: Layout,
 }
 
-/// What became of an attempt to create.
+/// The result of creating a collection.
 #[derive(Clone, Debug)]
 pub enum Creation {
     Created,
-    /// Something of that name was there first.
+    /// A collection or view with that name already exists.
     Exists(Arc<Collection>),
 }
 
@@ -47,8 +46,8 @@ pub async fn create_collection(
     create_collection_within(&CommitDeadline::endless(), sequencer, identities, new).await
 }
 
-/// [`create_collection`] for a command that need not see it: the deadline may pass before it is
-/// there.
+/// Like [`create_collection`], but stops waiting for the commit at `deadline`. The collection may
+/// still be created afterwards.
 pub async fn create_collection_within(
     deadline: &CommitDeadline,
     sequencer: &Sequencer,
@@ -65,8 +64,8 @@ pub async fn create_collection_within(
         .await
 }
 
-/// [`create_collection_within`] with a UUID that is given. A collection that has it already gets the
-/// name.
+/// Creates a collection with a specific UUID. If a collection already has that UUID, renames it
+/// instead.
 pub async fn create_with_uuid(
     deadline: &CommitDeadline,
     sequencer: &Sequencer,
@@ -92,7 +91,8 @@ pub async fn create_with_uuid(
         .await
 }
 
-/// A collection with the indexes that it begins with. There is nothing that they have to be built from.
+/// Returns the effects that create a collection and its initial indexes, which are ready at once
+/// because it is empty.
 fn creation_with_indexes(
     catalog: &Catalog,
     uuid: [u8; 16],
@@ -109,8 +109,9 @@ fn creation_with_indexes(
     Ok(effects)
 }
 
-/// Plans a collection with default options together with what is made over it in the same entry: the effect that makes
-/// it, and a catalogue that has it alone and gives out the next ids.
+/// Plans a collection with default options, for callers that add more effects to the same log
+/// entry. Returns the creating effect and a scratch catalog that contains only this collection and
+/// assigns the next ids.
 pub fn plan_collection(
     catalog: &Catalog,
     identities: &dyn IdentitySource,
@@ -146,7 +147,7 @@ pub(crate) fn creation(
     })
 }
 
-/// The collection a write goes to, created with default options if it is not there.
+/// Returns the collection, creating it implicitly with default options if it does not exist.
 pub async fn ensure_collection(
     sequencer: &Sequencer,
     identities: &dyn IdentitySource,
@@ -161,12 +162,12 @@ pub async fn ensure_collection(
             options: DocBuf::new(),
             layout: Layout::ById,
         };
-        // It may be dropped again before the next look, so the loop.
+        // Loop, because the collection may be dropped again before the next lookup.
         create_collection(sequencer, identities, &new).await?;
     }
 }
 
-/// Refuses names that no client may create.
+/// Rejects namespaces that clients may not create.
 pub fn check_creatable(namespace: &Namespace) -> Result<()> {
     if is_computed(namespace) {
         return Err(not_for_clients(namespace));
@@ -175,7 +176,8 @@ pub fn check_creatable(namespace: &Namespace) -> Result<()> {
         return Err(CommandError::new(
             Code::IllegalOperation,
             format!(
-                "{namespace} would be part of a time series, whose documents are stored singly"
+                "cannot create {namespace}: time series collections do not use bucket collections \
+                 in Quire"
             ),
         ));
     }
@@ -188,11 +190,11 @@ pub fn check_creatable(namespace: &Namespace) -> Result<()> {
     Ok(())
 }
 
-/// What the name of a time series has in front where MongoDB keeps its documents.
+/// Name prefix of MongoDB's time series bucket collections.
 pub const BUCKETS: &str = "system.buckets.";
 
-/// Names under which something is shown that is stored otherwise: the configuration of a replica set,
-/// which commands change, the records of sessions, the log, and the version of the data.
+/// Virtual collections, whose contents are stored elsewhere: the data version, session records, the
+/// oplog and the replica set configuration.
 const COMPUTED: [(&str, &str); 4] = [
     ("admin", "system.version"),
     ("config", "transactions"),
@@ -208,7 +210,7 @@ fn not_for_clients(namespace: &Namespace) -> CommandError {
     CommandError::new(Code::InvalidNamespace, format!("cannot write to {namespace}"))
 }
 
-/// Refuses names that no client may write documents to.
+/// Rejects namespaces that clients may not write to.
 pub fn check_writable(namespace: &Namespace) -> Result<()> {
     if matches!(namespace.collection(), "system.profile" | "system.views") {
         return Err(not_for_clients(namespace));
@@ -216,7 +218,8 @@ pub fn check_writable(namespace: &Namespace) -> Result<()> {
     check_creatable(namespace)
 }
 
-/// Two databases may not differ in case only: file systems of other members may not tell them apart.
+/// Rejects a database name that differs from an existing one only in case, since other members may
+/// use case-insensitive file systems.
 pub fn check_case(catalog: &Catalog, database: &str) -> Result<()> {
     match catalog.database_in_other_case(database) {
         None => Ok(()),

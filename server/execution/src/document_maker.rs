@@ -1,7 +1,7 @@
-//! Documents that are stored nowhere, made while they are asked for.
+//! Sources of documents that are generated on demand rather than stored, such as change streams and
+//! virtual collections.
 //!
-//! Owns what a maker may be asked besides them: one that tells of changes has always another place to go
-//! on from, and its readers wait for more.
+//! A change stream source also provides a resume token and notifies waiting readers of new events.
 
 use crate::wait::Signal;
 use quire_bson::{DocBuf, RawDoc, RawValue};
@@ -11,47 +11,49 @@ use quire_query::PipelineRow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Makes documents that are stored nowhere, some at a time.
+/// Generates documents on demand, in batches.
 pub trait DocumentMaker: Send {
-    /// The documents that follow, as the view shows them; when there are none, it is the end.
+    /// Returns the next batch of documents from `view`. An empty batch means that none are left.
     fn more(&mut self, view: &ReadView) -> Result<Vec<DocBuf>>;
 
-    /// Where a stream of changes goes on, once all that was made is read. `None` of all other makers.
+    /// Returns the change stream resume token that follows all generated documents, or `None` for
+    /// other sources.
     fn resume_token(&self) -> Option<DocBuf> {
         None
     }
 
-    /// It made nothing, and is not at the end all the same: there was so much to look through that its
-    /// reader should be asked.
+    /// Returns true if the last batch was empty only because the source reached its work limit, so
+    /// the caller should try again.
     fn is_behind(&self) -> bool {
         false
     }
 
-    /// Nothing more will come, however long one waits.
+    /// Returns true if the source will never produce more documents.
     fn is_over(&self) -> bool {
         false
     }
 
-    /// What rings when there may be more. `None` where that is whenever something is applied.
+    /// Returns the signal that fires when more documents may be available. `None` means after every
+    /// applied entry.
     fn news(&self) -> Option<Arc<Signal>> {
         None
     }
 
-    /// Whether there may be more, once everything was given. False only where [`DocumentMaker::news`] rings when
-    /// that changes.
+    /// Returns true if more documents may be available. May return false only if the source's
+    /// signal fires when that changes.
     fn may_have_more(&self) -> bool {
         true
     }
 
-    /// Nobody asks for documents for a while: gives back the memory of what it can have again.
+    /// Frees memory that can be rebuilt, while the cursor is idle.
     fn rest(&mut self) {}
 }
 
-/// Documents of a maker, on their way to its reader.
+/// Buffers generated documents for a cursor.
 pub struct ComputedDocuments {
     maker: Box<dyn DocumentMaker>,
     waiting: VecDeque<DocBuf>,
-    /// Of a stream of changes: the token of the last event that was given, or its first one.
+    /// For a change stream, the resume token of the last event returned, or the initial token.
     passed: Option<DocBuf>,
 }
 
@@ -72,8 +74,8 @@ impl ComputedDocuments {
         Ok(next)
     }
 
-    /// How its documents begin their way through the stages. With a change goes its `_id`, whatever
-    /// becomes of the document.
+    /// Returns the function that wraps a document as a pipeline row. A change event keeps its `_id`
+    /// (the resume token) as metadata, whatever later stages do to the document.
     pub(crate) fn as_row(&self) -> fn(RawDoc<'_>) -> PipelineRow<'_> {
         if self.tells_changes() { event_row } else { plain_row }
     }
@@ -82,12 +84,12 @@ impl ComputedDocuments {
         self.passed.is_some()
     }
 
-    /// Where a stream of changes goes on behind all that was given of it.
+    /// Returns the change stream resume token that follows all events returned so far.
     pub(crate) fn resume_token(&self) -> Option<DocBuf> {
         if self.waiting.is_empty() { self.maker.resume_token() } else { self.passed.clone() }
     }
 
-    /// Whether there is more to look through, though nothing was found yet.
+    /// Returns true if the source found nothing yet but has more input to scan.
     pub(crate) fn is_behind(&self) -> bool {
         self.maker.is_behind()
     }
@@ -104,7 +106,7 @@ impl ComputedDocuments {
         self.waiting.is_empty() && self.maker.is_over()
     }
 
-    /// What the documents take that were made and not given.
+    /// Returns the size of the buffered documents.
     pub(crate) fn bytes(&self) -> usize {
         self.waiting.iter().map(|doc| doc.as_bytes().len()).fold(0, usize::saturating_add)
     }
@@ -114,7 +116,7 @@ impl ComputedDocuments {
     }
 }
 
-/// A document of which nothing else is known.
+/// Wraps a document as a pipeline row without metadata.
 pub(crate) fn plain_row(doc: RawDoc<'_>) -> PipelineRow<'_> {
     doc.into()
 }

@@ -1,8 +1,7 @@
-//! A state machine that fails or waits on demand, for tests of whole servers.
+//! Fault injection for the state machine, for whole-server tests.
 //!
-//! Stands between the log and the documents only where test commands are enabled; nobody else pays
-//! for it. The fail point `quireFailApply` says which entries fail, `rsSyncApplyStop` whether a
-//! follower applies any.
+//! Installed only when test commands are enabled. The fail point `quireFailApply` makes entries
+//! fail to apply, and `rsSyncApplyStop` stops a follower from applying any.
 
 use quire_failpoints::FailPoints;
 use quire_log::{
@@ -10,7 +9,7 @@ use quire_log::{
 };
 use std::sync::Arc;
 
-/// Wraps another state machine, and fails the steps that the fail point says.
+/// Wraps a state machine and fails or pauses it according to fail points.
 pub struct Failing {
     machine: Arc<dyn StateMachine>,
     points: Arc<FailPoints>,
@@ -22,7 +21,8 @@ impl Failing {
     }
 }
 
-/// Lets a step pass, or not. One that did not pass comes again, and is asked about again.
+/// Returns false if the fail point rejects this batch. A rejected batch is retried and evaluated
+/// again.
 fn passes(points: &FailPoints, entries: &[Entry]) -> bool {
     let mut with_effects = entries.iter().filter(|entry| entry.kind == EntryKind::Effects);
     with_effects.all(|_| points.quire_fail_apply.enter().is_none())
@@ -43,7 +43,7 @@ impl StateMachine for Failing {
 
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
         if !passes(&self.points, entries) {
-            let reason = "a test has switched applying off".to_owned();
+            let reason = "apply failed because the quireFailApply fail point is enabled".to_owned();
             return Err(Fatal::retryable(reason));
         }
         self.machine.apply(entries)
@@ -125,12 +125,12 @@ mod tests {
     }
 
     fn set(points: &FailPoints, mode: FailPointMode) {
-        let point = points.find("quireFailApply").expect("the point");
-        point.configure(mode, RawDoc::EMPTY).expect("a mode");
+        let point = points.find("quireFailApply").expect("fail point should exist");
+        point.configure(mode, RawDoc::EMPTY).expect("mode should be valid");
     }
 
     #[test]
-    fn everything_passes_until_the_point_is_set() {
+    fn entries_pass_while_fail_point_is_off() {
         let points = FailPoints::default();
         for _ in 0..3 {
             assert!(passes(&points, &step(&[EntryKind::Effects; 5])));
@@ -138,21 +138,21 @@ mod tests {
     }
 
     #[test]
-    fn the_entry_fails_again_and_again_and_those_before_it_pass() {
+    fn entries_keep_failing_after_skip_count() {
         use EntryKind::{Configuration, Effects, TermStart};
         let points = FailPoints::default();
         set(&points, FailPointMode::Skip(3));
         assert!(passes(&points, &step(&[TermStart, Configuration])), "has no effects");
         assert!(passes(&points, &step(&[Effects, TermStart, Effects])), "the first two");
-        assert!(!passes(&points, &step(&[Effects, Effects])), "the fourth is in it");
-        assert!(!passes(&points, &step(&[Effects, Effects])), "as before");
+        assert!(!passes(&points, &step(&[Effects, Effects])), "contains the fourth entry");
+        assert!(!passes(&points, &step(&[Effects, Effects])), "the retry fails too");
         assert!(passes(&points, &step(&[TermStart])), "has no effects");
         set(&points, FailPointMode::Off);
         assert!(passes(&points, &step(&[Effects, Effects])));
     }
 
     #[test]
-    fn an_entry_may_fail_a_few_times_and_then_pass() {
+    fn entry_passes_after_configured_failures() {
         let points = FailPoints::default();
         set(&points, FailPointMode::Times(2));
         let tries = [(); 3].map(|()| passes(&points, &step(&[EntryKind::Effects; 2])));

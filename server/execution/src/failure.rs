@@ -1,9 +1,10 @@
-//! Local failures as clients see them.
+//! Conversion of storage engine errors to client errors.
 
 use quire_documents::EngineError;
 use quire_errors::{Code, CommandError};
 
-/// The error for a read that the storage could not serve; its text names the damaged file.
+/// Converts a storage engine error into a command error. The message names the damaged file, if
+/// any.
 pub fn local_failure(error: EngineError) -> CommandError {
     let code = match error {
         EngineError::Corruption(_) => Code::DataCorruptionDetected,

@@ -1,8 +1,8 @@
-//! Forgetting what sessions nobody uses any more have written.
+//! Expiry of logical session records.
 //!
-//! Owns one pass over the records of sessions: those whose last write is old enough are forgotten,
-//! through the log like everything else, some at a time. A session that writes meanwhile keeps its
-//! record, because the effect names the revision that was looked at.
+//! Scans the records and deletes old ones in batches through the log. A session that writes
+//! concurrently keeps its record, because the deletion is conditional on the revision that was
+//! read.
 
 use crate::wait::yield_now;
 use crate::{Sequencer, Watch, local_failure};
@@ -10,10 +10,11 @@ use quire_documents::{Effect, SessionHeader, SessionKey};
 use quire_errors::Result;
 use std::ops::ControlFlow;
 
-/// Keys that are looked at, and records that are forgotten, in one turn.
+/// Maximum number of session keys scanned per batch.
 const KEYS_MAX: usize = 1024;
 
-/// Forgets the records of all sessions that wrote for the last time before then; gives their number.
+/// Deletes the records of sessions whose last write was before `before_millis`. Returns the number
+/// deleted.
 pub async fn forget_sessions(
     sequencer: &Sequencer,
     before_millis: i64,

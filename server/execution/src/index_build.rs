@@ -1,17 +1,17 @@
-//! Building indexes while writers go on.
+//! Online index builds.
 //!
-//! Owns the course of a build and who is at it. From the moment an index is in the catalogue writers
-//! maintain it; the builder walks the rows a turn at a time and logs which of them, at which
-//! revision, are to be indexed. Applying skips those that were written since, because their writers
-//! indexed them. So a build never blocks a write and never holds a snapshot between turns.
+//! Writers maintain an index as soon as it is in the catalog. The builder scans the rows in batches
+//! and logs the key and revision of each row to index. Applying a batch skips rows written since,
+//! because their writers already indexed them. A build therefore never blocks writes and holds no
+//! snapshot between batches.
 //!
 //! | the builder stops because | the index |
 //! |---|---|
-//! | all rows are in and unique values are | becomes ready |
-//! | a document cannot be indexed, a value is there twice | is dropped |
-//! | its command was killed or ran out of time | is dropped by whoever tends builds |
-//! | its client went away, the process went down | is finished by whoever tends builds |
-//! | this member is primary no more | is finished by whoever tends builds on the next primary |
+//! | all rows are indexed without duplicates | becomes ready |
+//! | a document cannot be indexed, or a unique key is duplicated | is dropped |
+//! | its command was killed or timed out | is dropped by the background task |
+//! | its client disconnected, or the process stopped | is finished by the background task |
+//! | this member stepped down | is finished by the next primary's background task |
 
 mod duplicates;
 mod fill;
@@ -26,7 +26,8 @@ use quire_documents::{Catalog, Collection, CollectionId, Effect, Index, IndexId,
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// Builds the indexes of a claim to their end, good or bad.
+/// Runs an index build to completion. On failure, drops the indexes unless the build can be resumed
+/// later.
 pub async fn build(sequencer: &Sequencer, mut claim: Build<'_>) -> Result<()> {
     let outcome = run(sequencer, &claim).await;
     if let Err(error) = &outcome {
@@ -42,8 +43,8 @@ pub async fn build(sequencer: &Sequencer, mut claim: Build<'_>) -> Result<()> {
 async fn run(sequencer: &Sequencer, claim: &Build<'_>) -> Result<()> {
     let watch = claim.watch;
     Filling::new(sequencer, claim.collection, &claim.indexes, watch).run().await?;
-    // Writers that were checked before the last rows were indexed could not see all values. They are
-    // in the log by now, so what is read from here on shows them.
+    // Writers validated before the last rows were indexed may have missed duplicates. Wait until
+    // their writes are applied, so that the check below sees them.
     sequencer.caught_up().await;
     let (collection, indexes) = building(sequencer, claim.collection, &claim.indexes)?;
     for index in indexes.iter().filter(|index| index.spec.unique) {
@@ -66,13 +67,13 @@ async fn run(sequencer: &Sequencer, claim: &Build<'_>) -> Result<()> {
         .await
 }
 
-/// Drops builds nobody wants any more and finishes those that lost their builder. Gives what failed.
+/// Drops cancelled index builds and resumes those that lost their builder. Returns the failures.
 pub async fn tend(
     sequencer: &Sequencer,
     builders: &Builders,
     watch: &dyn Watch,
 ) -> Vec<(Arc<Collection>, CommandError)> {
-    // A builder may have gone while its indexes were still on their way into the catalogue.
+    // A builder may have stopped while the creation of its indexes was still pending.
     sequencer.caught_up().await;
     let mut failures = Vec::new();
     for collection in sequencer.documents().catalog().collections() {
@@ -89,7 +90,7 @@ pub async fn tend(
     failures
 }
 
-/// Finishes a build that another one began, or drops it if that was called off.
+/// Resumes an abandoned index build, or drops its indexes if it was cancelled.
 pub async fn adopt(sequencer: &Sequencer, builders: &Builders, mut claim: Build<'_>) -> Result<()> {
     if claim.indexes.iter().any(|index| builders.is_cancelled(*index)) {
         drop_indexes(sequencer, claim.collection, &claim.indexes).await?;
@@ -99,7 +100,8 @@ pub async fn adopt(sequencer: &Sequencer, builders: &Builders, mut claim: Build<
     build(sequencer, claim).await
 }
 
-/// A builder that cannot go on for these reasons says nothing about the index.
+/// Returns true for errors unrelated to the index itself, after which the build is resumed rather
+/// than dropped.
 fn is_left_to_others(error: &CommandError) -> bool {
     matches!(
         error.code(),
@@ -126,7 +128,7 @@ async fn drop_indexes(sequencer: &Sequencer, id: CollectionId, indexes: &[IndexI
         .await
 }
 
-/// The collection and its indexes under construction as they are now.
+/// Returns the current collection and its indexes under construction. Fails if any was dropped.
 fn building(
     sequencer: &Sequencer,
     id: CollectionId,
@@ -151,6 +153,6 @@ fn still_building(
 fn aborted() -> CommandError {
     CommandError::new(
         Code::IndexBuildAborted,
-        "Index build failed: the index or its collection was dropped meanwhile",
+        "Index build failed: the index or its collection was dropped during the build",
     )
 }

@@ -1,12 +1,11 @@
-//! Staying interruptible and fair.
+//! Interruption checks and cooperative time slicing for query execution.
 //!
-//! Owns the two questions that every loop over documents asks: must this operation stop, and has it
-//! had its share of the thread for now? Loops within one document ask the first by
+//! Every loop over documents checks whether the operation must stop and whether its time slice has
+//! expired. Loops within one document check for interruption with
 //! [`checkpoint`](quire_query::interruption::checkpoint).
 //!
-//! A request begins on a thread that serves connections, in short slices. One that has used up its
-//! slice again and again waits for a long one, which it gets on a thread of its own: whoever runs
-//! requests sees to that by [`run_in_slices`].
+//! A request starts on a connection thread with short slices. If it exhausts them repeatedly, the
+//! caller of [`run_in_slices`] moves it to a dedicated thread with long slices.
 
 use quire_documents::Index;
 use quire_errors::Result;
@@ -14,30 +13,30 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-/// Whoever runs a query: told what was examined, and asked whether to go on.
+/// Observer of a running operation: collects execution statistics and signals interruption.
 pub trait Watch: Send + Sync {
-    /// Fails when the operation has to stop.
+    /// Fails if the operation was interrupted.
     fn check(&self) -> Result<()>;
 
-    /// Counts what was looked at since the last call.
+    /// Records the keys and documents examined since the last call.
     fn examined(&self, keys: u64, docs: u64);
 
-    /// An index is used to find documents: told once for each search.
+    /// Records that a query uses an index. Called once per scan.
     fn uses(&self, _: &Index) {}
 
-    /// Documents are searched for in this way, in the words of logs.
+    /// Records the plan summary, as shown in logs.
     fn planned(&self, _: Cow<'static, str>) {}
 
-    /// Something was put into the log; whether it commits is not known yet.
+    /// Records that a write was proposed to the log. It may not commit.
     fn wrote(&self) {}
 }
 
-/// How long one operation may keep a thread before others get their turn.
+/// How long an operation may run before it yields the thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SliceLength {
-    /// For a thread that serves connections.
+    /// Used on threads that serve connections.
     Short,
-    /// For a thread of the request's own. Its connection looks at its socket in between.
+    /// Used on a dedicated compute thread. The connection polls its socket between slices.
     Long,
 }
 
@@ -55,7 +54,7 @@ thread_local! {
     static USED_UP: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs a part of a request in slices of a length. Gives whether it used one up.
+/// Runs `work` with the given time slice length. Returns true if it exhausted a slice.
 pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     USED_UP.set(false);
     let before = LENGTH.replace(length);
@@ -64,11 +63,11 @@ pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     USED_UP.get()
 }
 
-/// The most documents between two looks at the clock. A slice begins with one and doubles, so that
-/// documents of which each takes long are noticed after the first and not after the last.
+/// Maximum number of documents between clock reads. The stride starts at one and doubles, so slow
+/// documents are noticed early.
 const STRIDE_MAX: u32 = 16;
 
-/// One share of the thread.
+/// The time that an operation may run before it yields.
 #[derive(Debug)]
 pub struct TimeSlice {
     ends: Instant,
@@ -83,7 +82,7 @@ impl TimeSlice {
         TimeSlice { ends: Instant::now() + length, stride: 1, seen: 0, over: false }
     }
 
-    /// True once the slice is over. Looks at the clock only every few calls.
+    /// Returns true once the slice has expired. Reads the clock only every few calls.
     #[inline]
     pub fn is_over(&mut self) -> bool {
         self.seen += 1;
@@ -105,15 +104,15 @@ mod tests {
     use std::time::Instant;
 
     #[test]
-    fn a_slice_is_over_after_one_document_that_takes_all_of_it() {
+    fn slice_expires_after_one_slow_document() {
         let mut slice = TimeSlice::begin();
         std::thread::sleep(SliceLength::Short.duration());
         assert!(slice.is_over());
-        assert!(slice.is_over(), "and stays over");
+        assert!(slice.is_over(), "the slice must stay expired");
     }
 
     #[test]
-    fn a_slice_notices_a_slow_document_behind_quick_ones() {
+    fn slice_notices_slow_document_after_fast_ones() {
         let ends = Instant::now() + SliceLength::Short.duration() * 1000;
         let mut slice = TimeSlice { ends, ..TimeSlice::begin() };
         for _ in 0..10 * STRIDE_MAX {
@@ -125,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn who_runs_a_request_learns_whether_it_used_up_its_slice() {
+    fn run_in_slices_reports_exhausted_slice() {
         assert!(!run_in_slices(SliceLength::Short, || assert!(!TimeSlice::begin().over)));
         let wait = || {
             let mut slice = TimeSlice::begin();
@@ -134,6 +133,6 @@ mod tests {
         };
         assert!(run_in_slices(SliceLength::Long, wait));
         assert!(run_in_slices(SliceLength::Short, wait));
-        assert!(!run_in_slices(SliceLength::Short, || {}), "what was before does not count");
+        assert!(!run_in_slices(SliceLength::Short, || {}), "earlier runs must not count");
     }
 }

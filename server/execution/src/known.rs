@@ -1,7 +1,7 @@
-//! What queries and writes make of a collection's entry in the catalogue, once for each version of it.
+//! Per-collection cache of parsed index descriptions, document rules and plan statistics.
 //!
-//! Owns where that is kept: with the entry itself ([`quire_documents::Derived`]), so that it is found
-//! without a lock and is never of another version.
+//! The cache is attached to the catalog entry ([`quire_documents::Derived`]), so it needs no lock
+//! and always matches the entry's version.
 
 use crate::planning::{PlanCache, UsableIndexes};
 use crate::rules::DocumentRules;
@@ -16,24 +16,24 @@ struct Known {
     plans: Arc<PlanCache>,
 }
 
-/// The indexes that a query may use, described for the planner.
+/// Returns the indexes that the planner may use.
 pub(crate) fn indexes_of(collection: &Collection) -> Arc<UsableIndexes> {
     let known = collection.derived.value::<Known>();
     known.indexes.get_or_init(|| Arc::new(UsableIndexes::of(collection))).clone()
 }
 
-/// What is remembered of the collection's queries.
+/// Returns the collection's plan cache.
 pub fn plans_of(collection: &Collection) -> Arc<PlanCache> {
     collection.derived.value::<Known>().plans.clone()
 }
 
-/// What a new or changed document must be checked against.
+/// Returns the rules that inserted and updated documents are checked against.
 pub fn rules_of(collection: &Collection) -> Result<Arc<DocumentRules>> {
     let known = collection.derived.value::<Known>();
     if let Some(rules) = known.rules.get() {
         return Ok(rules.clone());
     }
-    // A failure is told to whoever asked, and not kept: it may have been his time that ran out.
+    // Do not cache errors: the failure may be this caller's timeout.
     let rules = Arc::new(DocumentRules::parse(collection)?);
     Ok(known.rules.get_or_init(|| rules).clone())
 }

@@ -1,8 +1,8 @@
-//! Joining the query language to the stored documents.
+//! Query and write execution over the document store.
 //!
-//! Owns how a plan is walked, how a pipeline is fed, how a write is planned and put in order, how an
-//! index is built while writers go on, and when expired documents go. Reads work on a view of what is
-//! applied; writes leave here only as effects in the log.
+//! Runs query plans and pipelines, prepares and orders writes, builds indexes concurrently with
+//! writers, and expires documents (TTL). Reads use a view of the applied state; writes take effect
+//! only through the replicated log.
 
 mod announcing;
 mod catalog_check;

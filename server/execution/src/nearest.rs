@@ -1,8 +1,8 @@
-//! Documents in the order of their distance from a point.
+//! Geospatial proximity search (`$near`, `$geoNear`): returns documents in order of distance.
 //!
-//! Owns the search in rings: what lies around the point is found and sorted before anything further away is
-//! looked at, so that who wants the ten nearest does not wait for a million others. A document is in one ring
-//! alone, by its distance.
+//! Searches in expanding rings. Each ring is scanned and sorted before the next, so a query for the
+//! ten nearest documents does not read the whole collection. Each document falls into exactly one
+//! ring.
 
 use crate::scan::Scan;
 use crate::{
@@ -16,16 +16,17 @@ use quire_query::pipeline::{Flow, Output, Pipeline, Stopped};
 use quire_query::sort::SortPattern;
 use std::sync::Arc;
 
-/// A search for what is near.
+/// A geospatial proximity search in progress.
 pub struct NearestDocuments {
-    /// The search of all rings at once, which is never run: it knows what it stands on.
+    /// A scan over all rings. It is never run, but detects catalog changes and is the template for
+    /// each ring's scan.
     whole: Scan,
     rings: NearRings,
     /// Sorts the documents of a ring.
     sort: Pipeline,
     hint: Option<Hint>,
     ring: Option<Box<Query>>,
-    /// The latest ring had a document.
+    /// True if the latest ring contained a document.
     had_places: bool,
     found: u64,
     ended: bool,
@@ -50,7 +51,7 @@ impl NearestDocuments {
         self.ring.as_mut().map_or(Ok(()), |ring| ring.resume(view))
     }
 
-    /// Gives the documents that follow.
+    /// Writes the next documents to `output`.
     pub(crate) fn give(
         &mut self,
         turn: QueryTurn<'_>,
@@ -86,7 +87,7 @@ impl NearestDocuments {
         Ok(Stopped::End)
     }
 
-    /// The search of one ring.
+    /// Builds the query for one ring.
     fn search(&mut self, view: &ReadView, filter: Filter) -> Result<Query> {
         let Some(collection) = view.catalog().collection(self.whole.collection()) else {
             return Err(CommandError::new(Code::QueryPlanKilled, "the collection was dropped"));
@@ -101,12 +102,12 @@ impl NearestDocuments {
         Ok(query)
     }
 
-    /// How many documents its searches have found so far.
+    /// Returns the number of documents found so far.
     pub(crate) fn found(&self) -> u64 {
         self.found
     }
 
-    /// Nobody asks for documents for a while. Gives how many bytes it still holds.
+    /// Frees memory while the cursor is idle. Returns the bytes still held.
     pub(crate) fn rest(&mut self) -> usize {
         self.ring.as_mut().map_or(0, |ring| ring.rest())
     }

@@ -1,13 +1,12 @@
-//! An open transaction, as its statements use it.
+//! Handle through which statements use an open multi-document transaction.
 //!
-//! Owns that what a statement writes is claimed before the statement goes on, how large a transaction may
-//! become and what memory it has for that, and that nothing stays claimed once it is dropped, whatever ended
-//! it. How its writes come among those of others is the affair of [`crate::concurrency`].
+//! Acquires write locks before a statement continues, enforces size and memory limits, and releases
+//! all locks on drop. Conflict detection is in [`crate::concurrency`].
 //!
-//! What it writes is in memory until it commits, twice: as rows over the state that it reads, and as changes.
-//! Its commit takes about as much on every member, three times for the moment in which all of it takes
-//! effect. So it may write a quarter of what all requests may take together, and a primary takes nothing into
-//! the log that a member of its own size could not apply.
+//! Uncommitted writes are held in memory twice: as overlay rows and as buffered changes. The commit
+//! needs about as much on every member, and briefly three times the written size while it is
+//! applied. A transaction may therefore write a quarter of the request memory budget, so a primary
+//! never logs what an equally sized member could not apply.
 
 use crate::concurrency::{Lookup, RowChange, Transaction, TransactionId};
 use crate::creation::{check_creatable, creation, random_uuid};
@@ -27,27 +26,28 @@ use quire_memory::MemoryCharge;
 use std::pin::pin;
 use std::sync::Arc;
 
-/// Of what all requests may take together, a transaction may write one of so many parts.
+/// A transaction may write at most this fraction (1/N) of the request memory budget.
 const MEMORY_PARTS: usize = 4;
 
-/// However much memory there is: so long nobody else writes while it commits.
+/// Absolute transaction size limit, which bounds how long a commit blocks other writers.
 const BYTES_MAX: usize = 1 << 30;
 
-/// See the module. One command at a time uses it.
+/// An open multi-document transaction, used by one command at a time.
 pub struct OpenTransaction {
     sequencer: Arc<Sequencer>,
     id: TransactionId,
     epoch: u64,
-    /// It may write no more than that.
+    /// Maximum number of bytes that the transaction may write.
     bytes_max: usize,
     own: Mutex<Transaction>,
     memory: Mutex<MemoryCharge>,
 }
 
 impl OpenTransaction {
-    /// Begins a transaction that reads what a view shows, under the number that a session gave it. `through` is
-    /// what was applied before the view was taken, if that is one of now. `epoch` is that in which the number was new
-    /// to the session: in a later one it may have been used elsewhere.
+    /// Starts a transaction that reads from `view`. `name` is its session and transaction number.
+    /// If the view is of the current state, `through` is the position applied before it was taken.
+    /// `epoch` is the epoch in which the transaction number was checked; in a later epoch another
+    /// primary may have used it.
     pub fn begin(
         sequencer: &Arc<Sequencer>,
         (view, through): (&ReadView, Option<AppliedPosition>),
@@ -66,12 +66,13 @@ impl OpenTransaction {
         Ok(OpenTransaction { sequencer, id, epoch, bytes_max, own, memory })
     }
 
-    /// Whether it could still commit: nothing was lost here since it began, and nobody else has led.
+    /// Returns true if the transaction can still commit: no writes were lost and the leader has not
+    /// changed since it started.
     pub fn is_alive(&self) -> bool {
         self.sequencer.replica().epoch() == self.epoch
     }
 
-    /// The state as the transaction sees it now.
+    /// Returns the transaction's snapshot, overlaid with its own writes.
     pub fn view(&self) -> Result<ReadView> {
         self.own.lock().view()
     }
@@ -80,7 +81,7 @@ impl OpenTransaction {
         self.own.lock().catalog().clone()
     }
 
-    /// The moment that it reads, or one shortly before it.
+    /// Returns a timestamp at or shortly before the transaction's snapshot.
     pub fn read_at(&self) -> Timestamp {
         self.own.lock().read_at()
     }
@@ -89,28 +90,28 @@ impl OpenTransaction {
         self.own.lock().has_written()
     }
 
-    /// Whether it has written to a database.
+    /// Returns true if the transaction has written to the database.
     pub fn writes_in(&self, database: &str) -> bool {
         self.own.lock().writes_in(database)
     }
 
-    /// Whether a collection is there for this transaction alone.
+    /// Returns true if this transaction created the collection.
     pub fn has_made(&self, collection: CollectionId) -> bool {
         self.own.lock().has_made(collection)
     }
 
-    /// The collections that are there for this transaction alone.
+    /// Returns the namespaces of the collections that this transaction created.
     pub fn made_collections(&self) -> Vec<Namespace> {
         self.own.lock().made_collections().cloned().collect()
     }
 
-    /// What its writer finds at the key of a row.
+    /// Looks up a row, including the transaction's own writes.
     pub(crate) fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
         self.own.lock().look_up(collection.id, row_key)
     }
 
-    /// Makes changes for this transaction, and claims what they write. `patience` is for those who alter
-    /// the collection.
+    /// Buffers changes in the transaction and acquires their write locks. `lock_deadline` limits
+    /// the wait for a concurrent catalog change of the collection.
     pub(crate) async fn write(
         &self,
         patience: &CommitDeadline,
@@ -142,8 +143,8 @@ impl OpenTransaction {
         match refusal {
             ClaimRefusal::Error(error) => {
                 if error.code() == Code::WriteConflict {
-                    // What somebody was quicker with may not be applied yet, and a transaction that is begun
-                    // before it is would fail alike.
+                    // Wait until the conflicting write is applied. Otherwise a retried transaction
+                    // would hit the same conflict.
                     self.sequencer.end_transaction(self.id);
                     self.sequencer.caught_up().await;
                 }
@@ -158,8 +159,9 @@ impl OpenTransaction {
                 changed.ok_or_else(|| {
                     CommandError::new(
                         Code::LockTimeout,
-                        "Unable to acquire a lock on the collection within the time that \
-                         maxTransactionLockRequestTimeoutMillis allows: it is being altered",
+                        "Unable to acquire a lock on the collection within \
+                         maxTransactionLockRequestTimeoutMillis because the collection is being \
+                         altered",
                     )
                 })
             }
@@ -175,7 +177,7 @@ impl OpenTransaction {
         }
     }
 
-    /// Creates a collection, which is there for this transaction alone until it commits.
+    /// Creates a collection that is visible only to this transaction until it commits.
     pub async fn create(
         &self,
         patience: &CommitDeadline,
@@ -190,7 +192,8 @@ impl OpenTransaction {
         if self.sequencer.documents().catalog().find(&new.namespace).is_some() {
             return Err(CommandError::new(
                 Code::WriteConflict,
-                format!("{} was created since the transaction began", new.namespace),
+                format!("collection {} was created after the transaction started; retry the \
+                     transaction", new.namespace),
             ));
         }
         let mut own = self.own.lock();
@@ -199,7 +202,7 @@ impl OpenTransaction {
         Ok(Creation::Created)
     }
 
-    /// Makes indexes over a collection that the transaction has made and not written to.
+    /// Creates indexes on an empty collection that this transaction created.
     pub async fn create_indexes(
         &self,
         patience: &CommitDeadline,
@@ -216,13 +219,14 @@ impl OpenTransaction {
         self.own.lock().make(effects)
     }
 
-    /// Puts all that it has written into the log, and waits until that is committed or the deadline has
-    /// passed. Whatever comes of it, the transaction is over.
+    /// Proposes the transaction's writes and waits until they commit or the deadline passes. The
+    /// transaction ends in either case.
     pub async fn commit(&self, watch: &dyn Watch, deadline: &CommitDeadline) -> Result<()> {
         if !self.has_written() {
             return Ok(());
         }
-        // Before anybody else has to wait: they may be many, and what goes into the log takes memory too.
+        // Free the overlay before taking the sequencer's lock: it may be large, and the log entry
+        // needs memory too.
         self.own.lock().forget_rows();
         let mut sequenced = loop {
             let proposed = self.sequencer.commit_transaction(&mut self.own.lock());
@@ -249,14 +253,13 @@ impl Drop for OpenTransaction {
     }
 }
 
-/// The error for a commit that is on its way into the log and of which nothing more is known here. It may take
-/// effect at any time, so its client must not begin again: the label has it send the commit once more, which waits
-/// until it is known what became of it.
+/// Labels the error of a commit whose outcome is unknown. The commit may still take effect, so the
+/// driver must retry `commitTransaction` rather than restart the transaction.
 fn to_be_asked_for_again(error: CommandError) -> CommandError {
     error.with_label("RetryableWriteError")
 }
 
-/// Refuses the collections that no transaction writes to.
+/// Rejects transactional writes to capped and time series collections.
 pub(crate) fn refuse_capped(collection: &Collection) -> Result<()> {
     if collection.time_series().is_some() {
         return Err(CommandError::new(

@@ -1,8 +1,7 @@
-//! From a filter and a collection to the ranges a scan walks.
+//! Query planning glue: converts the planner's choice into the ranges that a scan reads.
 //!
-//! Owns the one place where the planner's answer becomes an [`AccessPath`], for reads and writes alike:
-//! which indexes the planner may know of, the text by which logs name a plan, and the tree that
-//! `explain` shows.
+//! Used for both reads and writes. Selects the indexes offered to the planner, and produces the
+//! plan summary for logs and the stage tree for `explain`.
 
 mod by_keys;
 mod explain;
@@ -36,43 +35,44 @@ use rejected::PlannedQuestion;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-/// What is asked of the planner besides the filter.
+/// Planner options other than the filter and sort.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PlanRequest<'a> {
     pub hint: Option<&'a Hint>,
-    /// The first and, excluded, the last key of a hinted index.
+    /// Inclusive lower bound on the hinted index; `max` is the exclusive upper bound.
     pub min: Option<RawDoc<'a>>,
     pub max: Option<RawDoc<'a>>,
-    /// The query stops after so many documents, if it does.
+    /// The number of documents after which the query stops, if limited.
     pub wanted: Option<u64>,
-    /// Where keys may be counted, so that the shortest of several ways is found.
+    /// The store in which to count keys, for cost-based choice between candidate plans.
     pub documents: Option<&'a Documents>,
-    /// What is looked at of the documents that are found, if that may be less than all.
+    /// The fields that the query reads, if it does not need whole documents.
     pub needed: Option<&'a NeededFields>,
-    /// Nobody sees in what order documents come that are not sorted.
+    /// True if the order of unsorted results does not affect the outcome.
     pub any_order: bool,
-    /// An array of names and key patterns: the only indexes that the query may use, whatever its client and index
-    /// filters say.
+    /// An array of index names and key patterns that restricts the usable indexes. Overrides hints
+    /// and index filters.
     pub allowed: Option<RawDoc<'a>>,
 }
 
-/// How the documents of a query are found.
+/// The plan chosen for a query.
 #[derive(Debug)]
 pub struct ChosenPlan {
     pub access: ScanAccess,
-    /// They come in the order of the sort.
+    /// True if the scan returns documents in the requested sort order.
     pub sorted: bool,
-    /// As logs and the profiler show it.
+    /// The `planSummary` shown in logs and the profiler.
     pub summary: String,
-    /// Somebody has told which indexes such queries may use.
+    /// True if an index filter restricted the usable indexes.
     pub has_index_filter: bool,
-    /// Where it is noted what such queries take, if there was a choice.
+    /// Work statistics for this query shape, if there were several candidate plans.
     pub account: Option<Arc<WorkAccount>>,
     pub explainable: ExplainablePlan,
 }
 
 impl ChosenPlan {
-    /// Whether another plan leads to the same rows or entries, if perhaps in another order.
+    /// Returns true if both plans read the same rows or index entries, possibly in a different
+    /// order.
     pub fn goes_the_way_of(&self, other: &ChosenPlan) -> bool {
         self.summary == other.summary || (self.walks_all_rows() && other.walks_all_rows())
     }
@@ -86,9 +86,9 @@ impl ChosenPlan {
 #[derive(Debug)]
 pub(crate) struct UsableIndexes {
     indexes: Vec<Arc<Index>>,
-    /// The same indexes, as the planner takes them.
+    /// The planner's description of each index.
     descriptions: Vec<IndexDescription>,
-    /// How logs name a scan of each.
+    /// The plan summary for a scan of each index.
     summaries: Vec<String>,
 }
 
@@ -96,7 +96,7 @@ impl UsableIndexes {
     pub(crate) fn of(collection: &Collection) -> UsableIndexes {
         let clustered = collection.layout == Layout::ById;
         let candidates = collection.indexes.iter().filter(|index| may_serve(index, clustered));
-        // An index whose partial filter cannot be read cannot be trusted.
+        // Skip an index whose partial filter cannot be parsed.
         let described = candidates.filter_map(|index| {
             let description = IndexDescription::new(index.spec.clone(), index.multikey).ok()?;
             Some((index.clone(), description))
@@ -118,8 +118,8 @@ impl UsableIndexes {
     }
 }
 
-/// The filter as it has to be for a collection: a `$text` in it searches by the rules of the text index,
-/// and a `$geoNear` that names no field is about that of the only index on places.
+/// Binds a filter to a collection: `$text` takes the text index's rules, and a `$geoNear` without a
+/// key takes the field of the only geospatial index.
 pub fn filter_for(collection: &Collection, filter: Arc<Filter>) -> Result<Arc<Filter>> {
     if filter.leaves_place_open() {
         return Ok(Arc::new(filter.near_in(only_place(collection)?)));
@@ -134,7 +134,7 @@ pub fn filter_for(collection: &Collection, filter: Arc<Filter>) -> Result<Arc<Fi
     Ok(Arc::new(filter.searching(rules)))
 }
 
-/// The field that the only index on places has: one on the plane, else one on the sphere.
+/// Returns the field of the collection's only `2d` index, or else of its only `2dsphere` index.
 fn only_place(collection: &Collection) -> Result<&str> {
     let refused = |why: &str| Err(CommandError::new(Code::IndexNotFound, why));
     for order in [FieldOrder::Plane, FieldOrder::Sphere] {
@@ -144,8 +144,8 @@ fn only_place(collection: &Collection) -> Result<&str> {
         let Some((index, at)) = found else { continue };
         if indexes.any(|other| place(other).is_some()) {
             return refused(
-                "There is more than one 2d or 2dsphere index; unsure which to use for $geoNear. Say it \
-                 by 'key'",
+                "There is more than one 2d or 2dsphere index; unsure which to use for $geoNear. \
+                 Specify the field with the 'key' option",
             );
         }
         return Ok(index.spec.fields.get(at).map_or("", |field| &field.path));
@@ -153,7 +153,7 @@ fn only_place(collection: &Collection) -> Result<&str> {
     refused("$geoNear requires a 2d or 2dsphere index, but none were found")
 }
 
-/// Chooses how to find the documents of `filter`.
+/// Chooses a plan for `filter`.
 pub fn choose(
     collection: &Collection,
     filter: &Filter,
@@ -163,13 +163,14 @@ pub fn choose(
     choose_as_asked(collection, filter, sort, PlanRequest { hint, ..PlanRequest::default() })
 }
 
-/// The hint under the name that plans know, if it means the order of a clustered collection.
+/// Translates a hint that names a clustered collection's index into the `_id_` hint that the
+/// planner expects.
 fn of_rows(collection: &Collection, hint: &Hint) -> Option<Hint> {
     let Hint::Name(name) = hint else { return None };
     (collection.clustered_name() == Some(name.as_str())).then(|| Hint::Name("_id_".to_owned()))
 }
 
-/// [`choose`] for those who ask for more than a hint.
+/// Like [`choose`], with the full set of planner options.
 pub fn choose_as_asked(
     collection: &Collection,
     filter: &Filter,
@@ -177,7 +178,7 @@ pub fn choose_as_asked(
     plan_request: PlanRequest<'_>,
 ) -> Result<ChosenPlan> {
     let indexes = indexes_of(collection);
-    // The first and the last key are those of the index that a hint names.
+    // `min` and `max` refer to the hinted index, so the hint must not be overridden.
     let has_ends = plan_request.min.or(plan_request.max).is_some();
     let allowed = plan_request.allowed.filter(|_| !has_ends);
     let filtered = match allowed {
@@ -232,7 +233,8 @@ pub fn choose_as_asked(
     };
     if let ScanAccess::Index { key_filter: asked, entry_use, is_of_one_moment, .. } = &mut access {
         asked.clone_from(&key_filter);
-        // Whoever sees no order has seen all before he answers, so no idle cursor holds that moment.
+        // A query that ignores order reads all its input before replying, so no idle cursor pins
+        // the snapshot.
         let sees_order = !plan_request.any_order || !order.is_empty();
         *is_of_one_moment = !sees_order && matches!(entry_use, EntryUse::Fields(_));
     }
@@ -248,7 +250,7 @@ pub fn choose_as_asked(
     Ok(ChosenPlan { access, sorted, summary, has_index_filter, account, explainable })
 }
 
-/// Whether the planner may know of an index.
+/// Returns true if the index may be offered to the planner.
 fn may_serve(index: &Index, clustered: bool) -> bool {
     index.is_usable() && !(clustered && index.is_on_id())
 }
@@ -311,7 +313,7 @@ fn direction(backwards: bool) -> Direction {
     if backwards { Direction::Backward } else { Direction::Forward }
 }
 
-/// A backwards scan takes what comes last first.
+/// Returns the items in scan order: reversed for a backward scan.
 fn walked<T: Clone>(ascending: &[T], backwards: bool) -> Vec<T> {
     let mut walked = ascending.to_vec();
     if backwards {
@@ -351,8 +353,8 @@ fn index_summary<'i>(scan: &IndexScan, indexes: &'i UsableIndexes) -> &'i str {
     indexes.summaries.get(scan.index).map_or(COLLECTION_SCAN, String::as_str)
 }
 
-/// How a look at every document is named.
+/// Plan summary of a collection scan.
 pub const COLLECTION_SCAN: &str = "COLLSCAN";
 
-/// How a lookup of one document by its `_id` is named.
+/// Plan summary of a single-document lookup by `_id`.
 pub const EXPRESS: &str = "EXPRESS_IXSCAN { _id: 1 }";

@@ -1,6 +1,6 @@
-//! A query in progress: a source of documents and what is done with them.
+//! A running query: a document source connected to a chain of pipeline stages.
 //!
-//! Owns the join of scan and pipeline. Between turns it is plain data that a cursor keeps.
+//! Between batches a query is plain data, stored in its cursor.
 
 use crate::document_maker::{ComputedDocuments, plain_row};
 use crate::nearest::NearestDocuments;
@@ -23,61 +23,61 @@ use quire_query::{Constants, PipelineRow};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Where a query's documents come from.
+/// The source of a query's documents.
 pub enum DocumentSource {
     Scan(Box<Scan>),
-    /// In the order of their distance.
+    /// A geospatial search, in order of distance.
     Nearest(Box<NearestDocuments>),
-    /// Documents that were computed at once, such as a list of collections.
+    /// A precomputed list of documents, such as the result of `listCollections`.
     Given(VecDeque<DocBuf>),
     Made(ComputedDocuments),
 }
 
-/// What is told of the documents that a scan finds, besides their fields.
+/// Selects the metadata attached to each document that a scan finds.
 #[derive(Debug, Default)]
 pub struct HitDetails {
-    /// Their places.
+    /// Attach the record id.
     pub record_id: bool,
-    /// The keys by which an index that has these fields found them.
+    /// Attach the index key, for an index with these fields.
     pub index_key: Option<Vec<ShownKeyField>>,
-    /// What the filter knows that found them.
+    /// Attach metadata computed by the filter, such as the text score or geospatial distance.
     pub filter_knows: bool,
 }
 
-/// A field of an index whose keys are shown.
+/// An index field reported by `returnKey` or `$meta: "indexKey"`.
 #[derive(Debug)]
 pub struct ShownKeyField {
     pub path: FieldPath,
-    /// The keys are numbers that were made of its values.
+    /// The index stores hashes of the field's values.
     pub is_hashed: bool,
 }
 
-/// What a find shows of the documents it found.
+/// How a `find` presents its results: projection, `returnKey` and `showRecordId`.
 #[derive(Debug)]
 pub struct FindOutput {
-    /// For a projection that needs to know which array element matched.
+    /// Used by a positional projection to find the matching array element.
     pub filter: Arc<Filter>,
     pub projection: Option<Projection>,
-    /// Only the keys by which the index in use found the document, which has these fields.
+    /// For `returnKey`, the fields of the index in use.
     pub return_key: Option<Vec<ShownKeyField>>,
     pub record_id: bool,
 }
 
-/// The field in which a document's place is shown, and the name that it has among what is known of it.
+/// The output field for `showRecordId`; `RECORD_ID` is the corresponding metadata key.
 const RECORD_ID_FIELD: &str = "$recordId";
 const RECORD_ID: &str = "recordId";
 
-/// The name that the keys of an index have there.
+/// The metadata key of the index key.
 const INDEX_KEY: &str = "indexKey";
 
-/// What came out of the stages while nobody asked for it.
+/// Results that an idle cursor spilled to disk.
 struct PutAside {
     documents: SpilledDocuments,
-    /// What went wrong behind them.
+    /// The error to return after the spilled documents.
     failure: Option<CommandError>,
 }
 
-/// What a query reads during one turn.
+/// The context for one execution step of a query.
 #[derive(Clone, Copy)]
 pub struct QueryTurn<'a> {
     pub view: &'a ReadView,
@@ -85,21 +85,22 @@ pub struct QueryTurn<'a> {
     pub planner: &'a dyn ForeignPlanner,
 }
 
-/// Plans what the stages of a query ask of other collections.
+/// Plans queries on other collections, for stages such as `$lookup`.
 pub trait ForeignPlanner {
-    /// The query, for the catalogue of a view, and whether it looks at every document for want of an index.
+    /// Plans a query against `view`. Also returns whether it needs a collection scan because no
+    /// index applies.
     fn plan(&self, view: &ReadView, query: ForeignQuery<'_>) -> Result<(Query, bool)>;
 }
 
-/// Queries on other collections that the stages of one have open.
+/// The open queries of a pipeline's stages on other collections.
 #[derive(Default)]
 struct ForeignQueries(Vec<Option<Box<Query>>>);
 
-/// The same during a turn.
+/// A pipeline's queries on other collections, bound to the context of one execution step.
 struct ForeignTurn<'a> {
     queries: &'a mut ForeignQueries,
     turn: QueryTurn<'a>,
-    /// Begun when something is read.
+    /// Started on the first read.
     slice: Option<TimeSlice>,
 }
 
@@ -142,25 +143,25 @@ impl ForeignCollections for ForeignTurn<'_> {
     }
 }
 
-/// A query in progress.
+/// A running query.
 pub struct Query {
-    /// What is given first.
+    /// Spilled results, which are returned before any new ones.
     aside: Option<PutAside>,
     source: DocumentSource,
     chain: Chain,
-    /// One of its stages sorts, or did before its documents were put aside.
+    /// True if the query has a sort stage, or had one before its results were spilled.
     sorts: bool,
     output: Option<FindOutput>,
     details: HitDetails,
-    /// Where documents are made in the form in which they are shown.
+    /// Buffer for building projected documents.
     shown: ScratchBuffer,
     found: u64,
-    /// It has given everything that there was.
+    /// True if the last run reached the end of the results.
     is_drained: bool,
     foreign: ForeignQueries,
 }
 
-/// A source for as long as one turn lasts.
+/// A document source bound to the context of one execution step.
 struct Turn<'a> {
     source: &'a mut DocumentSource,
     record_id: bool,
@@ -221,7 +222,7 @@ impl Input for Turn<'_> {
     }
 }
 
-/// Gives documents that are in nobody else's hands.
+/// Feeds owned documents to `output` until it stops, the time slice expires or `next` is exhausted.
 fn give_owned(
     mut next: impl FnMut() -> Result<Option<DocBuf>>,
     as_row: fn(RawDoc<'_>) -> PipelineRow<'_>,
@@ -244,7 +245,7 @@ fn give_owned(
     }
 }
 
-/// The number that tells when the document arrived, or in a clustered collection its key.
+/// Appends the record id: the insertion timestamp, or the row key in a clustered collection.
 fn append_record_id(hit: Hit<'_>, is_clustered: bool, meta: &mut DocBuilder) {
     match is_clustered {
         true => meta.append(RECORD_ID, RawValue::Binary { subtype: 0, bytes: hit.row_key }),
@@ -268,8 +269,8 @@ impl Query {
         }
     }
 
-    /// Finds what is near in one ring after the other, so that the stages get it by its distance. `limit`
-    /// are wanted.
+    /// Converts the scan into a geospatial search that returns documents in order of distance.
+    /// `limit` is the number needed.
     #[must_use]
     pub fn nearest_first(
         self,
@@ -288,27 +289,28 @@ impl Query {
         Query { source, ..self }
     }
 
-    /// Says what is shown of the documents that come out.
+    /// Sets the projection and other output options of a `find`.
     pub fn show(&mut self, output: FindOutput) {
         self.output = Some(output);
     }
 
-    /// Lets the stages know this of each document that the scan finds.
+    /// Selects the metadata that the scan passes to the stages with each document.
     pub fn tell(&mut self, details: HitDetails) {
         self.details = details;
     }
 
-    /// Documents that are already there.
+    /// Creates a query that returns the given documents.
     pub fn of(documents: Vec<DocBuf>) -> Query {
         Query::new(DocumentSource::Given(documents.into()), Chain::new(Vec::new()), None)
     }
 
-    /// Whether it sorts what no index gives in the order that is asked for.
+    /// Returns true if the query needs a blocking sort because no index provides the order.
     pub fn sorts(&self) -> bool {
         self.sorts
     }
 
-    /// Begins a turn with a new view; fails when what the query reads is gone since the last one.
+    /// Resumes the query with a new view. Fails if its collection or index was dropped in the
+    /// meantime.
     pub fn resume(&mut self, view: &ReadView) -> Result<()> {
         match &mut self.source {
             DocumentSource::Scan(scan) => scan.resume(view),
@@ -317,8 +319,8 @@ impl Query {
         }
     }
 
-    /// Gives the documents that follow. `wanted` says how many of them `output` takes before it is
-    /// full, at the least.
+    /// Writes the next results to `output`. `wanted` is the minimum number that `output` accepts
+    /// before it is full.
     pub fn run(
         &mut self,
         turn: QueryTurn<'_>,
@@ -361,7 +363,7 @@ impl Query {
         }
     }
 
-    /// Gives what was put aside; `None` when there is nothing more of that.
+    /// Returns spilled results first. Returns `None` once they are exhausted.
     fn give_aside(
         &mut self,
         watch: &dyn Watch,
@@ -389,7 +391,7 @@ impl Query {
         }
     }
 
-    /// Nobody asks for documents for a while. Gives how many bytes the stages still hold.
+    /// Frees memory while the cursor is idle. Returns the bytes that the stages still hold.
     pub fn rest(&mut self) -> usize {
         self.aside.iter_mut().for_each(|aside| aside.documents.rest());
         self.shown = ScratchBuffer::default();
@@ -404,7 +406,7 @@ impl Query {
         }
     }
 
-    /// The bytes that it holds beside its stages.
+    /// Returns the bytes held by the document source, excluding the stages.
     pub fn bytes(&self) -> usize {
         match &self.source {
             DocumentSource::Scan(_) | DocumentSource::Nearest(_) => 0,
@@ -415,45 +417,47 @@ impl Query {
         }
     }
 
-    /// Whether its source is at its end: what it still gives is in its stages.
+    /// Returns true if the source is exhausted, so all remaining results are buffered in the
+    /// stages.
     pub fn has_read_all(&self) -> bool {
         self.chain.has_all() && self.aside.is_none()
     }
 
-    /// Goes on with the documents that came out of it meanwhile, and behind them with what `outcome`
-    /// says: its end, a failure, or more of its stages.
+    /// Installs spilled results to be returned first. `outcome` determines what follows them: the
+    /// end, an error, or more output from the stages.
     pub fn go_on_with(&mut self, documents: SpilledDocuments, outcome: Result<Stopped>) {
-        // Behind its end, or a failure, the stages give nothing more.
+        // The stages produce nothing after the end or an error.
         if matches!(outcome, Ok(Stopped::End) | Err(_)) {
             self.chain = Chain::ended();
         }
         self.aside = Some(PutAside { documents, failure: outcome.err() });
     }
 
-    /// How much the collection holds that it scans.
+    /// Returns the size of the scanned collection.
     fn scanned_size(&self, view: &ReadView) -> Result<Option<ForeignSize>> {
         let DocumentSource::Scan(scan) = &self.source else { return Ok(None) };
         let counts = view.counts(scan.collection()).map_err(local_failure)?;
         Ok(Some(ForeignSize { documents: counts.documents, bytes: counts.bytes }))
     }
 
-    /// Whether it gives documents of a collection as they are, in the order of their `_id`s.
+    /// Returns true if the query yields a collection's documents unmodified, in `_id` order.
     fn is_by_id(&self) -> bool {
         let DocumentSource::Scan(scan) = &self.source else { return false };
         scan.is_by_id() && self.chain.is_empty() && self.output.is_none()
     }
 
-    /// How many documents the scan has found so far.
+    /// Returns the number of documents that the scan has found so far.
     pub fn found(&self) -> u64 {
         self.found
     }
 
-    /// Whether its documents are changes. They do not end, and each has a place to go on from.
+    /// Returns true if the query is a change stream.
     pub fn tells_changes(&self) -> bool {
         matches!(&self.source, DocumentSource::Made(made) if made.tells_changes())
     }
 
-    /// Where a stream of changes goes on behind all that was read of it; `None` of all other queries.
+    /// Returns the change stream resume token that follows all events read so far, or `None` for
+    /// other queries.
     pub fn resume_token(&self) -> Option<DocBuf> {
         match &self.source {
             DocumentSource::Made(made) => made.resume_token(),
@@ -461,7 +465,8 @@ impl Query {
         }
     }
 
-    /// What rings when a tailing cursor may find more. `None` where that is whenever something is applied.
+    /// Returns the signal that fires when a tailable cursor may have more results. `None` means
+    /// after every applied entry.
     pub fn news(&self) -> Option<Arc<Signal>> {
         match &self.source {
             DocumentSource::Made(made) => made.news(),
@@ -469,8 +474,8 @@ impl Query {
         }
     }
 
-    /// Whether it is worth to look for more. False only of a stream that has given everything, until its
-    /// [`Query::news`] rings.
+    /// Returns true if polling may find more results. False only for a drained change stream, until
+    /// its wake signal fires.
     pub fn may_have_more(&self) -> bool {
         match &self.source {
             DocumentSource::Made(made) if self.is_drained && self.aside.is_none() => {
@@ -480,12 +485,12 @@ impl Query {
         }
     }
 
-    /// Whether a tailing cursor that is at its end will never find more.
+    /// Returns true if a drained tailable cursor will never have more results.
     pub fn is_over(&self) -> bool {
         matches!(&self.source, DocumentSource::Made(made) if made.is_over())
     }
 
-    /// Lets a tailing cursor look for documents that were added behind its position.
+    /// Lets a drained tailable cursor continue with documents added after its position.
     pub fn look_again(&mut self) {
         self.chain.look_again();
         if let DocumentSource::Scan(scan) = &mut self.source {
@@ -497,7 +502,7 @@ impl Query {
 impl FindOutput {
     fn show<'d>(&self, row: PipelineRow<'d>, scratch: &'d mut ScratchBuffer) -> Result<RawDoc<'d>> {
         if let Some(fields) = &self.return_key {
-            // Not even a record id goes with them.
+            // `returnKey` omits even the record id.
             return Ok(scratch.make(|builder| append_keys(row.doc, fields, builder)));
         }
         let place = row.meta.get(RECORD_ID).filter(|_| self.record_id);
@@ -540,7 +545,7 @@ fn append_keys(doc: RawDoc<'_>, fields: &[ShownKeyField], builder: &mut DocBuild
     }
 }
 
-/// The value of an index's field: of arrays the first element, and null where there is none.
+/// Returns the value of an index field: the first element of an array, or null if missing.
 fn first_value<'a>(doc: RawDoc<'a>, path: &str) -> RawValue<'a> {
     let mut value = RawValue::Document(doc);
     for name in path.split('.') {

@@ -1,16 +1,16 @@
-//! Filling a collection that takes the place of another one all at once.
+//! Atomic replacement of a collection, as used by `$out`.
 //!
-//! Owns the temporary collection: made with the options and indexes that it is to have, shown as `temp`
-//! while it is filled, and renamed in the same entry of the log that drops the other.
-//! So readers see all of the old documents or all of the new ones, on every member.
+//! The new documents go into a temporary collection with the final options and indexes, marked
+//! `temp`. One log entry then drops the target and renames the temporary collection, so readers on
+//! every member see either all old or all new documents.
 //!
-//! | the filling ends because | the temporary collection |
+//! | writing ends because | the temporary collection |
 //! |---|---|
-//! | all documents are in | takes the other's place |
-//! | a document cannot be written, the other collection was changed meanwhile | is dropped |
-//! | somebody dropped it, alone or with its database | stays dropped: nothing makes it again |
-//! | its command was killed, ran out of time or lost its client | is dropped by who tends orphans |
-//! | the process went down, or this member is primary no more | is dropped by who tends orphans on the next primary |
+//! | all documents are written | replaces the target |
+//! | a write fails, or the target was altered | is dropped |
+//! | it was dropped, alone or with its database | is not recreated |
+//! | the command was killed, timed out or lost its client | is dropped by orphan cleanup |
+//! | the process stopped, or this member stepped down | is dropped by orphan cleanup on the next primary |
 
 use crate::creation::{check_case, random_uuid};
 use crate::wait::Signal;
@@ -24,14 +24,14 @@ use std::collections::HashSet;
 use std::fmt::Write;
 use std::sync::Arc;
 
-/// How the names of temporary collections begin. Clients may make collections with such names; those
-/// do not have the option.
+/// Name prefix of temporary collections. Clients may use such names too, but their collections lack
+/// the `temp` option.
 const PREFIX: &str = "tmp.agg_out.";
 
-/// The option that tells a temporary collection.
+/// The collection option that marks a temporary collection.
 const TEMPORARY: &str = "temp";
 
-/// The temporary collections that operations of this process are filling.
+/// The temporary collections in use by this process.
 #[derive(Debug, Default)]
 pub struct TemporaryCollections {
     filled: Mutex<HashSet<[u8; 16]>>,
@@ -39,7 +39,7 @@ pub struct TemporaryCollections {
 }
 
 impl TemporaryCollections {
-    /// Rings when a collection is filled no more.
+    /// Returns the signal that fires when a temporary collection is released.
     pub fn changed(&self) -> &Signal {
         &self.changed
     }
@@ -54,7 +54,7 @@ impl TemporaryCollections {
     }
 }
 
-/// A temporary collection that is being filled. Once this is dropped, the collection is an orphan.
+/// Marks a temporary collection as in use. Dropping this guard makes the collection an orphan.
 #[derive(Debug)]
 pub struct TemporaryCollection<'a> {
     temporaries: &'a TemporaryCollections,
@@ -68,11 +68,11 @@ impl Drop for TemporaryCollection<'_> {
     }
 }
 
-/// What is known of the collection that is to be replaced.
+/// The target collection's options and indexes, used to detect concurrent changes.
 #[derive(Debug, PartialEq, Eq)]
 struct Before {
     options: DocBuf,
-    /// The specifications of its indexes, that on `_id` first.
+    /// Index specifications, starting with the `_id` index.
     indexes: Vec<DocBuf>,
 }
 
@@ -86,17 +86,17 @@ impl Before {
     }
 }
 
-/// What a collection is made of, but for its documents.
+/// A collection's definition: options, layout and indexes.
 #[derive(Clone, Debug)]
 pub struct CollectionShape {
     pub options: DocBuf,
     pub layout: Layout,
-    /// The specifications of its indexes but the one that it has from its beginning.
+    /// Index specifications, excluding the index created with the collection.
     pub indexes: Vec<DocBuf>,
 }
 
 impl CollectionShape {
-    /// The shape of a collection that is there, or of one that nobody has said anything about.
+    /// Returns the definition of an existing collection, or the default definition for `None`.
     pub fn like(there: Option<&Collection>) -> CollectionShape {
         let Some(there) = there else {
             let (options, indexes) = (DocBuf::new(), Vec::new());
@@ -111,20 +111,20 @@ impl CollectionShape {
     }
 }
 
-/// A collection on its way into the place of another.
+/// A collection replacement in progress.
 #[derive(Debug)]
 pub struct Replacement<'a> {
     namespace: Namespace,
     target: Namespace,
     before: Before,
-    /// The options that it is to have in its place.
+    /// The options that the collection gets when it replaces the target.
     options: DocBuf,
     temporary: TemporaryCollection<'a>,
 }
 
 impl<'a> Replacement<'a> {
-    /// Makes the temporary collection, empty. `shape` says what it is to be in the place of what is
-    /// there, or refuses to replace that.
+    /// Creates the empty temporary collection. `shape` derives its definition from the existing
+    /// target, or rejects the replacement.
     pub async fn begin(
         sequencer: &Sequencer,
         identities: &dyn IdentitySource,
@@ -135,7 +135,7 @@ impl<'a> Replacement<'a> {
         let uuid = random_uuid(identities);
         let namespace = Namespace::new(target.database(), &temporary_name(uuid))
             .map_err(|error| CommandError::new(Code::InvalidNamespace, error.to_string()))?;
-        // Before it is in the catalogue, so that nobody ever takes it for an orphan.
+        // Register the collection before creating it, so that it is never mistaken for an orphan.
         let temporary = temporaries.claim(uuid);
         let (before, options) = sequencer
             .change_catalog(|catalog| {
@@ -149,20 +149,21 @@ impl<'a> Replacement<'a> {
         Ok(Replacement { namespace, target: target.clone(), before, options, temporary })
     }
 
-    /// The temporary collection.
+    /// Returns the temporary collection's namespace.
     pub fn namespace(&self) -> &Namespace {
         &self.namespace
     }
 
-    /// Adds documents. `writer` says how; where to is known here. Those that were stored before are
-    /// copied as they are, empty timestamps too.
+    /// Inserts documents into the temporary collection, ignoring the namespace in `writer`. If
+    /// `were_stored` is set, empty timestamps are preserved.
     pub async fn insert(
         &self,
         writer: WriteContext<'_>,
         documents: &[RawDoc<'_>],
         were_stored: bool,
     ) -> Result<()> {
-        // Were it made anew, it would be a collection like any other, and nobody would drop it.
+        // Prevent implicit recreation: that would leave an ordinary collection that is never
+        // cleaned up.
         let only = Some(self.temporary.uuid);
         let writer = WriteContext { namespace: &self.namespace, only, ..writer };
         let options =
@@ -171,7 +172,7 @@ impl<'a> Replacement<'a> {
         inserted.errors.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }
 
-    /// Takes the other's place, unless that is not what it was at the beginning.
+    /// Replaces the target collection. Fails if its options or indexes changed in the meantime.
     pub async fn complete(&self, sequencer: &Sequencer) -> Result<()> {
         sequencer
             .change_catalog(|catalog| {
@@ -206,7 +207,7 @@ impl<'a> Replacement<'a> {
     fn dropped(&self) -> CommandError {
         CommandError::new(
             Code::NamespaceNotFound,
-            format!("the collection {} was dropped meanwhile", self.namespace),
+            format!("temporary collection {} was dropped during the operation", self.namespace),
         )
     }
 
@@ -237,8 +238,8 @@ fn temporary_name(uuid: [u8; 16]) -> String {
     name
 }
 
-/// The effects that make an empty collection. Its indexes have nothing to be built from, so they are
-/// ready at once.
+/// Returns the effects that create the temporary collection. Its indexes are ready at once because
+/// it is empty.
 fn creation(
     ids: NextIds,
     namespace: &Namespace,
@@ -266,8 +267,8 @@ fn creation(
     effects
 }
 
-/// Drops the temporary collections that nobody fills, and gives their names. A crash leaves such, and
-/// every operation that was cut off.
+/// Drops temporary collections left by a crash or an interrupted operation, and returns their
+/// namespaces.
 pub async fn drop_orphans(
     sequencer: &Sequencer,
     temporaries: &TemporaryCollections,
@@ -276,9 +277,9 @@ pub async fn drop_orphans(
         let all = catalog.collections().filter(|collection| is_temporary(collection));
         all.filter(|collection| !temporaries.is_filled(&collection.uuid)).cloned().collect()
     };
-    // Who filled one may have gone while it was still on its way into the catalogue.
+    // An operation may have ended while the creation of its collection was still pending.
     sequencer.caught_up().await;
-    // Most of the time there are none, and then nothing need be logged.
+    // Avoid a catalog change in the common case of no orphans.
     if orphans(&sequencer.documents().catalog()).is_empty() {
         return Ok(Vec::new());
     }

@@ -1,7 +1,7 @@
-//! What the catalogue's filters say of a document: partial indexes and validators.
+//! Document validation and partial index filters.
 //!
-//! Owns parsing those filters, and asking them. They are evaluated here, above the log: an effect names
-//! the partial indexes a document belongs to.
+//! Parses and evaluates these filters before a write is logged. The effect lists the partial
+//! indexes that contain the document, so applying it evaluates no filter.
 
 use crate::local_failure;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
@@ -12,7 +12,7 @@ use quire_query::{Constants, ValueOrder};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// What a new or changed document must be checked against.
+/// A collection's validator and partial index filters.
 #[derive(Debug, Default)]
 pub struct DocumentRules {
     partial: Vec<(IndexId, Filter)>,
@@ -23,28 +23,29 @@ pub struct DocumentRules {
 struct Validator {
     source: DocBuf,
     filter: Filter,
-    /// It speaks of the time, so it is parsed anew for each command.
+    /// The validator uses `$$NOW` or `$$CLUSTER_TIME`, so it is parsed again for each command.
     timed: bool,
-    /// Documents that did not comply before may be updated as they are.
+    /// `validationLevel: "moderate"`: updates to already invalid documents are not validated.
     moderate: bool,
     refuses: bool,
     logs: bool,
 }
 
 impl Validator {
-    /// The filter as it is now, where it speaks of the time.
+    /// Parses a time-dependent validator again with the current time. Returns `None` for other
+    /// validators.
     fn anew(&self, collection: &Collection, constants: &Constants) -> Result<Option<Filter>> {
         if !self.timed {
             return Ok(None);
         }
-        // The validator compares as its collection does, whatever the statement asks for.
+        // The validator uses the collection's collation, not the statement's.
         let own = Constants { order: collection.order(), ..constants.for_catalog() };
         Filter::parse_stored(self.source.as_raw(), &Arc::new(own)).map(Some)
     }
 }
 
 impl DocumentRules {
-    /// The partial indexes a document belongs to.
+    /// Returns the partial indexes that contain the document.
     pub fn partial_of(&self, doc: RawDoc<'_>) -> Result<Vec<IndexId>> {
         let mut members = Vec::new();
         for (index, filter) in &self.partial {
@@ -55,8 +56,8 @@ impl DocumentRules {
         Ok(members)
     }
 
-    /// Refuses a document that the collection's validator does not accept. `before` is the version
-    /// that an update changes.
+    /// Rejects a document that fails the collection's validator. `before` is the old version, for
+    /// an update.
     pub fn validate(
         &self,
         collection: &Collection,
@@ -94,8 +95,8 @@ impl DocumentRules {
             .with_extra(extra.finish().into_bytes()))
     }
 
-    /// How many documents of a collection its validator would not accept: they can be older than it
-    /// is, and some validators only warn. Rows that cannot be read are passed over.
+    /// Counts the documents that fail the validator, which may predate it or have been accepted
+    /// with a warning. Stops without error at a corrupt row.
     pub fn count_refused(
         &self,
         view: &ReadView,

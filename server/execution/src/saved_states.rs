@@ -1,8 +1,7 @@
-//! Saving what databases hold, going back to it, and making others that begin as they were.
+//! Named snapshots and database forks: save, restore, drop and fork.
 //!
-//! Owns the effects that this takes, planned over the newest catalogue as every change of it is. Nothing is copied
-//! (`storage/documents/src/layers.rs`), so it does not matter how much there is. The server's own databases are left
-//! alone.
+//! Each operation is a catalog change. Data is shared copy-on-write through layers, so the cost
+//! does not depend on its size. The `admin`, `config` and `local` databases are excluded.
 
 use crate::creation::{check_case, random_uuid};
 use crate::{IdentitySource, Sequencer};
@@ -14,15 +13,17 @@ use quire_errors::{Code, CommandError, Result};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Bounds the different versions of one collection that snapshots and forks retain. A read looks into each.
+/// Maximum number of versions of one collection retained by snapshots and forks. A read consults
+/// each of them.
 const DEPTH_MAX: usize = 500;
 
-/// What a database is forked from that was not saved before. No client can save a state under that name.
+/// Name of the temporary snapshot used to fork a database's current state. Clients cannot use this
+/// name.
 const PASSING: &str = "$fork";
 
 const INTERNAL: [&str; 3] = ["admin", "config", "local"];
 
-/// How much a saved state has.
+/// The size of a named snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateSize {
     pub collections: u64,
@@ -41,18 +42,18 @@ impl StateSize {
     }
 }
 
-/// A database that is to begin as another one.
+/// A request to fork a database.
 #[derive(Clone, Copy, Debug)]
 pub struct DatabaseFork<'a> {
     pub from: &'a str,
     pub to: &'a str,
-    /// The name of a saved state, or the state of now.
+    /// The named snapshot to fork from, or `None` for the current state.
     pub state: Option<&'a str>,
-    /// Whether one goes that is there.
+    /// Whether to drop the target database if it exists.
     pub drop_target: bool,
 }
 
-/// Saves all that clients have, in the place of what was saved under this name before.
+/// Saves all user databases as a named snapshot, replacing any snapshot of that name.
 pub async fn save_state(sequencer: &Sequencer, name: &str) -> Result<StateSize> {
     let name: Arc<str> = name.into();
     sequencer
@@ -72,7 +73,7 @@ pub async fn save_state(sequencer: &Sequencer, name: &str) -> Result<StateSize> 
     Ok(saved.unwrap_or_default())
 }
 
-/// Forgets what was saved. Databases that began as that stay.
+/// Drops a named snapshot. Databases forked from it are unaffected.
 pub async fn forget_state(sequencer: &Sequencer, name: &str) -> Result<()> {
     sequencer
         .change_catalog(|catalog| {
@@ -82,8 +83,8 @@ pub async fn forget_state(sequencer: &Sequencer, name: &str) -> Result<()> {
         .await
 }
 
-/// Gives databases the collections that they had when a state was saved: those that are named, or all that clients
-/// have. What came since goes.
+/// Restores the listed databases, or all user databases, to a named snapshot. Later changes are
+/// discarded.
 pub async fn restore_state(
     sequencer: &Sequencer,
     identities: &dyn IdentitySource,
@@ -101,7 +102,8 @@ pub async fn restore_state(
             let restored = saved.iter().map(|saved| saved.collection.namespace.database());
             let restored: BTreeSet<&str> = restored.collect();
             for database in &restored {
-                // One of nearly the same name goes, if it is meant too.
+                // A database whose name differs only in case is no conflict if it is being dropped
+                // too.
                 let other = catalog.database_in_other_case(database);
                 if other.is_some_and(|other| !is_meant(other)) {
                     check_case(catalog, database)?;
@@ -121,7 +123,7 @@ pub async fn restore_state(
         .await
 }
 
-/// Makes a database that begins as another one is or was.
+/// Creates a database as a copy-on-write fork of another one's current state or snapshot.
 pub async fn fork_database(
     sequencer: &Sequencer,
     identities: &dyn IdentitySource,
@@ -129,14 +131,15 @@ pub async fn fork_database(
 ) -> Result<()> {
     let DatabaseFork { from, to, .. } = fork;
     if is_internal(from) || is_internal(to) || (from == to && fork.state.is_none()) {
-        let message = format!("'{to}' cannot begin as '{from}'");
+        let message = format!("cannot fork database '{from}' to '{to}': internal databases cannot be used, and a \
+             database can only replace itself from a snapshot");
         return Err(CommandError::new(Code::IllegalOperation, message));
     }
     sequencer
         .change_catalog(|catalog| {
             check_case(catalog, to)?;
             if catalog.has_database(to) && !fork.drop_target {
-                let message = format!("the database '{to}' exists, and dropTarget is not set");
+                let message = format!("database '{to}' already exists; set dropTarget to replace it");
                 return Err(CommandError::new(Code::NamespaceExists, message));
             }
             let Origin { state, collections, saving, free } = Origin::find(catalog, fork)?;
@@ -155,13 +158,13 @@ pub async fn fork_database(
         .await
 }
 
-/// What a database begins as.
+/// The source of a fork.
 struct Origin<'c> {
     state: Arc<str>,
     collections: Vec<&'c Collection>,
-    /// Saves the state, where it is that of now.
+    /// The effect that saves a temporary snapshot, when forking the current state.
     saving: Option<Effect>,
-    /// The ids that are free then.
+    /// The next free ids after that snapshot is saved.
     free: NextIds,
 }
 
@@ -185,7 +188,7 @@ impl<'c> Origin<'c> {
             }
         };
         if origin.collections.is_empty() {
-            let message = format!("there is no database '{}' to begin as", fork.from);
+            let message = format!("cannot fork database '{}': it does not exist", fork.from);
             return Err(CommandError::new(Code::NamespaceNotFound, message));
         }
         Ok(origin)
@@ -201,7 +204,7 @@ fn is_internal(database: &str) -> bool {
 }
 
 fn saved_under<'c>(catalog: &'c Catalog, name: &str) -> Result<&'c Arc<SavedState>> {
-    let unknown = || CommandError::bad_value(format!("there is no snapshot '{name}'"));
+    let unknown = || CommandError::bad_value(format!("snapshot '{name}' does not exist"));
     catalog.saved_state(name).ok_or_else(unknown)
 }
 
@@ -216,7 +219,7 @@ fn saving<'c>(
         if collection.indexes.iter().any(|index| index.state == IndexState::Building) {
             return Err(CommandError::new(
                 Code::BackgroundOperationInProgressForNamespace,
-                format!("an index of {namespace} is being built"),
+                format!("cannot take a snapshot while an index build is in progress on {namespace}"),
             ));
         }
         if collection.depth() > DEPTH_MAX && catalog.retained_depth(collection) > DEPTH_MAX {
@@ -233,7 +236,8 @@ fn saving<'c>(
     Ok(Effect::SaveState { name: name.clone(), collections: ids, free: catalog.next_ids() })
 }
 
-/// Has the collections of a database go, and the database with them unless it `stays`.
+/// Appends effects that drop a database's collections and, unless `stays` is set, the database
+/// itself.
 fn drop_database(catalog: &Catalog, database: &str, stays: bool, effects: &mut Vec<Effect>) {
     let collections = catalog.collections_of(database);
     effects.extend(collections.map(|gone| Effect::DropCollection { id: gone.id }));
@@ -242,7 +246,7 @@ fn drop_database(catalog: &Catalog, database: &str, stays: bool, effects: &mut V
     }
 }
 
-/// Collections that begin as these were saved, under other names.
+/// Returns effects that fork each saved collection under its new namespace.
 fn forks<'c>(
     state: &Arc<str>,
     saved: impl Iterator<Item = (&'c Collection, Namespace)>,
@@ -264,7 +268,7 @@ fn forks<'c>(
     effects
 }
 
-/// The ids that are free when each of these collections, and each of their indexes, was given one.
+/// Returns the next free ids after assigning one to each of these collections and their indexes.
 fn behind<'c>(free: NextIds, collections: impl Iterator<Item = &'c Collection>) -> NextIds {
     collections.fold(free, |NextIds { collection, index }, next| {
         let indexes = u32::try_from(next.indexes.len()).unwrap_or(u32::MAX);

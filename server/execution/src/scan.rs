@@ -1,8 +1,8 @@
-//! Walking a plan's ranges over a view, a turn at a time.
+//! Collection and index scans, executed in resumable steps.
 //!
-//! Owns the position between turns: a key to resume from, never an open iterator or snapshot. So an
-//! idle cursor pins nothing; the price is that each turn sees the state of its own view. Within a turn
-//! documents are shown where the engine has them, and copied by nobody here.
+//! Between steps a scan keeps only the key to resume from, not an iterator or snapshot. An idle
+//! cursor therefore pins nothing, but each step may see a newer state. Documents are passed on by
+//! reference, without copying them out of the engine.
 
 mod access;
 mod ground;
@@ -43,14 +43,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 use walk::{WalkContext, WalkedRows};
 
-/// A document with the place it was found at, both where the engine has them.
+/// A row found by a scan, with its key, borrowed from the engine.
 #[derive(Clone, Copy, Debug)]
 pub struct Hit<'a> {
     pub row_key: &'a [u8],
     pub row: Row<'a>,
 }
 
-/// A hit that is kept.
+/// An owned copy of a [`Hit`].
 #[derive(Clone, Debug)]
 pub struct KeptHit {
     pub row_key: Vec<u8>,
@@ -66,10 +66,10 @@ impl From<Hit<'_>> for KeptHit {
     }
 }
 
-/// Whom a scan shows what it finds.
+/// Callback that receives each row that a scan finds.
 pub type ShowHit<'s> = dyn FnMut(Hit<'_>) -> Result<Flow> + 's;
 
-/// Row keys remembered to show no document twice.
+/// Memory limit for the row keys retained for deduplication.
 const SEEN_BYTES_MAX: usize = 100 << 20;
 
 /// A scan in progress.
@@ -78,30 +78,30 @@ pub struct Scan {
     collection: CollectionId,
     leaves: Vec<ScanLeaf>,
     filter: Arc<Filter>,
-    /// Those that the filter asks for.
+    /// Values of the variables that the filter references.
     variables: Variables,
-    /// Which leaf, which of its ranges, and the last key seen in it.
+    /// The scan's position: the current leaf, the range within it, and the last key visited.
     leaf: usize,
     range: usize,
     after: Option<Vec<u8>>,
-    /// How it goes over rows whose arrival is noted.
+    /// State of a scan over the insertion-order index.
     course: Course,
-    /// What is read ahead of stretches side by side, within a batch.
+    /// Read-ahead state of a sort-merge scan, retained within a batch.
     merge: Option<MergedWalk>,
-    /// Only for scans that may come by a document twice.
+    /// Row keys already returned. Set only if the scan can visit a document twice.
     seen: Option<Seen>,
     memory: Arc<MemoryBudget>,
-    /// It was told which indexes the scan uses.
+    /// True once index usage has been reported.
     told: bool,
-    /// Where it is noted what such searches take.
+    /// Work statistics for the query's shape.
     account: Option<Arc<WorkAccount>>,
     is_of_one_moment: bool,
-    /// The state that it reads until its end, where that is one.
+    /// The snapshot pinned for the whole scan, if it needs one.
     moment: Option<ReadView>,
     ended: bool,
 }
 
-/// The key of a row that an index may lead to again. Those of the usual `_id`s need no memory of their own.
+/// A row key retained for deduplication. Typical `_id`s are stored inline.
 type RepeatableKey = SmallVec<[u8; 24]>;
 
 struct Seen {
@@ -110,7 +110,7 @@ struct Seen {
     memory: MemoryCharge,
 }
 
-/// What a scan takes ahead of the server's memory for what it remembers.
+/// Bytes that the deduplication set may grow by before it is charged to the memory budget.
 const SEEN_BYTES_AHEAD: usize = 256 << 10;
 
 impl Seen {
@@ -123,7 +123,7 @@ impl Seen {
         self.keys.contains(row_key)
     }
 
-    /// True when the key is new.
+    /// Records a row key. Returns true if it is new.
     fn add(&mut self, row_key: &[u8]) -> Result<bool> {
         if self.has(row_key) {
             return Ok(false);
@@ -132,8 +132,8 @@ impl Seen {
         if self.bytes > SEEN_BYTES_MAX {
             return Err(CommandError::new(
                 Code::QueryExceededMemoryLimitNoDiskUseAllowed,
-                "the scan remembers too many documents to show none of them twice; \
-                 use an index without arrays or a narrower filter",
+                "the scan exceeded its memory limit for deduplicating documents; use a \
+                 non-multikey index or a more selective filter",
             ));
         }
         if self.bytes > self.memory.bytes().saturating_add(SEEN_BYTES_AHEAD) {
@@ -173,19 +173,20 @@ impl Scan {
         }
     }
 
-    /// The same with an account of what it looks at.
+    /// Sets the statistics to which the scan adds its work.
     #[must_use]
     pub fn accounted(self, account: Option<Arc<WorkAccount>>) -> Scan {
         Scan { account, ..self }
     }
 
-    /// The same for a filter that asks for variables, which have these values.
+    /// Sets the values of the variables that the filter references.
     #[must_use]
     pub fn with_variables(self, variables: Variables) -> Scan {
         Scan { variables, ..self }
     }
 
-    /// Fails when what the scan stands on is gone since its last turn.
+    /// Fails if the scan's collection, index or position in a capped collection was removed since
+    /// the last step.
     pub fn resume(&mut self, view: &ReadView) -> Result<()> {
         self.ground.check(view.catalog())?;
         if self.seen.is_none() && self.ground.is_multikey_now(view.catalog()) {
@@ -202,7 +203,8 @@ impl Scan {
         }
     }
 
-    /// The same search by another plan and filter. Which indexes are used is told once.
+    /// Creates a follow-up scan with another plan and filter. Index usage is reported only once
+    /// across both.
     pub(crate) fn again(
         &mut self,
         collection: &Collection,
@@ -223,7 +225,7 @@ impl Scan {
         &self.filter
     }
 
-    /// Whether it is over a part of the rows, in the order of their `_id`s.
+    /// Returns true if this is a forward scan over `_id` ranges.
     pub(crate) fn is_by_id(&self) -> bool {
         match self.leaves.as_slice() {
             [rows @ ScanLeaf::Rows { direction: Direction::Forward, .. }] => {
@@ -233,13 +235,12 @@ impl Scan {
         }
     }
 
-    /// True when a document's place is told by its `_id`.
+    /// Returns true if the collection is clustered, so record ids are derived from `_id`.
     pub fn is_clustered(&self) -> bool {
         self.ground.is_clustered
     }
 
-    /// Lets a scan that came to its end look for what was added behind it since. Only where rows go by
-    /// themselves, in the order in which they came, does a scan remember its end.
+    /// Lets a finished scan continue with rows appended since. Only applies to capped collections.
     pub fn look_again(&mut self) {
         if self.ended && self.ground.evicts {
             self.ended = false;
@@ -248,8 +249,8 @@ impl Scan {
         }
     }
 
-    /// Shows what is found, from where the last turn ended. `wanted` says how many documents will be
-    /// taken at the least, if there are so many.
+    /// Passes matching rows to `visit`, resuming where the last step ended. `wanted` is the minimum
+    /// number that the caller will accept.
     pub fn run(
         &mut self,
         view: &ReadView,
@@ -348,7 +349,7 @@ impl Scan {
         Ok(Stopped::End)
     }
 
-    /// Tells which indexes are used, each once.
+    /// Reports each index that the scan uses, once.
     fn tell_indexes(&self, view: &ReadView, watch: &dyn Watch) {
         let collection = view.catalog().collection(self.collection);
         let id_index = collection.and_then(|collection| collection.id_index());
@@ -363,7 +364,7 @@ impl Scan {
         }
     }
 
-    /// Goes on to the next range. The last one is kept with its position, for scans that look again.
+    /// Advances to the next range. The position in the last range is retained for tailable cursors.
     fn end_range(&mut self) {
         let is_last_leaf = self.leaf + 1 == self.leaves.len();
         let is_last = |leaf: &ScanLeaf| self.range + 1 == leaf.len();
@@ -376,7 +377,7 @@ impl Scan {
     }
 }
 
-/// What is left of a range behind the last key seen.
+/// Returns the part of `range` that follows the key `after`.
 fn behind(mut range: Range, after: Option<Vec<u8>>, direction: Direction) -> Range {
     if let Some(after) = after {
         let bound = Bound::Excluded(after);
@@ -388,7 +389,7 @@ fn behind(mut range: Range, after: Option<Vec<u8>>, direction: Direction) -> Ran
     range
 }
 
-/// The error of a scan over a capped collection that was overtaken by the eviction of old rows.
+/// Returns the `CappedPositionLost` error for a scan overtaken by eviction.
 fn position_lost(after: &[u8]) -> CommandError {
     let number = after.try_into().map_or(0, u64::from_be_bytes);
     CommandError::new(

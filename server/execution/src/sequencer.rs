@@ -1,8 +1,7 @@
-//! The one place through which writes enter the log.
+//! The sequencer: the single path by which writes enter the log.
 //!
-//! Owns a short lock, and nothing of what is decided under it: [`crate::concurrency`] says which writes
-//! hold and in which order, with a picture of it. Here is what that core has not: the lock, the clock,
-//! the applied state, and the replica that takes the entries.
+//! Wraps [`crate::concurrency`], which validates and orders writes, with a short-held lock, the
+//! clock, the applied state and the replica that receives the entries.
 
 mod catalog_changes;
 mod holding;
@@ -39,30 +38,30 @@ use refusal::disk_full;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The leader's clock, read here so that nothing below reads one.
+/// The leader's wall clock. Lower layers receive the time as a parameter.
 pub trait Clock: Send + Sync {
-    /// Milliseconds since the epoch.
+    /// Returns milliseconds since the Unix epoch.
     fn now_millis(&self) -> i64;
 }
 
-/// How a batch is carried out.
+/// Options for sequencing a batch of writes.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchOptions {
-    /// The first change that does not hold ends the batch.
+    /// Stop at the first change that fails.
     pub ordered: bool,
-    /// The writer has more before it waits, so it need not be carried out at once.
+    /// The writer will submit more before waiting, so the proposal can be queued.
     pub more_follows: bool,
 }
 
-/// How soon a proposal is to be carried out.
+/// How urgently a proposal is processed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ProposalPace {
     AtOnce,
-    /// Its writer has more before it waits.
+    /// The writer will submit more before waiting, so only enqueue the proposal.
     MoreFollows,
 }
 
-/// Puts writes in order and proposes them.
+/// Validates and orders writes, and proposes them to the log.
 pub struct Sequencer {
     documents: Arc<Documents>,
     replica: Arc<Replica>,
@@ -74,16 +73,16 @@ pub struct Sequencer {
     state: Mutex<State>,
 }
 
-/// What the lock is for.
+/// State protected by the sequencer's lock.
 struct State {
     control: ConcurrencyControl,
-    /// How often [`Sequencer::hold_writes`] was asked for and not taken back.
+    /// The fsync lock count.
     holds: u32,
-    /// The collections whose writers wait.
+    /// Collections whose writers are blocked.
     held: Vec<CollectionId>,
-    /// Those that no transaction begins to write to, because somebody waits to alter them.
+    /// Collections closed to new transactional writers because a catalog change is waiting.
     closed: Vec<CollectionId>,
-    /// The open transactions that others wait for, and what rings when each is over.
+    /// For each transaction that blocks others, the signal that fires when it ends.
     awaited: HashMap<TransactionId, Arc<Signal>>,
 }
 
@@ -122,17 +121,17 @@ impl Sequencer {
         &self.replica
     }
 
-    /// Rings after every applied step.
+    /// Returns the signal that fires after each applied batch.
     pub fn applied_signal(&self) -> &Arc<Signal> {
         &self.applied
     }
 
-    /// The row as the next writer has to see it; `None` when there is none.
+    /// Returns the current row, including pending writes, or `None` if it does not exist.
     pub fn current(&self, collection: &Collection, row_key: &[u8]) -> Result<Option<CurrentRow>> {
         Ok(self.look_up(collection, row_key)?.row)
     }
 
-    /// [`Sequencer::current`], and what that rests on.
+    /// Like [`Sequencer::current`], but also returns the pending write that the result depends on.
     pub(crate) fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
         let read_at = {
             let state = self.lock();
@@ -144,8 +143,8 @@ impl Sequencer {
         Lookup::applied(&self.documents.live(), read_at, collection.id, row_key)
     }
 
-    /// Checks a batch for one collection and proposes what holds of it as one entry. `ordered` stops
-    /// at the first change that does not hold.
+    /// Validates changes to one collection and proposes the accepted ones as one log entry.
+    /// `ordered` stops at the first failure.
     pub fn sequence(
         &self,
         collection: &Collection,
@@ -173,8 +172,7 @@ impl Sequencer {
         Ok(accepted as u64)
     }
 
-    /// [`Sequencer::sequence`], and tells how the batch is to be carried out and what is recorded of
-    /// it for its session.
+    /// Like [`Sequencer::sequence`], with batch options and an optional retryable write record.
     pub fn sequence_with(
         &self,
         collection: &Collection,
@@ -223,7 +221,7 @@ impl Sequencer {
         })
     }
 
-    /// Proposes an entry that was planned last, and tells its planner what came of it.
+    /// Proposes the most recently planned entry, and reports the outcome to concurrency control.
     fn propose(
         &self,
         control: &mut ConcurrencyControl,
@@ -281,8 +279,8 @@ impl Sequencer {
         Ok(state)
     }
 
-    /// Waits while the lock is held for long. To be called before anything that takes it, by whoever can wait
-    /// without a thread.
+    /// Waits while a large commit holds the sequencer's lock. Async callers should await this
+    /// before locking, to avoid blocking a thread.
     pub async fn past_long_turns(&self) {
         self.long_turns.passed().await;
     }
@@ -291,7 +289,7 @@ impl Sequencer {
         if self.replica.is_alone() { LeftOutFrom::ALONE } else { LeftOutFrom::WITH_OTHERS }
     }
 
-    /// The core, which has heard how far the log is.
+    /// Takes the lock and updates concurrency control with the log's progress.
     fn lock(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         state.control.catch_up(progress(&self.documents, &self.replica, &self.applied));
@@ -303,18 +301,19 @@ fn is_expensive(entry: &PlannedEntry) -> bool {
     entry.key_cost >= EXPENSIVE_KEY_COST
 }
 
-/// What goes into the log, with the documents that it does without, because what is pending keeps them.
+/// Builds the log payload. Its memory charge includes documents that the log omits but pending
+/// writes retain.
 fn payload_of(content: &Effects, bytes: Bytes) -> Payload {
     Payload::with_more(bytes, content.left_out_bytes())
 }
 
-/// In the order that [`Progress`] asks for.
+/// Reads the log's progress in the order that [`Progress`] requires.
 fn progress(documents: &Documents, replica: &Replica, applied: &Signal) -> Progress {
     loop {
         let generation = applied.generation();
         let epoch = replica.epoch();
         let through = documents.applied().timestamp;
-        // Otherwise this may lie behind a loss that the epoch does not tell of.
+        // Retry if the epoch changed, since the applied timestamp may then postdate lost entries.
         if replica.epoch() == epoch {
             return Progress { generation, epoch, applied: through };
         }

@@ -31,10 +31,10 @@ const RECENT_BYTES_MAX: u64 = 16 << 20;
 /// Bounds the memory of pinned states, which take under 1 KiB each. Beyond it the oldest expire early.
 const PINNED_MAX: usize = 100_000;
 
-/// The seconds for which the past can be read unless an operator says otherwise.
+/// Default snapshot history window, in seconds.
 const WINDOW: u32 = 300;
 
-/// The state as it was at one time. Whoever holds one can read it until the window is over.
+/// A snapshot of the data at one timestamp, readable until the history window expires.
 pub struct ReadSnapshot {
     at: Timestamp,
     view: RwLock<Option<ReadView>>,
@@ -46,7 +46,7 @@ impl ReadSnapshot {
         self.at
     }
 
-    /// The state, unless it is too old by now.
+    /// Returns the snapshot's view, or `None` if it has expired.
     pub fn view(&self) -> Option<ReadView> {
         self.view.read().clone()
     }
@@ -56,16 +56,16 @@ impl ReadSnapshot {
         !self.announced.swap(true, Ordering::Relaxed)
     }
 
-    /// Lets go of the state, whoever still holds the moment.
+    /// Releases the engine snapshot, even if readers still hold this handle.
     fn release(&self) {
         *self.view.write() = None;
     }
 }
 
-/// Why no state of some time can be read.
+/// The reason a snapshot read cannot be served.
 #[derive(Debug)]
 pub enum SnapshotUnavailable {
-    /// None is kept that shows it.
+    /// No retained snapshot covers the requested timestamp.
     Gone,
     Engine(EngineError),
 }
@@ -76,11 +76,11 @@ impl From<EngineError> for SnapshotUnavailable {
     }
 }
 
-/// A moment, and the time of the write that ended it.
+/// A retained snapshot and the timestamp of the write that superseded it.
 struct Kept {
     snapshot: Arc<ReadSnapshot>,
     until: Option<Timestamp>,
-    /// [`Documents::written_bytes`] when it was retained.
+    /// The value of [`Documents::written_bytes`] when the snapshot was taken.
     written_bytes: u64,
     is_pinned: bool,
 }
@@ -98,20 +98,21 @@ impl Kept {
 
 #[derive(Default)]
 struct States {
-    /// The past was read since the last entry.
+    /// True if a snapshot read occurred since the last applied entry.
     is_read: bool,
-    /// The second of the first entry after the last read; `None` while nobody reads.
+    /// The time, in seconds, of the first entry after the last snapshot read. `None` while snapshot
+    /// reads are not in use.
     read_at: Option<u32>,
-    /// The time of the entry that was begun last, be it applied or not.
+    /// Timestamp of the last entry whose application has started.
     begun: Timestamp,
     recent: VecDeque<Kept>,
     /// Pinned states that are no longer recent.
     old: VecDeque<Kept>,
-    /// Times that other members have pinned and this one has not reached yet.
+    /// Timestamps pinned by other members that this member has not reached yet.
     awaited: BTreeSet<Timestamp>,
 }
 
-/// See the module.
+/// The snapshots retained for `snapshot` read concern.
 pub struct SnapshotHistory {
     documents: Arc<Documents>,
     window: AtomicU32,
@@ -124,7 +125,7 @@ impl SnapshotHistory {
         SnapshotHistory { documents, window: AtomicU32::new(WINDOW), states }
     }
 
-    /// For how many seconds the past can be read.
+    /// Sets the snapshot history window, in seconds.
     pub fn set_window(&self, seconds: u32) {
         self.window.store(seconds, Ordering::Relaxed);
     }
@@ -165,13 +166,13 @@ impl SnapshotHistory {
         Ok(())
     }
 
-    /// How many of these entries, of which there is at least one, are applied next in one go: as many
-    /// as leave no state between them that has to be kept. The one before them is kept here.
+    /// Retains the current state if needed, and returns how many of `entries` can be applied as one
+    /// batch without skipping a state that must be retained.
     pub(crate) fn next_step(&self, entries: &[Entry]) -> Result<usize, EngineError> {
         let Some(first) = entries.first().map(|entry| entry.timestamp) else { return Ok(0) };
         let mut states = self.states.lock();
         states.begun = states.begun.max(first);
-        // Entries that start a term may be stamped with less.
+        // An entry that starts a term may have an earlier timestamp.
         let applied = self.documents.applied().timestamp;
         let second = first.max(applied).seconds();
         if std::mem::take(&mut states.is_read) || !states.awaited.is_empty() {
@@ -194,22 +195,23 @@ impl SnapshotHistory {
         Ok(if since <= SINGLE_STEP_SECONDS { 1 } else { entries.len() })
     }
 
-    /// Another state takes the place of this one.
+    /// Releases all snapshots, because the state is being replaced.
     pub(crate) fn forget(&self) {
         let mut states = self.states.lock();
         states.forget();
         states.begun = Timestamp::ZERO;
     }
 
-    /// Keeps the state of now. Nothing can be begun meanwhile, so at most one step that was begun is
-    /// not to be seen yet.
+    /// Retains the current state. No batch can start while the lock is held, so at most one started
+    /// batch is not yet visible.
     fn keep_newest(&self, states: &mut States) -> Result<Arc<ReadSnapshot>, EngineError> {
         let view = self.documents.view();
         let at = view.applied()?.timestamp;
         if let Some(newest) = states.newest().filter(|newest| newest.snapshot.at == at) {
             return Ok(Arc::clone(&newest.snapshot));
         }
-        // A state taken in the middle of a step has no known end, so it stands for its own time only.
+        // A snapshot taken during a batch has no known end, so it is valid only at its own
+        // timestamp.
         if let Some(previous) = states.recent.back_mut() {
             previous.until.get_or_insert(previous.snapshot.at.next());
         }
@@ -230,7 +232,7 @@ impl States {
         self.recent.back().or_else(|| self.old.back())
     }
 
-    /// Pins the state that shows this time, if it is retained.
+    /// Pins the snapshot that covers this timestamp, if it is retained.
     fn pin(&mut self, time: Timestamp) -> Option<Arc<ReadSnapshot>> {
         let pin_in = |states: &mut VecDeque<Kept>| {
             let behind = states.partition_point(|kept| kept.snapshot.at <= time);

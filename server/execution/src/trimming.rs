@@ -1,15 +1,15 @@
-//! Bringing capped collections back within their bounds.
+//! Background trimming of capped collections.
 //!
-//! Owns what writes leave over. Each of them takes about as many of the oldest rows away as it brings
-//! new ones; a collection that was made smaller has far more than that. They go here, through the log
-//! like everything else, a bounded step at a time, and nobody waits for more than one of them.
+//! Each write evicts about as much as it adds, which is not enough after the cap is lowered. The
+//! excess is deleted here through the log, in bounded batches, so that writers wait for at most one
+//! batch.
 
 use crate::wait::yield_now;
 use crate::{BatchRefusal, ChangeVerdict, Sequencer, Watch};
 use quire_documents::CollectionId;
 use quire_errors::Result;
 
-/// Deletes what is too much in any capped collection; gives the number of documents.
+/// Trims all capped collections to their limits. Returns the number of documents deleted.
 pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64> {
     let mut deleted = 0_u64;
     for collection in sequencer.documents().catalog().collections() {
@@ -22,7 +22,7 @@ pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64
     Ok(deleted)
 }
 
-/// One step; `None` when nothing is too much.
+/// Deletes one batch. Returns `None` if the collection is within its limits.
 async fn trim(sequencer: &Sequencer, id: CollectionId) -> Result<Option<u64>> {
     let catalog = sequencer.documents().catalog();
     let Some(collection) = catalog.collection(id) else { return Ok(None) };
@@ -41,7 +41,7 @@ async fn trim(sequencer: &Sequencer, id: CollectionId) -> Result<Option<u64>> {
     };
     let accepted =
         verdicts.iter().filter(|verdict| matches!(verdict, ChangeVerdict::Accepted)).count();
-    // One that somebody has changed meanwhile is still there.
+    // A concurrently modified row was not deleted, so advance only if all deletions succeeded.
     if let Some(through) = through.filter(|_| accepted > 0 && accepted == verdicts.len()) {
         sequencer.note_evicted(id, &through);
     }

@@ -1,9 +1,8 @@
-//! Deleting documents whose time is up.
+//! TTL indexes: deletes expired documents.
 //!
-//! Owns one pass over one TTL index: the entries with a date that is old enough name the rows to
-//! delete, and each row is looked at again as the next writer would see it, because the date may have
-//! been moved meanwhile. An array expires by its earliest date, which its entries give by themselves.
-//! The documents of a clustered collection expire by their `_id`s ([`clustered`]).
+//! Scans each TTL index for expired dates, then rechecks each row including pending writes, because
+//! its date may have changed. An array expires at its earliest date. Documents in a clustered
+//! collection expire by `_id` ([`clustered`]).
 
 mod clustered;
 
@@ -19,11 +18,11 @@ use quire_errors::Result;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// Documents that are looked up and deleted together, unless they are large.
+/// Maximum number of documents deleted per batch. Large documents end a batch earlier.
 const CHUNK: usize = 200;
 
-/// Deletes what has expired by any index at `now_millis`; gives the number of documents. A collection that fails does
-/// not keep the others from it, and is told of at the end.
+/// Deletes all documents expired at `now_millis` and returns their number. If a collection fails,
+/// continues with the others and returns the first error.
 pub async fn delete_expired(
     sequencer: &Sequencer,
     now_millis: i64,
@@ -64,7 +63,7 @@ fn is_expiring(index: &Index) -> bool {
         && index.spec.fields.len() == 1
 }
 
-/// The rows that some entries name, and the last of those entries.
+/// A batch of row keys read from a TTL index, and the last index key read.
 struct Named {
     row_keys: Vec<Vec<u8>>,
     last: Option<Vec<u8>>,
@@ -83,7 +82,7 @@ impl Pass<'_> {
         let mut after: Option<Vec<u8>> = None;
         loop {
             watch.check()?;
-            // The index may be changed or dropped between two turns.
+            // The index may be changed or dropped between batches.
             let Some((collection, index)) = self.find() else { return Ok(deleted) };
             let Some(expired) = expired_range(&index, self.now_millis) else { return Ok(deleted) };
             let found = self.read(&index, &expired, after.take())?;
@@ -166,7 +165,7 @@ impl Pass<'_> {
     }
 }
 
-/// Deletes rows together, and tells how many.
+/// Deletes a batch of rows and returns the number deleted.
 async fn delete(
     sequencer: &Sequencer,
     collection: &Collection,
@@ -174,7 +173,7 @@ async fn delete(
 ) -> Result<u64> {
     match sequencer.sequence_all(collection, changes).await {
         Ok(deleted) => Ok(deleted),
-        // What is skipped now is found again by the next pass.
+        // The next pass finds the skipped rows again.
         Err(BatchRefusal::CatalogChanged | BatchRefusal::Claimed { .. }) => Ok(0),
         Err(BatchRefusal::CatalogBusy { generation }) => {
             sequencer.applied_signal().changed_since(generation).await;
@@ -198,7 +197,7 @@ fn contains(range: &Range, key: &[u8]) -> bool {
     above && below
 }
 
-/// The entries whose date is old enough.
+/// Returns the range of index keys that have expired.
 fn expired_range(index: &Index, now_millis: i64) -> Option<Range> {
     let seconds = index.spec.expire_after_seconds?;
     let order = index.spec.fields.first()?.order;

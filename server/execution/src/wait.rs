@@ -1,7 +1,7 @@
-//! Waiting without a runtime: the few futures that handlers need.
+//! Runtime-independent async primitives: signals, racing two futures, and yielding.
 //!
-//! Handlers are async but name no runtime. They wait for a ticket, a signal or a timer, or let other
-//! connections run; timers come from the process.
+//! Command handlers are async but do not depend on a specific runtime. Timers are supplied by the
+//! process.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -10,16 +10,16 @@ use std::future::Future;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
-/// A boxed future, as handlers return it.
+/// A boxed future, as returned by command handlers.
 pub type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Which of two futures was ready first.
+/// The output of whichever of two futures completed first.
 pub enum Either<A, B> {
     First(A),
     Second(B),
 }
 
-/// Waits for the first of two futures; when both are ready the first one counts.
+/// Waits for either future to complete. If both are ready, `a` wins.
 pub async fn race<A: Future, B: Future>(a: A, b: B) -> Either<A::Output, B::Output> {
     let mut a = pin!(a);
     let mut b = pin!(b);
@@ -32,7 +32,7 @@ pub async fn race<A: Future, B: Future>(a: A, b: B) -> Either<A::Output, B::Outp
     .await
 }
 
-/// Gives way once, so that a long computation does not starve other connections.
+/// Yields to the runtime once, so that a long computation does not starve other connections.
 pub async fn yield_now() {
     let mut given = false;
     std::future::poll_fn(move |cx: &mut Context<'_>| {
@@ -46,7 +46,7 @@ pub async fn yield_now() {
     .await;
 }
 
-/// Something that happens again and again: who listens before it happens is woken by it.
+/// A reusable notification with a generation counter. Each notification wakes all current waiters.
 #[derive(Debug, Default)]
 pub struct Signal {
     state: Mutex<SignalState>,
@@ -55,42 +55,41 @@ pub struct Signal {
 #[derive(Debug, Default)]
 struct SignalState {
     generation: u64,
-    /// By the number that each waiter got, so that none has to look for its own among thousands, and who has
-    /// waited longest is first.
+    /// Keyed by waiter id, for fast removal and first-in, first-out wakeups.
     wakers: BTreeMap<u64, Waker>,
     next_waiter: u64,
 }
 
 impl Signal {
-    /// The number of times it has happened.
+    /// Returns the number of notifications so far.
     pub fn generation(&self) -> u64 {
         self.state.lock().generation
     }
 
-    /// Wakes all who wait.
+    /// Advances the generation and wakes all waiters.
     pub fn notify(&self) {
         self.happen().for_each(Waker::wake);
     }
 
-    /// It has happened, and these have waited for it, the first of them longest. They are still to be woken:
-    /// thousands at once would leave no time for others.
+    /// Advances the generation and returns the wakers, oldest first, without waking them. The
+    /// caller can then spread out thousands of wakeups.
     pub fn happen(&self) -> IntoValues<u64, Waker> {
         let mut state = self.state.lock();
         state.generation += 1;
         std::mem::take(&mut state.wakers).into_values()
     }
 
-    /// Waits until it has happened more often than `seen`.
+    /// Waits until the generation exceeds `seen`.
     pub async fn changed_since(&self, seen: u64) {
         Changed { signal: self, seen, waiter: None }.await;
     }
 }
 
-/// See [`Signal::changed_since`].
+/// The future behind [`Signal::changed_since`].
 struct Changed<'a> {
     signal: &'a Signal,
     seen: u64,
-    /// Its number, once it had to wait.
+    /// The waiter id, assigned on the first pending poll.
     waiter: Option<u64>,
 }
 
@@ -129,7 +128,7 @@ mod tests {
     use std::task::{Context, Waker};
 
     #[test]
-    fn who_waits_is_woken_once_and_who_gave_up_leaves_nothing_behind() {
+    fn waiters_register_once_and_unregister_on_drop() {
         let signal = Signal::default();
         let mut context = Context::from_waker(Waker::noop());
         {
@@ -141,7 +140,7 @@ mod tests {
                 assert_eq!(
                     signal.state.lock().wakers.len(),
                     3,
-                    "one for each, however often polled"
+                    "one waker per waiter, regardless of polls"
                 );
             }
         }
@@ -154,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_still_to_be_woken_has_nothing_more_to_wait_for() {
+    fn waiter_is_ready_before_being_woken() {
         let signal = Signal::default();
         let mut context = Context::from_waker(Waker::noop());
         let mut waiting = [(); 3].map(|()| Box::pin(signal.changed_since(0)));

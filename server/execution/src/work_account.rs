@@ -1,6 +1,4 @@
-//! How much work queries of one kind take.
-//!
-//! Owns the account, and how whoever reads documents puts what he looks at into it.
+//! Per-query-shape work statistics: a moving average of keys and documents examined.
 
 use crate::Watch;
 use parking_lot::Mutex;
@@ -8,10 +6,10 @@ use quire_documents::Index;
 use quire_errors::Result;
 use std::borrow::Cow;
 
-/// So many queries stand for those that come. When there are twice as many, what they took counts half.
+/// Size of the averaging window. At twice this many queries, the totals are halved.
 const QUERIES_COUNTED: u64 = 16;
 
-/// What such queries have taken lately.
+/// The recent work done by queries of one shape.
 #[derive(Debug, Default)]
 pub struct WorkAccount {
     done: Mutex<WorkOfQueries>,
@@ -20,12 +18,12 @@ pub struct WorkAccount {
 #[derive(Debug, Default)]
 struct WorkOfQueries {
     queries: u64,
-    /// Keys and documents that were looked at.
+    /// Total keys and documents examined.
     work: u64,
 }
 
 impl WorkAccount {
-    /// Another query begins. Gives what one took before it.
+    /// Records the start of a query. Returns the average work of earlier queries.
     pub(crate) fn begin(&self) -> Option<u64> {
         let mut done = self.done.lock();
         let usual = done.usual();
@@ -37,7 +35,7 @@ impl WorkAccount {
         usual
     }
 
-    /// What a query takes; `None` while none has looked at anything.
+    /// Returns the average work per query, or `None` if nothing has been examined yet.
     pub(crate) fn usual(&self) -> Option<u64> {
         self.done.lock().usual()
     }
@@ -54,7 +52,7 @@ impl WorkOfQueries {
     }
 }
 
-/// Puts what a query looks at into an account, too.
+/// Wraps a [`Watch`] to also add examined keys and documents to a shape's statistics.
 pub(crate) struct AccountedWatch<'w> {
     pub(crate) watch: &'w dyn Watch,
     pub(crate) account: &'w WorkAccount,
@@ -88,7 +86,7 @@ mod tests {
     use super::{QUERIES_COUNTED, WorkAccount};
 
     #[test]
-    fn an_account_tells_what_queries_take_lately() {
+    fn average_tracks_recent_queries() {
         let account = WorkAccount::default();
         let query = |work: u64| {
             let usual = account.begin();
@@ -97,7 +95,7 @@ mod tests {
         };
         assert_eq!(query(100), None);
         assert_eq!(query(100), Some(100));
-        // When there is more to do it is known soon, and in time forgotten.
+        // A spike raises the average quickly and then decays.
         query(100_000);
         assert!(query(100) > Some(10_000));
         for _ in 0..20 * QUERIES_COUNTED {

@@ -1,18 +1,16 @@
-//! Which way bytes go, seen from the node.
-//!
-//! Owns the field `direction`, which points about traffic share.
+//! The `direction` field of the network traffic fail points.
 
 use crate::fields::PointFields;
 use quire_errors::Result;
 
-/// One way.
+/// The direction of traffic, from this node's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrafficDirection {
     In,
     Out,
 }
 
-/// The ways that a point concerns.
+/// The directions that a fail point applies to. `None` means both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TrafficDirections(Option<TrafficDirection>);
 
@@ -23,7 +21,7 @@ const WORDS: &[(&str, TrafficDirections)] = &[
 ];
 
 impl TrafficDirections {
-    /// Both unless the field `direction` says otherwise.
+    /// Parses the `direction` field, which defaults to both.
     pub(crate) fn read(fields: &mut PointFields<'_>) -> Result<TrafficDirections> {
         Ok(fields.word("direction", WORDS)?.unwrap_or(TrafficDirections(None)))
     }

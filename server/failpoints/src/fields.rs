@@ -1,13 +1,13 @@
-//! Reading a point's `data` strictly.
+//! Strict parsing of a fail point's `data`.
 //!
-//! Owns the rule that a field is known and of its type, or refused: a fault that silently is not the
-//! one that was asked for makes a test mean nothing.
+//! Unknown fields and wrong types are rejected, because a silently misconfigured fault would make a
+//! test meaningless.
 
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::time::Duration;
 
-/// The fields nobody has taken yet.
+/// The fields of a fail point's `data` that have not been consumed yet.
 #[derive(Debug)]
 pub struct PointFields<'a>(FieldReader<'a>);
 
@@ -17,7 +17,7 @@ impl<'a> PointFields<'a> {
         PointFields(FieldReader::without_duplicate_check("data", given))
     }
 
-    /// False when it is not there.
+    /// Reads a boolean field that defaults to `false`.
     pub fn flag(&mut self, name: &str) -> Result<bool> {
         Ok(self.optional_flag(name)?.unwrap_or(false))
     }
@@ -37,26 +37,26 @@ impl<'a> PointFields<'a> {
         })
     }
 
-    /// One of a few words.
+    /// Reads a string field that must be one of the given choices.
     pub fn word<T: Copy>(&mut self, name: &str, words: &[(&str, T)]) -> Result<Option<T>> {
         let given = self.string(name)?;
         given.map(|given| meaning(name, &given, words)).transpose()
     }
 
-    /// The same for a field without which the data means nothing.
+    /// Reads a required string field that must be one of the given choices.
     pub fn required_word<T: Copy>(&mut self, name: &str, words: &[(&str, T)]) -> Result<T> {
         self.word(name, words)?.ok_or_else(|| {
-            CommandError::bad_value(format!("this fail point's 'data' needs the field '{name}'"))
+            CommandError::bad_value(format!("this fail point's 'data' requires the field '{name}'"))
         })
     }
 
-    /// Several of a few words.
+    /// Reads an array of strings, each of which must be one of the given choices.
     pub fn words<T: Copy>(&mut self, name: &str, words: &[(&str, T)]) -> Result<Option<Vec<T>>> {
         let Some(given) = self.strings(name)? else { return Ok(None) };
         given.iter().map(|given| meaning(name, given, words)).collect::<Result<_>>().map(Some)
     }
 
-    /// A duration in milliseconds.
+    /// Reads a duration in milliseconds.
     pub fn millis(&mut self, name: &str) -> Result<Option<Duration>> {
         let Some(millis) = self.whole_number(name)? else { return Ok(None) };
         match u64::try_from(millis) {
@@ -100,7 +100,7 @@ mod tests {
     use quire_bson::{DocBuf, doc};
 
     #[test]
-    fn a_field_of_another_type_is_refused_and_null_is_none() {
+    fn wrong_type_is_rejected_and_null_ignored() {
         let data = DocBuf::from(&doc! {
             "flag": 1, "text": 1, "list": ["a", 1], "doc": [], "number": 0.5, "null": null,
         });
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_nobody_took_is_refused_by_its_name() {
+    fn unknown_field_is_rejected_by_name() {
         let data = DocBuf::from(&doc! { "erorCode": 1 });
         let refused = PointFields::new(data.as_raw()).finish().unwrap_err();
         assert!(refused.message().contains("'data.erorCode'"), "{refused}");

@@ -1,9 +1,11 @@
-//! Fail points: faults that a test switches on by name.
+//! Fail points: faults that tests enable by name with `configureFailPoint`.
 //!
-//! Owns the switch itself ([`FailPoint`]), the points there are ([`FailPoints`], one per node), and
-//! what each reads from its `data`. A point decides whether it is entered; what happens then is done
-//! where it stands. Nothing here is global, survives a restart, or is reachable by clients unless
-//! test commands are enabled. A point that is off costs one relaxed load.
+//! Defines the mechanism ([`FailPoint`]), the set of fail points of one node ([`FailPoints`]) and
+//! the parsing of their `data`. A fail point only decides whether it is entered; the calling code
+//! performs the fault.
+//!
+//! Fail points are not global, do not survive a restart, and are available to clients only if test
+//! commands are enabled. A disabled fail point costs one relaxed load.
 
 mod direction;
 mod fields;

@@ -1,18 +1,16 @@
-//! When a point that is switched on is entered.
-//!
-//! Owns the `mode` of `configureFailPoint`: reading it, counting by it, and showing it.
+//! The `mode` of `configureFailPoint`, which decides when an enabled fail point is entered.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
-/// How a point decides.
+/// The activation mode of a fail point.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum FailPointMode {
     Off,
     AlwaysOn,
-    /// Entered so many times more, and then off.
+    /// Entered this many more times, then disabled.
     Times(u32),
-    /// Passed by so many times more, and then always entered.
+    /// Skipped this many more times, then always entered.
     Skip(u32),
     /// Entered with this probability.
     Random(f64),
@@ -35,7 +33,8 @@ impl FailPointMode {
         }
     }
 
-    /// Counts one that would be entered, and says whether it is. `random` is evenly spread.
+    /// Counts one evaluation and returns whether the fail point is entered. `random` must be
+    /// uniformly distributed.
     pub(crate) fn decide(&mut self, random: impl FnOnce() -> u64) -> bool {
         match *self {
             FailPointMode::Off | FailPointMode::Times(0) => {
@@ -52,19 +51,19 @@ impl FailPointMode {
                 false
             }
             FailPointMode::Random(probability) => {
-                // The upper 53 bits are all that a double holds.
+                // Use the upper 53 bits, the precision of a double.
                 let share = (random() >> 11) as f64 / (1_u64 << 53) as f64;
                 share < probability
             }
         }
     }
 
-    /// Whether anything can be entered at all.
+    /// Returns whether the fail point can still be entered.
     pub(crate) fn is_on(self) -> bool {
         !matches!(self, FailPointMode::Off | FailPointMode::Times(0))
     }
 
-    /// The number by which `getParameter` shows it.
+    /// Returns the mode's number as reported by `getParameter`.
     pub(crate) fn number(self) -> i32 {
         match self {
             FailPointMode::Off => 0,
@@ -76,8 +75,8 @@ impl FailPointMode {
     }
 }
 
-/// Of several the first of these counts, as in MongoDB: the Go driver's tests send `times` and a `skip` of
-/// zero.
+/// Parses a mode document. As in MongoDB, `times` takes precedence over `skip`, and both over
+/// `activationProbability`; the Go driver's tests send `times` with `skip: 0`.
 fn parse_document(mode: RawDoc<'_>) -> Result<FailPointMode> {
     if let Some(count) = mode.get("times") {
         return Ok(FailPointMode::Times(parse_count("times", count)?));
@@ -151,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mode_is_read_and_everything_else_refused_with_its_code() {
+    fn modes_parse_or_fail_with_expected_code() {
         let table = [
             (bson!("off"), Ok(FailPointMode::Off)),
             (bson!("alwaysOn"), Ok(FailPointMode::AlwaysOn)),
@@ -185,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn each_mode_enters_as_often_as_it_says() {
+    fn each_mode_activates_as_specified() {
         let entered = |mut mode: FailPointMode, random: u64| {
             let decisions: Vec<bool> = (0..5).map(|_| mode.decide(|| random)).collect();
             (decisions, mode.is_on())

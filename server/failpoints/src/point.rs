@@ -1,7 +1,7 @@
-//! One point: a switch with a mode, its data, and a count of how often it was entered.
+//! A single fail point: its mode, its data and the number of times it was entered.
 //!
-//! Owns the promise that a point which is off costs one relaxed load, and that only what the caller's
-//! condition lets through is counted.
+//! A disabled fail point costs one relaxed load. Only evaluations that pass the caller's condition
+//! are counted.
 
 use crate::fields::PointFields;
 use crate::mode::FailPointMode;
@@ -16,19 +16,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Waker};
 
-/// What a point reads from the `data` of `configureFailPoint`.
+/// The parsed `data` argument of `configureFailPoint` for one fail point.
 pub trait Data: Sized + Send + Sync + 'static {
     fn read(fields: &mut PointFields<'_>) -> Result<Self>;
 }
 
-/// For points that take no data.
+/// For fail points that take no data.
 impl Data for () {
     fn read(_fields: &mut PointFields<'_>) -> Result<()> {
         Ok(())
     }
 }
 
-/// A point with data of type `D`.
+/// A fail point with data of type `D`.
 #[derive(Debug)]
 pub struct FailPoint<D> {
     is_on: AtomicBool,
@@ -44,7 +44,7 @@ struct State<D> {
     waiting: Vec<Waker>,
 }
 
-/// What was set last, until it is off.
+/// The data of an enabled fail point, both parsed and as the original BSON.
 #[derive(Debug)]
 struct Set<D> {
     data: Arc<D>,
@@ -64,25 +64,28 @@ impl<D> Default for FailPoint<D> {
     }
 }
 
-/// A number that is another one each time; the standard library has no other source of them.
+/// Returns a random non-zero seed. `RandomState` is the standard library's only source of
+/// randomness.
 fn seed() -> u64 {
     RandomState::new().hash_one(0) | 1
 }
 
 impl<D> FailPoint<D> {
-    /// Whether there is anything to ask. Whoever switched the point on and heard so is seen here.
+    /// Returns whether the fail point is enabled. The change is visible to any request sent after
+    /// `configureFailPoint` has replied.
     #[inline]
     pub fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// Enters the point if it is on and its mode lets it happen now.
+    /// Enters the fail point if it is enabled and its mode allows it, and returns its data.
     #[inline]
     pub fn enter(&self) -> Option<Arc<D>> {
         self.enter_if(|_| true)
     }
 
-    /// The same for what `concerns` says yes to; nothing else is counted.
+    /// Enters the fail point if its data also satisfies the predicate. Otherwise the evaluation is
+    /// not counted.
     #[inline]
     pub fn enter_if(&self, concerns: impl FnOnce(&D) -> bool) -> Option<Arc<D>> {
         if !self.is_on() {
@@ -101,7 +104,7 @@ impl<D> FailPoint<D> {
         let State { mode, random, .. } = &mut *state;
         let is_entered = mode.decide(|| next_random(random));
         if !state.mode.is_on() {
-            // Who waits for this is woken below: it was entered a last time.
+            // This was the last entry. Waiters are woken below.
             state.set = None;
             self.is_on.store(false, Ordering::Relaxed);
         }
@@ -115,7 +118,7 @@ impl<D> FailPoint<D> {
         Some(data)
     }
 
-    /// Waits until the point is off: what a fault does that lasts for as long as a test wants.
+    /// Waits until the fail point is disabled, for faults that hang until the test releases them.
     pub async fn until_off(&self) {
         std::future::poll_fn(|cx| {
             let mut state = self.state.lock();
@@ -127,14 +130,14 @@ impl<D> FailPoint<D> {
         .await;
     }
 
-    /// How often the point was entered since the node started.
+    /// Returns how often the fail point was entered since the node started.
     pub fn entered(&self) -> u64 {
         self.state.lock().entered
     }
 }
 
 impl<D> State<D> {
-    /// Has this one woken when the point is entered or switched.
+    /// Registers a waker for the next time the fail point is entered or configured.
     fn wait<T>(&mut self, waker: &Waker) -> Poll<T> {
         if !self.waiting.iter().any(|waiting| waiting.will_wake(waker)) {
             self.waiting.push(waker.clone());
@@ -143,7 +146,7 @@ impl<D> State<D> {
     }
 }
 
-/// Xorshift: even enough for a fault that strikes now and then.
+/// A xorshift generator, which is good enough for probabilistic faults.
 fn next_random(state: &mut u64) -> u64 {
     *state ^= *state << 13;
     *state ^= *state >> 7;
@@ -151,16 +154,16 @@ fn next_random(state: &mut u64) -> u64 {
     *state
 }
 
-/// A point as whoever switches it sees it, whatever its data.
+/// A type-erased fail point, for configuring it by name.
 pub trait Switch: Send + Sync {
-    /// Sets mode and data, and gives how often the point was entered so far. Nothing changes when
-    /// the data is refused.
+    /// Sets the mode and data, and returns how often the fail point has been entered. Invalid data
+    /// leaves it unchanged.
     fn configure(&self, mode: FailPointMode, data: RawDoc<'_>) -> Result<u64>;
 
-    /// Waits until the point has been entered so many times since the node started.
+    /// Waits until the fail point has been entered `times` times since the node started.
     fn wait_until_entered(&self, times: u64) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 
-    /// Mode and data as `getParameter` and the log show them.
+    /// Returns the mode and data as reported by `getParameter` and the log.
     fn shown(&self) -> Document;
 }
 

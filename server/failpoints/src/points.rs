@@ -1,4 +1,4 @@
-//! The points there are, one file each, and what several of them read.
+//! The individual fail points, one per file, and the parsing that they share.
 
 pub mod disable_stapling;
 pub mod fail_command;
@@ -18,16 +18,16 @@ pub mod stop_repl_producer;
 use crate::fields::PointFields;
 use quire_errors::{Code, CommandError, Result};
 
-/// The `errorCode` that several points take.
+/// Reads the `errorCode` field.
 fn error_code(fields: &mut PointFields<'_>) -> Result<Option<Code>> {
     code(fields, "errorCode")
 }
 
-/// A code in a field of its own.
+/// Reads an error code from the named field.
 fn code(fields: &mut PointFields<'_>, name: &str) -> Result<Option<Code>> {
     let Some(number) = fields.whole_number(name)? else { return Ok(None) };
     match i32::try_from(number) {
-        // Zero says that all is well.
+        // Code zero means success.
         Ok(number) if number != 0 => Ok(Some(Code::from_number(number))),
         _ => Err(CommandError::bad_value(format!("{number} is not an error code"))),
     }

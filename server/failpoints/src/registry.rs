@@ -1,6 +1,7 @@
-//! The points of a node, and the table that finds them by name.
+//! The fail points of a node, and their lookup by name.
 //!
-//! A point is added by its file in `points`, a field of [`FailPoints`], and a line of [`KNOWN`].
+//! To add a fail point, add a file in `points`, a field of `FailPoints` and an entry in the
+//! registry table.
 
 use crate::point::{FailPoint, Switch};
 use crate::points::fail_command::FailCommand;
@@ -19,7 +20,7 @@ use crate::points::{
 use crate::requests::AppNameFilter;
 use quire_errors::{Code, CommandError, Result};
 
-/// Every point of one node. All are off when it starts.
+/// All fail points of one node. They are disabled at startup.
 #[derive(Debug, Default)]
 pub struct FailPoints {
     pub disable_stapling: FailPoint<()>,
@@ -38,13 +39,13 @@ pub struct FailPoints {
     pub stop_repl_producer: FailPoint<()>,
 }
 
-/// One point as the table knows it.
+/// A registry entry: a fail point's name and its accessor.
 pub struct Known {
     pub name: &'static str,
     switch: fn(&FailPoints) -> &dyn Switch,
 }
 
-/// In the order of their names.
+/// All fail points, sorted by name.
 static KNOWN: &[Known] = &[
     Known { name: disable_stapling::NAME, switch: |points| &points.disable_stapling },
     Known { name: fail_command::NAME, switch: |points| &points.fail_command },
@@ -71,13 +72,13 @@ static KNOWN: &[Known] = &[
     Known { name: stop_repl_producer::NAME, switch: |points| &points.stop_repl_producer },
 ];
 
-/// Every point there is.
+/// Returns all registered fail points.
 pub fn known() -> impl Iterator<Item = &'static Known> {
     KNOWN.iter()
 }
 
 impl FailPoints {
-    /// The point of this name.
+    /// Looks up a fail point by name.
     pub fn find(&self, name: &str) -> Result<&dyn Switch> {
         let found = KNOWN.iter().find(|known| known.name == name);
         found
@@ -93,10 +94,10 @@ mod tests {
     use quire_bson::{DocBuf, RawDoc, doc};
 
     #[test]
-    fn the_table_is_in_order_and_every_name_leads_to_a_point_of_its_own() {
+    fn registry_is_sorted_and_entries_are_distinct() {
         assert!(KNOWN.windows(2).all(|pair| pair[0].name < pair[1].name));
         let points = FailPoints::default();
-        // For each point there is something in here that switches it on.
+        // Every fail point accepts at least one of these data documents.
         let data = [
             doc! { "failCommands": ["ping"], "closeConnection": true },
             doc! {},
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_name_is_refused() {
+    fn unknown_name_is_rejected() {
         let refused = FailPoints::default().find("nonesuch").err().unwrap();
         assert_eq!((refused.code().number(), refused.message()), (266, "nonesuch not found"));
     }

@@ -1,36 +1,35 @@
-//! Which requests a point is for.
-//!
-//! Owns the filters that `failCommand` and its like share: who sent a request, on what, and whether
-//! it came from another server.
+//! Request filters shared by `failCommand` and similar fail points: application name, namespace,
+//! connection and internal clients.
 
 use crate::fields::PointFields;
 use crate::point::Data;
 use quire_errors::Result;
 
-/// One request as points see it.
+/// The attributes of a request that fail points can filter on.
 #[derive(Clone, Copy, Debug)]
 pub struct SeenRequest<'a> {
     pub command: &'a str,
     pub aliases: &'a [&'a str],
-    /// `db.collection`; `db.$cmd` for what is about no collection.
+    /// `db.collection`, or `db.$cmd` for a command without a collection.
     pub namespace: &'a str,
-    /// `client.application.name`, be it of this very request.
+    /// The client's `client.application.name`, which this request itself may have set.
     pub app_name: Option<&'a str>,
-    /// The name under which the connection stands in logs.
+    /// The connection's name in the server log.
     pub thread: &'a str,
-    /// Another server sent it.
+    /// Whether another server sent the request.
     pub is_internal: bool,
 }
 
 impl SeenRequest<'_> {
-    /// Whether this is the command's name or another name of it. `hello` and `isMaster` are two.
+    /// Returns whether `name` is the command's name or an alias. `hello` and `isMaster` are
+    /// distinct commands.
     pub(crate) fn is_called(&self, name: &str) -> bool {
         self.command == name || self.aliases.contains(&name)
     }
 }
 
-/// The application that a point is for, by the name it gives itself; every one if none is named. Some points need
-/// no other data.
+/// Restricts a fail point to one application name; without a name it matches all. Some fail points
+/// have no other data.
 #[derive(Debug)]
 pub struct AppNameFilter(Option<String>);
 
@@ -46,7 +45,7 @@ impl AppNameFilter {
     }
 }
 
-/// The filters of one point; what is not given lets everything pass.
+/// The request filters of one fail point. An absent filter matches everything.
 #[derive(Debug)]
 pub(crate) struct RequestFilter {
     app_name: AppNameFilter,
@@ -57,7 +56,7 @@ pub(crate) struct RequestFilter {
 
 impl RequestFilter {
     pub(crate) fn read(fields: &mut PointFields<'_>) -> Result<RequestFilter> {
-        // Nothing here sends itself commands, so there are no local clients to fail or to spare.
+        // Accepted and ignored: Quire has no in-process clients.
         fields.flag("failLocalClients")?;
         Ok(RequestFilter {
             app_name: AppNameFilter::read(fields)?,

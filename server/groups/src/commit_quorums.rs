@@ -1,7 +1,8 @@
-//! Which members have a new index before its builder is told that it is there.
+//! Index build commit quorums (`commitQuorum`): the members that must have an index before
+//! `createIndexes` returns.
 //!
-//! Members build an index as they apply its entries, so the quorum is waited for behind the last of
-//! them, as for any other write.
+//! Members build an index as they apply its log entries, so the quorum is awaited after the last
+//! entry, like a write concern.
 
 use parking_lot::Mutex;
 use quire_bson::RawValue;
@@ -11,11 +12,11 @@ use quire_execution::wait::{Either, Signal, race};
 use quire_replset::write_concern::{W, WriteConcern};
 use quire_replset::{ReplicaSet, ReplicaSetConfig};
 
-/// The members that are waited for.
+/// The members that an index build waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitQuorum(WriteConcern);
 
-/// The quorums of the indexes that clients are having built now.
+/// The commit quorums of the index builds in progress.
 #[derive(Debug, Default)]
 pub struct CommitQuorums {
     running: Mutex<Vec<Running>>,
@@ -26,11 +27,11 @@ pub struct CommitQuorums {
 struct Running {
     collection: Namespace,
     indexes: Vec<String>,
-    /// `None` waits for nobody.
+    /// `None` if the build waits for no other member.
     quorum: Option<CommitQuorum>,
 }
 
-/// A build that is under way, for as long as it lives.
+/// Registers an index build's commit quorum until dropped.
 pub struct QuorumOfBuild<'a> {
     quorums: &'a CommitQuorums,
     collection: &'a Namespace,
@@ -49,7 +50,7 @@ impl CommitQuorums {
         QuorumOfBuild { quorums: self, collection, first }
     }
 
-    /// Changes a quorum; false when nobody is building all of these indexes together.
+    /// Changes a build's commit quorum. Returns false if no single build covers all these indexes.
     pub fn set(&self, collection: &Namespace, names: &[&str], quorum: &CommitQuorum) -> bool {
         let is_meant = |running: &&mut Running| {
             running.collection == *collection
@@ -74,7 +75,8 @@ impl QuorumOfBuild<'_> {
         running.iter().position(own)
     }
 
-    /// Waits until the members have what is applied here; who they are may change meanwhile.
+    /// Waits until the quorum has replicated everything applied locally. `setIndexCommitQuorum` may
+    /// change the quorum meanwhile.
     pub async fn wait(&self, set: Option<&ReplicaSet>) -> Result<()> {
         loop {
             let generation = self.quorums.changed.generation();
@@ -100,11 +102,11 @@ impl Drop for QuorumOfBuild<'_> {
     }
 }
 
-/// Every member that votes and has data.
+/// The commit quorum of all data-bearing voting members.
 const ALL_VOTERS: &str = "votingMembers";
 
 impl CommitQuorum {
-    /// Reads what was asked for; a standalone has no members to ask.
+    /// Parses and validates a `commitQuorum` argument. A standalone server rejects it.
     pub fn read(
         set: Option<&ReplicaSet>,
         value: Option<RawValue<'_>>,
@@ -130,7 +132,7 @@ impl CommitQuorum {
         }
     }
 
-    /// Waits until the members have what is applied here.
+    /// Waits until the quorum has replicated everything applied locally.
     pub async fn wait(&self, set: Option<&ReplicaSet>) -> Result<()> {
         match set {
             Some(set) => set.await_replication(&self.0, None).await,

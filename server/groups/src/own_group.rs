@@ -1,7 +1,7 @@
-//! What a member of a set has for itself: its database `local`.
+//! The local group: the unreplicated `local` database of a replica set member.
 //!
-//! Owns when that has a store. It has a log of its own, which nobody follows, so the member takes writes there in every
-//! state. Most members never see one, and have neither; until then nothing is found there.
+//! It has its own single-node log and store, so the member accepts writes to it in any state. Both
+//! are created on the first write; until then the database is empty.
 
 use crate::RaftGroup;
 use parking_lot::Mutex;
@@ -10,29 +10,30 @@ use quire_errors::{CommandError, Result};
 use quire_execution::wait::Signal;
 use std::sync::OnceLock;
 
-/// The name of that database.
+/// The name of the unreplicated database.
 pub const LOCAL: &str = "local";
 
-/// Who builds an index is known by its id, whichever log that is from.
+/// First index id in the local group. Index builds are tracked by id across groups, so the ranges
+/// must not overlap.
 const FIRST_INDEX: IndexId = IndexId(1 << 31);
 
 type Opening = dyn Fn() -> Result<RaftGroup> + Send;
 
-/// Does what takes long while others are served.
+/// Runs blocking work without stalling other connections.
 type Aside = fn(&mut dyn FnMut());
 
-/// Its log and documents, from the first write on.
+/// The Raft group of the `local` database, opened lazily.
 pub struct OwnGroup {
     group: OnceLock<RaftGroup>,
-    /// Locked while it is opened.
+    /// Opens the group. Locked while opening.
     open: Mutex<Box<Opening>>,
     aside: Aside,
-    /// Rings when it is.
+    /// Notified when the group has been opened.
     begun: Signal,
 }
 
 impl OwnGroup {
-    /// `open` opens what is there, or begins it. That, and waiting for it, is done `aside`.
+    /// `open` opens or creates the group. It is called, and waited for, through `run_blocking`.
     pub fn new(open: impl Fn() -> Result<RaftGroup> + Send + 'static, aside: Aside) -> OwnGroup {
         OwnGroup {
             group: OnceLock::new(),
@@ -42,12 +43,12 @@ impl OwnGroup {
         }
     }
 
-    /// What is open.
+    /// Returns the group if it is open.
     pub fn get(&self) -> Option<&RaftGroup> {
         self.group.get()
     }
 
-    /// What is open, once it is.
+    /// Waits until the group has been opened.
     pub(crate) async fn begun(&self) -> &RaftGroup {
         loop {
             let seen = self.begun.generation();
@@ -58,7 +59,7 @@ impl OwnGroup {
         }
     }
 
-    /// What is open, once nobody is about to open it.
+    /// Returns the group if it is open, after waiting for any concurrent open.
     pub fn settled(&self) -> Option<&RaftGroup> {
         if self.group.get().is_none() {
             (self.aside)(&mut || drop(self.open.lock()));
@@ -66,18 +67,18 @@ impl OwnGroup {
         self.group.get()
     }
 
-    /// Opens it, if nobody has and `check` does not say why not.
+    /// Returns the group, opening it first if necessary and if `check` allows it.
     pub fn opened(&self, check: &dyn Fn() -> Result<()>) -> Result<&RaftGroup> {
         let mut opened = self.group.get().map(Ok);
         if opened.is_none() {
             (self.aside)(&mut || opened = Some(self.open_once(check)));
         }
-        opened.unwrap_or_else(|| Err(CommandError::internal("nobody has opened 'local'")))
+        opened.unwrap_or_else(|| Err(CommandError::internal("the 'local' database was not opened")))
     }
 
     fn open_once(&self, check: &dyn Fn() -> Result<()>) -> Result<&RaftGroup> {
         let open = self.open.lock();
-        // Somebody else may have had the lock.
+        // Another thread may have opened the group while we waited for the lock.
         if let Some(group) = self.group.get() {
             return Ok(group);
         }

@@ -8,19 +8,19 @@ use quire_documents::Documents;
 use quire_execution::{Sequencer, SnapshotHistory};
 use std::sync::Arc;
 
-/// What the documents of one log are read from, and written through.
+/// Handles for reading and writing the data of one Raft group.
 #[derive(Clone)]
 pub struct RaftGroup {
-    /// The state as it is applied here.
+    /// The state applied on this member.
     pub documents: Arc<Documents>,
-    /// Where writes get their order.
+    /// Validates and orders writes.
     pub sequencer: Arc<Sequencer>,
-    /// Snapshots for reads of the past.
+    /// Retained snapshots for reads at earlier timestamps.
     pub history: Arc<SnapshotHistory>,
 }
 
 impl RaftGroup {
-    /// The member that keeps the log in step with others.
+    /// Returns the replica that drives this group's Raft member.
     pub fn replica(&self) -> &Arc<Replica> {
         self.sequencer.replica()
     }

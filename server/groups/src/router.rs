@@ -62,78 +62,80 @@ impl GroupRouter {
         std::iter::once(&self.group).chain(self.own_group.as_ref().and_then(OwnGroup::settled))
     }
 
-    /// The log and the documents of a database.
+    /// Returns the Raft group that stores a database.
     pub fn of(&self, database: &str) -> &RaftGroup {
         self.own_group_of(database).and_then(OwnGroup::get).unwrap_or(&self.group)
     }
 
-    /// The same for whoever is about to write there: what a member has for itself begins with that.
+    /// Returns the Raft group for writing to a database, creating the local group on first use.
     pub fn for_write(&self, database: &str) -> Result<&RaftGroup> {
         let Some(own) = self.own_group_of(database) else { return Ok(&self.group) };
         own.opened(&|| match self.group.sequencer.holds() {
             0 if self.topology.is_shutting_down() => Err(CommandError::new(
                 Code::InterruptedAtShutdown,
-                "'local' cannot be begun while the server goes down",
+                "cannot create the 'local' database while the server is shutting down",
             )),
             0 => Ok(()),
-            // Whoever copies the data directory does not expect more files.
+            // A backup under the fsync lock must not see new files appear.
             _ => Err(CommandError::new(
                 Code::LockTimeout,
-                "'local' cannot be begun while writes are held by fsync",
+                "cannot create the 'local' database while the fsync lock is held; run fsyncUnlock \
+                 first",
             )),
         })
     }
 
-    /// Holds writes to every log, as often as this is called. Gives how often those to the set's are held now.
+    /// Acquires the fsync lock on all Raft groups (reentrant). Returns the new lock count.
     pub fn hold_writes(&self) -> u32 {
         let held = self.group.sequencer.hold_writes();
-        // Whoever is about to begin another log is awaited, and nobody does from here on.
+        // Wait for a concurrent open of the local group; no new one can start while we hold the
+        // lock.
         if let Some(own) = self.own_group.as_ref().and_then(OwnGroup::settled) {
             own.sequencer.hold_writes();
         }
         held
     }
 
-    /// Whether no other member has what is in a database.
+    /// Returns whether a database is local to this member rather than replicated.
     pub fn keeps_for_itself(&self, database: &str) -> bool {
         self.own_group_of(database).is_some()
     }
 
-    /// Where all members have a `local`, from a time without a set, that is the one they go by: also a member that
-    /// has begun one of its own before it got a copy of theirs.
+    /// Returns the local group if it serves this database. A replicated `local` database, left from
+    /// running as a standalone, takes precedence.
     fn own_group_of(&self, database: &str) -> Option<&OwnGroup> {
         let own = self.own_group.as_ref().filter(|_| database == LOCAL)?;
         let is_shared = self.group.documents.look_in_catalog(|catalog| catalog.has_database(LOCAL));
         (!is_shared).then_some(own)
     }
 
-    /// All logs that are open, the set's first.
+    /// Returns all open Raft groups, the replicated one first.
     pub fn all(&self) -> impl Iterator<Item = &RaftGroup> {
         std::iter::once(&self.group).chain(self.own_group.as_ref().and_then(OwnGroup::get))
     }
 
-    /// Whether documents can be written here now: always, but on a member of a set that is not its
-    /// primary, and on a member's data without its set.
+    /// Returns whether this server accepts writes: it is a writable primary or a standalone that is
+    /// not read-only.
     pub fn takes_writes(&self) -> bool {
         let set = self.replica_set.as_ref();
         set.map_or(!self.read_only, |set| set.local_status().is_writable)
     }
 
-    /// Whether this member is primary, be it one that is about to hand over.
+    /// Returns whether this member is primary, even if it is about to step down.
     pub fn leads(&self) -> bool {
         let set = self.replica_set.as_ref();
         set.is_none_or(|set| set.local_status().state == MemberState::Primary)
     }
 
-    /// How often a capped collection was left above its bounds, among those of the set and those that this member has
-    /// for itself, or this member's role changed; to be read before they are trimmed.
+    /// Returns the signal generations for capped collection overflow (in both groups) and role
+    /// changes. Read them before trimming.
     pub fn surplus_seen(&self) -> ([u64; 2], u64) {
         let seen = |group: &RaftGroup| group.sequencer.surplus_signal().generation();
         let own = self.own_group.as_ref().and_then(OwnGroup::get).map_or(0, seen);
         ([seen(&self.group), own], self.topology.changed.generation())
     }
 
-    /// Waits until a capped collection was left above its bounds or this member's role has changed.
+    /// Waits until a capped collection exceeds its limits or this member's role changes.
     pub async fn surplus_left(&self, ([of_set, own], role): ([u64; 2], u64)) {
         let of_set = self.group.sequencer.surplus_signal().changed_since(of_set);
         let own = async {

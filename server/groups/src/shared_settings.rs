@@ -1,7 +1,4 @@
-//! Settings that all members of a set follow.
-//!
-//! Owns how such a setting is kept: as a document of the database `config`, which is replicated like any
-//! other, so that every member knows it as soon as it is told.
+//! Cluster-wide settings, stored as replicated documents in the `config` database.
 
 use crate::GroupRouter;
 use quire_bson::{RawDoc, RawValue};
@@ -12,14 +9,14 @@ use std::ops::ControlFlow;
 
 pub const DATABASE: &str = "config";
 
-/// A setting, by the collection and the `_id` of its document.
+/// A cluster-wide setting, identified by the collection and `_id` of its document.
 pub struct SharedSetting<'i> {
     pub collection: &'static str,
     pub id: &'i str,
 }
 
 impl SharedSetting<'_> {
-    /// What `read` makes of the document, if there is one.
+    /// Passes the setting's document to `read`. Returns `None` if it is not set.
     pub fn look<T>(
         &self,
         groups: &GroupRouter,
@@ -27,7 +24,7 @@ impl SharedSetting<'_> {
     ) -> Result<Option<T>> {
         let documents = &groups.metadata().documents;
         let find = |catalog: &Catalog| Some(catalog.find_by_name(DATABASE, self.collection)?.id);
-        // Hardly any is ever set, and every request asks.
+        // Fast path: this runs for every request, and the collection rarely exists.
         let Some(collection) = documents.look_in_catalog(find) else { return Ok(None) };
         let (mut read, mut found) = (Some(read), None);
         let key = id_row_key(RawValue::String(self.id));
@@ -41,13 +38,13 @@ impl SharedSetting<'_> {
     }
 }
 
-/// Whether there may be settings in a collection; it is cheap to ask.
+/// Cheaply checks whether a settings collection exists.
 pub fn is_any_set(groups: &GroupRouter, collection: &str) -> bool {
     let documents = &groups.metadata().documents;
     documents.look_in_catalog(|catalog| catalog.find_by_name(DATABASE, collection).is_some())
 }
 
-/// Shows every setting of a collection, which has to be one of few.
+/// Visits every setting in a collection. The scan does not yield, so the collection must be small.
 pub fn for_each_setting(
     groups: &GroupRouter,
     collection: &str,

@@ -1,8 +1,7 @@
-//! What clients follow to learn of changes: `topologyVersion`.
+//! The `topologyVersion` counter, with which drivers detect server state changes.
 //!
-//! Owns the counter that grows with each change a `hello` would show, and the waiting for it. On a
-//! standalone the only change is that it goes down; on a member of a set also its role, the primary
-//! it knows and the configuration.
+//! It increases whenever the `hello` reply would change: on shutdown, and on a replica set member
+//! also when its role, the primary or the configuration changes.
 
 use quire_bson::{Bson, ObjectId, doc};
 use quire_execution::wait::Signal;
@@ -10,14 +9,14 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The version of what `hello` shows.
+/// The server's topology version and shutdown state.
 #[derive(Debug)]
 pub struct Topology {
     process: ObjectId,
     counter: AtomicI64,
-    /// The last version under which a client was told that writes are taken here.
+    /// The latest counter with which a client was told that this server is writable.
     told_writable: AtomicI64,
-    /// Until when those who are served may go on, once the server goes down.
+    /// The end of the quiesce period, once shutdown has started.
     leaves_at: OnceLock<Instant>,
     pub changed: Signal,
 }
@@ -41,18 +40,18 @@ impl Topology {
         self.counter.load(Ordering::Acquire)
     }
 
-    /// What clients compare.
+    /// Returns the `topologyVersion` document for a counter.
     pub fn version(&self, counter: i64) -> Bson {
         Bson::from(doc! { "processId": self.process, "counter": counter })
     }
 
-    /// A client is about to be told under this version that writes are taken here.
+    /// Records that this server is being reported as writable with this counter.
     pub fn note_writable(&self, counter: i64) {
         self.told_writable.fetch_max(counter, Ordering::AcqRel);
     }
 
-    /// The version of an error which says that this member is not primary. Drivers take no notice of
-    /// one that is not newer than what they know, and would come again at once.
+    /// Returns the `topologyVersion` for a not-primary error. It must be newer than any reported as
+    /// writable, or drivers ignore the error as stale and retry at once.
     pub fn version_of_refusal(&self) -> Bson {
         loop {
             let counter = self.counter();
@@ -63,13 +62,13 @@ impl Topology {
         }
     }
 
-    /// What `hello` shows of the set has changed.
+    /// Increments the topology version and wakes waiting `hello` commands.
     pub fn change(&self) {
         self.counter.fetch_add(1, Ordering::AcqRel);
         self.changed.notify();
     }
 
-    /// From now on the server says that it is going down, and in what time at the latest.
+    /// Starts reporting shutdown, with a quiesce period of `grace_period`.
     pub fn shut_down(&self, patience: Duration) {
         let now = Instant::now();
         let _ = self.leaves_at.set(now.checked_add(patience).unwrap_or(now));
@@ -80,7 +79,7 @@ impl Topology {
         self.leaves_at.get().is_some()
     }
 
-    /// How long those who are served may still go on, once the server goes down.
+    /// Returns the remaining quiesce period, if the server is shutting down.
     pub fn time_left(&self) -> Option<Duration> {
         self.leaves_at.get().map(|at| at.saturating_duration_since(Instant::now()))
     }
@@ -92,7 +91,7 @@ mod tests {
     use quire_bson::{Bson, ObjectId};
 
     #[test]
-    fn a_refusal_is_newer_than_what_it_contradicts_and_no_newer_than_needed() {
+    fn not_primary_version_exceeds_last_writable_version() {
         let topology = Topology::new(ObjectId::new());
         let counter = |version: Bson| version.as_document().unwrap().get_i64("counter").unwrap();
         assert_eq!(counter(topology.version_of_refusal()), 0);

@@ -1,19 +1,17 @@
-//! What a client is told when a script fails.
-//!
-//! Owns the code and the form: the exception's name and message, and where it was thrown.
+//! Converts script failures into client errors, with the exception's name, message and stack trace.
 
 use crate::from_js::shown;
 use quire_errors::{Code, CommandError};
 use rquickjs::{Ctx, Error, Value};
 
-/// The bytes of a script's own words that a client is told.
+/// Maximum length of a script-supplied error message.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 2_000;
 
 /// MongoDB's codes for a result that is too large or nested too deeply.
 pub(crate) const RESULT_TOO_LARGE: i32 = 17260;
 pub(crate) const RESULT_TOO_DEEP: i32 = 17279;
 
-/// Why something with the engine did not work out.
+/// A failure in a call to the JavaScript engine.
 pub(crate) enum Failed {
     Engine(Error),
     Refused(CommandError),
@@ -26,7 +24,7 @@ impl From<Error> for Failed {
 }
 
 impl Failed {
-    /// The same for the client; takes the exception out of the context.
+    /// Converts the failure to a client error, taking the pending exception from the context.
     pub(crate) fn into_error(self, ctx: &Ctx<'_>) -> CommandError {
         match self {
             Failed::Refused(error) => error,
@@ -44,7 +42,7 @@ fn interpreter(mut message: String) -> CommandError {
 
 fn exception(thrown: Value<'_>) -> CommandError {
     let Some(object) = thrown.as_object().filter(|_| thrown.is_error()) else {
-        let text = shown(thrown).unwrap_or_else(|| "a value without words".to_owned());
+        let text = shown(thrown).unwrap_or_else(|| "(value cannot be converted to a string)".to_owned());
         return interpreter(format!("uncaught exception: {text}"));
     };
     let text = |field: &str| object.get::<_, Value<'_>>(field).ok().and_then(shown);
@@ -54,12 +52,12 @@ fn exception(thrown: Value<'_>) -> CommandError {
     interpreter(format!("{name}: {message} :\n{stack}"))
 }
 
-/// The places of a stack, each as `function@:line:column`.
+/// Formats a stack trace with one `function@:line:column` frame per line.
 fn places(stack: &str) -> String {
     stack.lines().filter_map(place).map(|place| place + "\n").collect()
 }
 
-/// One place out of `    at function (file:line:column)`; none that is the server's own.
+/// Formats one `    at function (file:line:column)` frame. Frames in the prelude are omitted.
 fn place(line: &str) -> Option<String> {
     let line = line.trim().strip_prefix("at ")?;
     let (function, rest) = line.split_once(" (")?;

@@ -1,7 +1,7 @@
-//! From JavaScript to BSON.
+//! Conversion of JavaScript values to BSON, with limits on depth and size.
 //!
-//! Owns the limits of what a script may give back: how deep, and how many bytes. Numbers are doubles,
-//! as every number of a script is; who wants another type says so with its class.
+//! JavaScript numbers become doubles. A script selects another numeric type with a wrapper class
+//! such as `NumberLong`.
 
 use crate::failure::{Failed, RESULT_TOO_DEEP, RESULT_TOO_LARGE};
 use base64::Engine;
@@ -12,17 +12,17 @@ use quire_bson::{
 use quire_errors::CommandError;
 use rquickjs::{Array, BigInt, Coerced, FromJs as _, Function, Object, Value};
 
-/// How deep a value nests, which also finds the ones that contain themselves.
+/// Maximum nesting depth, which also catches cyclic values.
 const DEPTH_MAX: usize = 150;
 
-/// The bytes of one value; what a document may take.
+/// Maximum size of a converted value: the BSON document limit.
 const BYTES_MAX: usize = 16 << 20;
 
 pub(crate) struct FromJs<'js> {
     parts: Function<'js>,
     keys: Function<'js>,
     bytes: usize,
-    /// Whole numbers are 32-bit integers where they fit, as shells write them.
+    /// True to convert integral numbers to int32 where they fit, as MongoDB shells do.
     has_integers: bool,
 }
 
@@ -112,7 +112,7 @@ impl<'js> FromJs<'js> {
 
     fn number(&self, number: f64) -> Bson {
         let whole = number as i32;
-        // To the bit: a negative zero is none of the integers.
+        // Compare bits, so that negative zero stays a double.
         match self.has_integers && f64::from(whole).to_bits() == number.to_bits() {
             true => Bson::Int32(whole),
             false => Bson::Double(number),
@@ -120,7 +120,7 @@ impl<'js> FromJs<'js> {
     }
 
     fn array(&mut self, items: &Array<'js>, depth: usize) -> Read<DocBuf> {
-        // Its own `len` expects no more than an i32 holds.
+        // `Array::len` assumes that the length fits in an i32.
         let length: f64 = items.as_object().get("length")?;
         let mut list = DocBuilder::new();
         for at in 0..length as usize {
@@ -131,14 +131,14 @@ impl<'js> FromJs<'js> {
 
     fn document(&mut self, object: &Object<'js>, depth: usize) -> Read<DocBuf> {
         let mut doc = DocBuilder::new();
-        // The engine's own list ends each name at its first null byte.
+        // The engine's native key listing truncates names at a null byte.
         let keys: Array<'js> = self.keys.call((object.clone(),))?;
         for name in keys.iter::<rquickjs::String<'js>>() {
             let name = name?;
             let key = name.to_string()?;
             if key.contains('\0') {
                 return Err(Failed::Refused(CommandError::bad_value(
-                    "a field name that a script gives must not contain a null byte",
+                    "a field name returned by a script must not contain a null byte",
                 )));
             }
             self.append(&mut doc, &key, object.get(name)?, depth + 1)?;
@@ -146,7 +146,8 @@ impl<'js> FromJs<'js> {
         Ok(doc.finish())
     }
 
-    /// A value by the parts that the prelude tells of it. A script may have made them up.
+    /// Converts a BSON wrapper object from the parts that the prelude extracts. They are untrusted,
+    /// since a script can forge them.
     fn instance(&mut self, parts: &Array<'js>) -> Read<Bson> {
         let class: String = parts.get(0)?;
         Ok(match class.as_str() {
@@ -222,7 +223,7 @@ fn pointer(namespace: &str, hex: &str) -> Bson {
     }
 }
 
-/// What a value says when it is made a string.
+/// Coerces a value to a string.
 pub(crate) fn shown<'js>(value: Value<'js>) -> Option<String> {
     let ctx = value.ctx().clone();
     Coerced::<String>::from_js(&ctx, value).ok().map(|text| text.0)

@@ -23,7 +23,7 @@ use std::time::Duration;
 /// The first argument of a worker process. The program must then call [`crate::worker_main`].
 pub const WORKER_FLAG: &str = "--internalScriptWorker";
 
-/// Worker processes at any time, including the unused one and those that are exiting.
+/// Maximum number of worker processes, including the spare and those that are exiting.
 const WORKERS_MAX: usize = 80;
 
 /// jemalloc settings for a single-threaded process whose mappings count against its memory limit.
@@ -34,14 +34,14 @@ const ALLOCATOR_SETTINGS: &str =
 pub(crate) struct WorkerHandle {
     pub(crate) socket: UnixStream,
     process: Option<(Child, Sender<Child>)>,
-    /// A worker thread runs for as long as this exists.
+    /// Keeps an in-process worker thread running until it is dropped.
     _thread: Option<Arc<()>>,
 }
 
 impl Drop for WorkerHandle {
     fn drop(&mut self) {
         if let Some((mut child, reaper)) = self.process.take() {
-            // Waiting for the exit could take as long as the scheduler likes, so another thread does it.
+            // Waiting for the exit could block indefinitely, so the reaper thread does it.
             let _ = child.kill();
             let _ = reaper.send(child);
         }
@@ -145,7 +145,7 @@ fn spawn_thread() -> io::Result<WorkerHandle> {
 
 #[cfg(test)]
 impl WorkerLauncher {
-    /// Hands out one worker, which is whatever is at the other end of the socket.
+    /// Returns a launcher whose only worker is the peer of `socket`.
     pub(crate) fn connected_to(socket: UnixStream) -> WorkerLauncher {
         let (offer, workers) = channel();
         offer.send(Ok(WorkerHandle { socket, process: None, _thread: None })).unwrap();

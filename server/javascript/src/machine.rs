@@ -1,7 +1,8 @@
-//! One engine: a heap with a limit, a context with the globals that queries know, functions.
+//! A QuickJS instance: a memory-limited heap, a context with MongoDB's globals, and compiled
+//! functions.
 //!
-//! Owns the limits of memory and stack, and the interrupt: the engine asks it every few thousand
-//! steps, regular expressions and loops over arrays included, whether the operation has to stop.
+//! The engine polls an interrupt handler every few thousand steps, including inside regular
+//! expressions and array loops, so that the operation can be killed.
 
 use crate::failure::Failed;
 use crate::from_js::FromJs;
@@ -17,22 +18,23 @@ use rquickjs::context::intrinsic::{
 use rquickjs::function::Args;
 use rquickjs::{Array, Context, Ctx, Function, Object, Runtime, Value};
 
-/// What calls may take of the thread's stack. Threads of the daemon have 2 MiB.
+/// Maximum stack use by scripts. The daemon's threads have 2 MiB.
 const STACK_BYTES_MAX: usize = 512 << 10;
 
-/// The globals of a context. Queries have neither promises nor proxies.
+/// The built-ins available to query scripts, which exclude promises and proxies.
 type Globals = (Date, Eval, Json, MapSet, RegExp, RegExpCompiler, TypedArrays);
 
-/// An operator's scripts have them all the same, for `db.name` to be a collection.
+/// Initialisation scripts also get proxies, so that `db.name` can resolve to a collection.
 type ShellGlobals = (Globals, Proxy);
 
-/// Defines what MongoDB adds to the language; its value is an object with what this crate calls.
+/// JavaScript that defines MongoDB's additions to the language. It yields an object with the
+/// helpers that this crate calls.
 const PRELUDE: &str = include_str!("prelude.js");
 
-/// By which its lines are known in a stack.
+/// The prelude's file name in stack traces.
 pub(crate) const PRELUDE_NAME: &str = "prelude";
 
-/// Whose scripts it runs.
+/// Whether scripts come from a client query or from the server's operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ScriptOrigin {
     Query,
@@ -56,11 +58,11 @@ impl Machine {
             }
         };
         let no_engine =
-            |error: rquickjs::Error| CommandError::internal(format!("no script engine: {error}"));
+            |error: rquickjs::Error| CommandError::internal(format!("failed to start the JavaScript engine: {error}"));
         let context = started().map_err(no_engine)?;
         context.with(|ctx| prepare(&ctx, &check, print)).map_err(no_engine)?;
         let handler = check.clone();
-        // Not before the prelude, which must not be cut off half-way.
+        // Install the handler after the prelude, which must not be interrupted.
         context.runtime().set_interrupt_handler(Some(Box::new(move || handler().is_err())));
         Ok(Machine { context, check })
     }
@@ -69,7 +71,7 @@ impl Machine {
         self.context.runtime().set_memory_limit(bytes);
     }
 
-    /// Compiles a function under a number.
+    /// Compiles a function and registers it under `number`.
     pub(crate) fn compile(&self, number: u32, source: &str) -> Result<()> {
         self.run(|_, host| {
             let compile: Function<'_> = host.get("compile")?;
@@ -100,7 +102,7 @@ impl Machine {
         })
     }
 
-    /// Runs something, and tells what went wrong.
+    /// Runs `work` in the context, and converts any failure to a client error.
     pub(crate) fn run<T>(
         &self,
         work: impl for<'js> FnOnce(&Ctx<'js>, &Object<'js>) -> std::result::Result<T, Failed>,
@@ -108,18 +110,19 @@ impl Machine {
         (self.check)()?;
         self.context.with(|ctx| {
             let Some(host) = ctx.userdata::<Object<'_>>() else {
-                return Err(CommandError::internal("a script engine without its prelude"));
+                return Err(CommandError::internal("the JavaScript engine's prelude is not loaded"));
             };
             work(&ctx, &host).map_err(|failed| {
                 let told = failed.into_error(&ctx);
-                // Whatever the engine calls it when it is interrupted, the operation knows why.
+                // If the operation was interrupted, report its reason rather than the engine's
+                // error.
                 (self.check)().err().unwrap_or(told)
             })
         })
     }
 }
 
-/// Evaluates the prelude, and keeps what it gives.
+/// Evaluates the prelude and stores its helper object in the context.
 fn prepare(ctx: &Ctx<'_>, check: &Check, print: PrintSink) -> rquickjs::Result<()> {
     let mut options = EvalOptions::default();
     options.filename = Some(PRELUDE_NAME.to_owned());

@@ -1,4 +1,4 @@
-//! What scripts can ask of the server: to wait, to log, to turn bytes into text.
+//! Native functions exposed to scripts: `sleep`, `print`, hashing, id generation and encodings.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,10 +10,10 @@ use rquickjs::{Ctx, Exception, Object, Result};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a script that sleeps may oversleep its end.
+/// Interval at which a sleeping script checks for interruption.
 const NAP: Duration = Duration::from_millis(5);
 
-/// The bytes of one printed line.
+/// Maximum length of a printed line.
 const LINE_BYTES_MAX: usize = 1_000;
 
 /// Receives the lines that a script prints.
@@ -40,7 +40,7 @@ pub(crate) fn object<'js>(ctx: &Ctx<'js>, check: &Check, sink: PrintSink) -> Res
     Ok(natives)
 }
 
-/// Waits, unless the operation has to stop.
+/// Sleeps for `millis`, unless the operation is interrupted.
 fn sleep(ctx: &Ctx<'_>, check: &Check, millis: f64) -> Result<()> {
     let wanted = Duration::try_from_secs_f64(millis.max(0.0) / 1000.0).unwrap_or(Duration::MAX);
     let began = Instant::now();
@@ -60,7 +60,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// A random one, by the form of version 4.
+/// Returns a pseudo-random version 4 UUID in hex.
 fn uuid() -> String {
     let mut digest = Md5::new();
     digest.update(ObjectId::new().bytes());

@@ -1,8 +1,9 @@
-// What MongoDB adds to JavaScript, and what the server itself calls.
+// JavaScript prelude: MongoDB's global types and helpers, and the entry points that the server
+// calls.
 //
-// Evaluates to a function that is given the natives and returns the object with which the server
-// works. It is not among the globals, but what it uses of the language a script may replace: a script
-// that does so confuses nobody but itself, because the server believes no value its type.
+// Evaluates to a function that takes the native bindings and returns the server's interface object.
+// Scripts cannot reach that object, but may replace the built-ins that it uses. This affects only
+// the script itself, because the server validates every value that it receives.
 (function (native) {
     "use strict";
 
@@ -10,7 +11,7 @@
     const functions = [];
     const globals = globalThis;
 
-    // Not enumerable, so that `for (key in value)` shows documents alone.
+    // Defines non-enumerable properties, so that `for (key in value)` lists only document fields.
     function hide(object, fields) {
         for (const name of Reflect.ownKeys(fields)) {
             const value = fields[name];
@@ -25,8 +26,8 @@
         }
     }
 
-    // A type of BSON that is a class here. `make` gives the parts by which the server knows a value;
-    // `new` may be left out.
+    // Defines a class for a BSON type. `make` returns the parts that the server converts to BSON.
+    // `new` is optional.
     function type(name, make, methods, properties) {
         const Type = {
             [name]: function (...given) {
@@ -89,7 +90,7 @@
         toString() { return `NumberDecimal("${held(this)}")`; },
     });
 
-    // ---- identities and bytes
+    // ---- ObjectId and binary data
 
     const ObjectId = type("ObjectId", (hex) => {
         if (hex === undefined) return [native.objectId()];
@@ -130,7 +131,7 @@
         return HexData(4, text === undefined ? native.uuid() : String(text).replace(/-/g, ""));
     }
 
-    // ---- the others
+    // ---- other BSON types
 
     type("Timestamp", (t = 0, i = 0) => [Number(t) >>> 0, Number(i) >>> 0], {
         getTime() { return held(this); },
@@ -155,7 +156,7 @@
         scope() { return this[KIND][2]; },
     });
 
-    // A pattern that other languages know and this one does not.
+    // A BSON regular expression that is not valid in JavaScript.
     const Pattern = type("RegExpOfOthers", (source, flags) => [source, flags], {
         toString() { return `/${held(this)}/${this[KIND][2]}`; },
     }, {
@@ -180,7 +181,7 @@
         return when;
     }
 
-    // ---- showing values
+    // ---- formatting
 
     const DEPTH_MAX = 100;
 
@@ -251,9 +252,9 @@
     for (const name of Object.getOwnPropertyNames(iterator)) delete iterator[name];
     for (const name of ["Atomics", "Iterator", "SharedArrayBuffer", "queueMicrotask"]) delete globals[name];
 
-    // ---- for the server
+    // ---- server entry points
 
-    // Indirect, so that a script sees the globals and nothing of this file.
+    // Indirect eval, so that a script sees only globals and not this file's scope.
     const evaluate = (0, eval);
     const attempt = (text) => {
         try {
@@ -265,8 +266,7 @@
     };
     const IS_FUNCTION = /^(async\s+)?(function\b|\(?[\w$\s,=[\]{}."']*\)?\s*=>)/;
 
-    // A function; else an expression, whose value counts; else the body of a function. Nothing of it
-    // runs yet.
+    // Compiles the source as a function, else as an expression, else as a function body.
     function compile(number, source) {
         const text = source.trim().replace(/;+$/, "");
         if (IS_FUNCTION.test(text)) {
@@ -285,11 +285,11 @@
         return !!functions[number].call(document);
     }
 
-    // The parts of a value that is more than a plain object; undefined for one that is not.
+    // Returns the BSON type name and parts of a value, or undefined for a plain object.
     function parts(value) {
         if (value[KIND]) return value[KIND];
         if (value instanceof Date) return ["Date", +value];
-        // The language writes slashes so that a pattern can stand between two; others need not.
+        // JavaScript escapes slashes in `source`; BSON patterns do not need that.
         if (value instanceof RegExp) {
             return ["RegExp", value.source.replace(/\\\//g, "/"), value.flags];
         }

@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 
 const HEADER_BYTES: usize = 9;
 
-/// Payloads up to this size are copied behind the header so that one system call sends the frame.
+/// Payloads up to this size are copied after the header, so that one system call sends the frame.
 const COALESCE_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -122,7 +122,7 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn filter_allows_only_the_servers_socket() {
+    fn filter_allows_only_server_socket() {
         let (mut socket, mut other) = UnixStream::pair().unwrap();
         let (filter, process) = (allow_list(&socket).unwrap(), getpid());
         // The filter applies to this thread alone.

@@ -21,11 +21,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
-/// Bounds of one operation's JavaScript heap.
+/// Upper limit of one operation's JavaScript heap. An operation fails if less than `HEAP_BYTES_MIN`
+/// is available.
 const HEAP_BYTES_MAX: usize = 64 << 20;
 const HEAP_BYTES_MIN: usize = 4 << 20;
 
-/// One operation reserves at most this fraction of the free request memory.
+/// One operation reserves at most the free request memory divided by this number.
 const MEMORY_PARTS: usize = 4;
 
 /// How often a caller that waits for a worker checks whether its operation was interrupted.
@@ -89,7 +90,7 @@ struct Session {
     memory: Arc<MemoryBudget>,
     launcher: Arc<WorkerLauncher>,
     worker: Mutex<Option<ActiveWorker>>,
-    /// The number of the next function.
+    /// The number to assign to the next compiled function.
     compiled: AtomicU32,
 }
 
@@ -248,7 +249,8 @@ impl CallLimits {
     }
 }
 
-/// Enforces the limits on every transfer, so that neither a silent nor a talkative worker can outlast them.
+/// A socket that enforces the call limits on every transfer, so that neither a silent nor a
+/// flooding worker can exceed them.
 struct LimitedSocket<'a> {
     socket: &'a UnixStream,
     limits: &'a CallLimits,
@@ -291,7 +293,8 @@ fn text(payload: &[u8]) -> String {
     String::from_utf8_lossy(payload.get(..MESSAGE_BYTES_MAX).unwrap_or(payload)).into_owned()
 }
 
-/// A worker must not choose codes that make drivers retry or fail over.
+/// Converts a worker's error reply, allowing only known codes so that a worker cannot make drivers
+/// retry or fail over.
 fn script_error(reply: &ScriptFrame) -> CommandError {
     match reply.number.cast_signed() {
         code if code == Code::BadValue.number() => CommandError::bad_value(text(&reply.payload)),
@@ -322,7 +325,7 @@ pub fn decode_value(payload: &[u8], budget: &Arc<MemoryBudget>) -> Result<Bson> 
     Ok(value.to_bson())
 }
 
-/// Validation has bounded the depth.
+/// Counts a value and all values nested in it. Validation has already bounded the depth.
 fn count_values(value: RawValue<'_>) -> usize {
     match value {
         RawValue::Document(inner)
@@ -338,7 +341,7 @@ fn invalid_reply() -> CommandError {
     worker_failure(io::ErrorKind::InvalidData.into())
 }
 
-/// A function of a query.
+/// A handle to a compiled script function.
 struct Function {
     session: Arc<Session>,
     number: u32,

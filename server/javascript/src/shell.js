@@ -1,8 +1,7 @@
-// What scripts find that set up a server: `db`, collections by their names, cursors.
+// A subset of the mongosh API for init scripts: `db`, collections and cursors.
 //
-// Evaluates to a function that is given how commands are run, the name of the first database and the
-// variables of the environment. Methods and what they give are those of mongosh; whatever it has beside
-// them, `db.runCommand` can do.
+// Evaluates to a function that takes the native bindings, the initial database name and the
+// environment variables. Methods and results follow mongosh; use `db.runCommand` for anything else.
 (function (native, first, environment) {
     "use strict";
 
@@ -81,7 +80,7 @@
 
     // ---- collections
 
-    // What one command can take, by far.
+    // Documents per insert command, well below the server's limit.
     const BATCH = 1000;
 
     const withId = (document) => document._id === undefined ? { _id: new ObjectId(), ...document } : document;
@@ -207,7 +206,7 @@
         }
     }
 
-    // Every other name is that of a collection.
+    // Resolves unknown properties as collection names.
     const named = (object) => new Proxy(object, {
         get: (_, name) => typeof name === "symbol" || name in object ? object[name] : object.getCollection(name),
     });
@@ -233,7 +232,7 @@
         adminCommand(command) { return database("admin").runCommand(command); }
         hello() { return this.runCommand({ hello: 1 }); }
         version() { return this.runCommand({ buildInfo: 1 }).version; }
-        // A script may do everything, whoever it says it is.
+        // Init scripts have all privileges, so authentication is a no-op.
         auth() { return { ok: 1 }; }
 
         createCollection(name, options) { return this.runCommand({ create: name, ...options }); }
@@ -277,7 +276,7 @@
         getDBNames() { return run("admin", { listDatabases: 1, nameOnly: true }).databases.map(({ name }) => name); }
     }
 
-    // There is this server and no other: what counts of an address is the database.
+    // Always connects to this server; only the database name in the address is used.
     function connect(address) {
         const [, name] = String(address).replace(/^mongodb:\/\//, "").split(/[/?]/);
         return database(name || "test");

@@ -1,7 +1,6 @@
-//! Whole scripts, as operators write them to set up a server: with `db`, and what else a shell gives them.
+//! Initialisation scripts: operator-supplied JavaScript with a shell-like `db` object.
 //!
-//! Owns how such a script reaches the server. It runs on the thread of who calls it, from its beginning to its
-//! end, and waits for each of its commands.
+//! A script runs to completion on the caller's thread, and blocks on each command that it issues.
 
 use crate::failure::Failed;
 use crate::from_js::FromJs;
@@ -17,20 +16,20 @@ use rquickjs::prelude::Func;
 use rquickjs::{Ctx, Exception, Function, Object, Value};
 use std::sync::Arc;
 
-/// Defines `db` and its kin.
+/// JavaScript that defines `db` and the other shell globals.
 const SHELL: &str = include_str!("shell.js");
 
-/// Runs a command on a database, and gives its reply, whatever that says.
+/// Runs a command on a database and returns its reply, including error replies.
 pub type RunCommand = Arc<dyn Fn(&str, &Document) -> DocBuf + Send + Sync>;
 
-/// A script, and what it finds.
+/// An initialisation script and its environment.
 #[derive(Clone, Copy, Debug)]
 pub struct ShellScript<'a> {
     pub name: &'a str,
     pub source: &'a str,
-    /// What `db` is at first.
+    /// The initial database for `db`.
     pub database: &'a str,
-    /// What `process.env` has.
+    /// The contents of `process.env`.
     pub environment: &'a [(String, String)],
 }
 
@@ -64,7 +63,7 @@ fn natives<'js>(ctx: &Ctx<'js>, name: &str, run: &RunCommand) -> rquickjs::Resul
     let natives = Object::new(ctx.clone())?;
     let (name, run) = (name.to_owned(), run.clone());
     let print = move |text: String| {
-        tracing::info!(target: "CONTROL", id = 7_100_104, script = name, text, "A script prints");
+        tracing::info!(target: "CONTROL", id = 7_100_104, script = name, text, "Initialisation script output");
     };
     let run = move |ctx: Ctx<'js>, database: String, command: Value<'js>| {
         run_command(&ctx, &run, &database, command)
@@ -85,7 +84,7 @@ fn run_command<'js>(
     let read = read.map(|wrapper| wrapper.as_raw().nth(0).map(|only| only.value().to_bson()));
     let command = match read {
         Ok(Some(Bson::Document(command))) => command,
-        Ok(_) => return Err(Exception::throw_type(ctx, "a command is an object")),
+        Ok(_) => return Err(Exception::throw_type(ctx, "a command must be an object")),
         Err(Failed::Engine(error)) => return Err(error),
         Err(Failed::Refused(error)) => {
             return Err(Exception::throw_message(ctx, error.message()));

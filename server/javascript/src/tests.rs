@@ -1,4 +1,4 @@
-//! Scripts by table: what they see, what they give, how they fail, and that they end.
+//! Tests of script evaluation: inputs, results, errors and termination.
 
 mod ending;
 mod shell;
@@ -16,7 +16,7 @@ fn session() -> Arc<dyn Scripts> {
     JavaScript::unsandboxed().begin(Arc::new(|| Ok(())), Duration::MAX)
 }
 
-/// Fails after some time, as an operation with a limit does.
+/// Returns an interruption check that fails after `limit`, like `maxTimeMS`.
 fn limited(limit: Duration) -> Check {
     let ends = Instant::now() + limit;
     Arc::new(move || match Instant::now() < ends {
@@ -34,7 +34,7 @@ fn call(source: &str, arguments: &[Bson]) -> Result<Bson> {
 }
 
 #[test]
-fn a_condition_may_be_an_expression_a_body_or_a_function() {
+fn condition_accepts_expression_body_or_function() {
     for (source, expected) in [
         ("this.a == 1", true),
         ("this.a == 2", false),
@@ -70,13 +70,13 @@ fn a_condition_may_be_an_expression_a_body_or_a_function() {
 }
 
 #[test]
-fn failures_tell_the_name_the_message_and_the_place() {
+fn errors_report_name_message_and_location() {
     for (source, message) in [
         ("nonesuch > 1", "ReferenceError: nonesuch is not defined :\n@:1:"),
         ("this.x.y", "TypeError: cannot read property 'y' of undefined :\n@:1:"),
         ("function f() { throw new Error('no') }", "Error: no :\nf@:1:"),
         ("function() { throw 'no' }", "uncaught exception: no"),
-        ("function() { throw {toString() { throw 1 }} }", "uncaught exception: a value without"),
+        ("function() { throw {toString() { throw 1 }} }", "uncaught exception: (value cannot be converted"),
         ("this.a ==", "SyntaxError: "),
         ("function( {", "SyntaxError: "),
         ("db.c.find()", "ReferenceError: db is not defined"),
@@ -90,7 +90,7 @@ fn failures_tell_the_name_the_message_and_the_place() {
 }
 
 #[test]
-fn nothing_of_the_process_is_within_reach() {
+fn host_globals_are_unavailable() {
     for name in [
         "Atomics",
         "Promise",
@@ -115,7 +115,7 @@ fn nothing_of_the_process_is_within_reach() {
 }
 
 #[test]
-fn what_would_come_later_never_comes() {
+fn async_code_never_runs_later() {
     for source in [
         "async function() { hit = 1 }",
         "function() { (async () => { await 1; hit = 1 })() }",
@@ -123,7 +123,7 @@ fn what_would_come_later_never_comes() {
         "function() { (async function*() { yield 1 })().next() }",
     ] {
         let scripts = session();
-        // It may fail or not; nothing happens behind the query's back.
+        // The call may fail; what matters is that no deferred job runs afterwards.
         let _ = scripts.clone().compile(source).map(|script| script.call(&[]));
         let after = scripts.compile("1").unwrap().call(&[]);
         assert_eq!(after.unwrap(), Bson::Double(1.0), "{source}");
@@ -131,7 +131,7 @@ fn what_would_come_later_never_comes() {
 }
 
 #[test]
-fn the_functions_of_an_operation_share_their_variables_and_no_others_do() {
+fn globals_are_shared_only_within_operation() {
     let one = session();
     let count = one.clone().compile("typeof n == 'undefined' ? (n = 1) : ++n").unwrap();
     let read = one.compile("n == 2").unwrap();
@@ -143,14 +143,14 @@ fn the_functions_of_an_operation_share_their_variables_and_no_others_do() {
 }
 
 #[test]
-fn scripts_that_rested_go_on_for_another_operation() {
+fn suspended_scripts_resume_in_new_operation() {
     let scripts = session();
     assert!(!scripts.are_used());
     let script: Arc<dyn Script> = scripts.clone().compile("this.a == 1").unwrap();
     assert!(scripts.are_used());
     scripts.rest();
     let document = DocBuf::from(&doc! {"a": 1});
-    assert!(script.holds(document.as_raw()).is_err(), "nobody asks for it");
+    assert!(script.holds(document.as_raw()).is_err(), "a suspended script cannot be called");
     scripts.resume(Arc::new(|| Ok(())));
     assert!(script.holds(document.as_raw()).unwrap());
 }

@@ -1,7 +1,7 @@
-//! From BSON to JavaScript.
+//! Conversion of BSON values to JavaScript.
 //!
-//! Owns which type becomes what: 32-bit integers and doubles are numbers, dates are dates, symbols are
-//! strings; what the language has no type for is an instance of a class of the prelude.
+//! Int32 and double become numbers, dates become `Date`, and symbols become strings. Types without
+//! a JavaScript equivalent become instances of wrapper classes from the prelude.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -31,7 +31,7 @@ impl<'a, 'js> ToJs<'a, 'js> {
     fn field(&self, object: &Object<'js>, element: RawElement<'_>) -> Result<()> {
         let value = self.value(element.value())?;
         match element.key() {
-            // To set it would be to set something else.
+            // Assigning `__proto__` would change the prototype, so define it as an own property.
             "__proto__" => {
                 let property = Property::from(value).writable().enumerable().configurable();
                 object.prop("__proto__", property)

@@ -1,9 +1,9 @@
-//! The memory that clients' requests may take together.
+//! The server-wide memory budget for client requests.
 //!
-//! Owns the one total and what each kind of user has of it. Whoever keeps more than a little for a
-//! client holds a [`MemoryCharge`] for it, in steps so coarse that the total is hardly ever touched, and
-//! gives it back by dropping it. Past the total the newest is refused: the process is never killed for
-//! what its clients do. How much of what is cached of the data is the storage engine's affair.
+//! Code that retains significant memory for a client holds a [`MemoryCharge`], grows it in coarse
+//! steps to limit contention, and releases it by dropping it. When the budget is exhausted, new
+//! charges are rejected so that clients cannot run the process out of memory. The storage engine's
+//! caches are limited separately.
 
 mod spills;
 
@@ -14,25 +14,25 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-/// Who takes memory, by the names under which it is shown.
+/// A category of memory use, reported separately in statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemoryUser {
-    /// What connections have read and not yet carried out, and their buffers.
+    /// Connection buffers and requests that have been received but not yet executed.
     Connections,
-    /// Replies until their clients have read them.
+    /// Replies that clients have not read yet.
     Replies,
-    /// Stages that keep documents: sorts, groups, samples.
+    /// Pipeline stages that buffer documents, such as `$sort`, `$group` and `$sample`.
     Stages,
-    /// What cursors keep between two batches, but for their stages.
+    /// Cursor state between batches, excluding pipeline stages.
     Cursors,
-    /// The scripts of queries.
+    /// Server-side JavaScript.
     Scripts,
-    /// What transactions have written and not committed.
+    /// Uncommitted transaction writes.
     Transactions,
 }
 
 impl MemoryUser {
-    /// In the order in which they are shown.
+    /// All categories, in reporting order.
     pub const ALL: [MemoryUser; 6] = [
         MemoryUser::Connections,
         MemoryUser::Replies,
@@ -54,26 +54,26 @@ impl MemoryUser {
     }
 }
 
-/// The total, and who has how much of it.
+/// The request memory limit and its current use by category.
 #[derive(Debug)]
 pub struct MemoryBudget {
     bytes_max: usize,
     used: AtomicUsize,
     users: [Share; MemoryUser::ALL.len()],
-    /// What went into files instead.
+    /// Statistics on data spilled to disk.
     pub spilled: SpillCounters,
-    /// Somebody goes beyond the total.
+    /// True while an [`Overdraft`] is held.
     overdrawn: AtomicBool,
 }
 
-/// What one kind of user has, and how often it was refused more.
+/// One category's bytes in use and number of rejected charges.
 #[derive(Debug, Default)]
 struct Share {
     used: AtomicUsize,
     refused: AtomicU64,
 }
 
-/// What one kind of user has, as it is shown.
+/// A snapshot of one category's memory statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {
     pub user: MemoryUser,
@@ -82,7 +82,7 @@ pub struct MemoryShare {
 }
 
 impl Default for MemoryBudget {
-    /// One without a bound, for those who run no server.
+    /// An unlimited budget, for use outside a server.
     fn default() -> MemoryBudget {
         MemoryBudget::new(usize::MAX)
     }
@@ -107,12 +107,13 @@ impl MemoryBudget {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Whether what rests should make room for what works: half of the total is taken.
+    /// Returns true if more than half of the budget is in use, so idle operations should free
+    /// memory.
     pub fn is_tight(&self) -> bool {
         self.used() > self.bytes_max / 2
     }
 
-    /// Whether others wait for what somebody does not use: next to nothing is left.
+    /// Returns true if less than an eighth of the budget remains.
     pub fn is_short(&self) -> bool {
         self.used() > self.bytes_max - self.bytes_max / 8
     }
@@ -129,7 +130,7 @@ impl MemoryBudget {
         self.users.get(user as usize)
     }
 
-    /// Takes bytes; false when there are not so many.
+    /// Reserves `bytes`. Returns false if that would exceed the limit.
     fn take(&self, user: MemoryUser, bytes: usize) -> bool {
         let used = self.used.fetch_add(bytes, Ordering::AcqRel);
         let fits = used.checked_add(bytes).is_some_and(|wanted| wanted <= self.bytes_max);
@@ -153,19 +154,19 @@ impl MemoryBudget {
         if bytes == 0 {
             return;
         }
-        // The share first: together they never show more than the total has.
+        // Decrement the category first, so that the categories never sum to more than the total.
         self.share(user).map(|share| share.used.fetch_sub(bytes, Ordering::AcqRel));
         self.used.fetch_sub(bytes, Ordering::AcqRel);
     }
 
-    /// Lets one go beyond the total: of many who wait with half of what they need, one at a time comes
-    /// to its end. `None` while somebody does.
+    /// Permits one caller at a time to exceed the limit, so that requests holding partial
+    /// allocations cannot deadlock. Returns `None` if the permit is taken.
     pub fn overdraw(self: &Arc<Self>) -> Option<Overdraft> {
         (!self.overdrawn.swap(true, Ordering::AcqRel)).then(|| Overdraft(self.clone()))
     }
 }
 
-/// The right to go beyond the total, until it is dropped.
+/// A permit to exceed the memory limit, released on drop.
 #[derive(Debug)]
 pub struct Overdraft(Arc<MemoryBudget>);
 
@@ -175,7 +176,7 @@ impl Drop for Overdraft {
     }
 }
 
-/// What somebody has of the total, until it is dropped.
+/// A reservation from the memory budget, released on drop.
 #[derive(Debug)]
 pub struct MemoryCharge {
     budget: Arc<MemoryBudget>,
@@ -184,7 +185,7 @@ pub struct MemoryCharge {
 }
 
 impl MemoryCharge {
-    /// Nothing yet.
+    /// Creates a charge of zero bytes.
     pub fn new(budget: &Arc<MemoryBudget>, user: MemoryUser) -> MemoryCharge {
         MemoryCharge { budget: budget.clone(), user, bytes: 0 }
     }
@@ -197,8 +198,8 @@ impl MemoryCharge {
         self.bytes
     }
 
-    /// Has so many bytes from now on. When there are not so many left, it has what it had, and nothing
-    /// is counted as refused: there may be another way.
+    /// Resizes the charge to `bytes`. If the budget is exhausted, returns false without changing
+    /// the charge or counting a rejection, so the caller can fall back.
     #[must_use]
     pub fn try_hold(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
@@ -210,7 +211,7 @@ impl MemoryCharge {
         true
     }
 
-    /// The same for whom there is no other way.
+    /// Resizes the charge to `bytes`, or fails and counts a rejection.
     pub fn hold(&mut self, bytes: usize) -> Result<(), MemoryRefused> {
         if self.try_hold(bytes) { Ok(()) } else { Err(self.refuse()) }
     }
@@ -227,15 +228,15 @@ impl MemoryCharge {
         Err(self.refuse())
     }
 
-    /// Counts that there was not enough, and gives the error for it.
+    /// Counts a rejection and returns its error.
     pub fn refuse(&self) -> MemoryRefused {
         let budget = &self.budget;
         budget.share(self.user).map(|share| share.refused.fetch_add(1, Ordering::Relaxed));
         MemoryRefused { used: budget.used(), bytes_max: budget.bytes_max }
     }
 
-    /// Has so many bytes from now on, whatever is left: for what is there already, and for so little
-    /// that refusing it would only keep an operator out.
+    /// Resizes the charge regardless of the limit. For memory that is already allocated, or so
+    /// small that rejecting it would only lock out an administrator.
     pub fn hold_anyway(&mut self, bytes: usize) {
         self.budget.take_anyway(self.user, bytes.saturating_sub(self.bytes));
         self.budget.give_back(self.user, self.bytes.saturating_sub(bytes));
@@ -249,7 +250,7 @@ impl Drop for MemoryCharge {
     }
 }
 
-/// There is no memory left for this request.
+/// Error returned when the request memory budget is exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryRefused {
     used: usize,
@@ -261,14 +262,14 @@ impl fmt::Display for MemoryRefused {
         let MemoryRefused { used, bytes_max } = self;
         write!(
             out,
-            "requests take {used} of the {bytes_max} bytes of memory that they may take together \
+            "request memory limit reached: {used} of {bytes_max} bytes in use \
              (memory.requestsGB); try again later"
         )
     }
 }
 
 impl From<MemoryRefused> for CommandError {
-    /// Whoever is refused has changed nothing, and may send the same again.
+    /// The rejected request has had no effect, so the error is labelled retryable.
     fn from(refused: MemoryRefused) -> CommandError {
         CommandError::new(Code::IngressRequestRateLimitExceeded, refused.to_string())
             .with_label("SystemOverloadedError")
@@ -282,11 +283,11 @@ mod tests {
     use std::sync::Arc;
 
     fn bytes_of(budget: &MemoryBudget, user: MemoryUser) -> usize {
-        budget.shares().find(|share| share.user == user).expect("a share").bytes
+        budget.shares().find(|share| share.user == user).expect("the category should exist").bytes
     }
 
     #[test]
-    fn what_is_held_counts_until_it_is_dropped() {
+    fn charge_counts_until_dropped() {
         let budget = Arc::new(MemoryBudget::new(100));
         let mut sort = MemoryCharge::new(&budget, MemoryUser::Stages);
         let mut cursor = MemoryCharge::new(&budget, MemoryUser::Cursors);
@@ -301,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_is_refused_and_keeps_what_it_has() {
+    fn rejected_charge_keeps_its_size() {
         let budget = Arc::new(MemoryBudget::new(100));
         let mut old = MemoryCharge::new(&budget, MemoryUser::Stages);
         let mut new = MemoryCharge::new(&budget, MemoryUser::Replies);
@@ -313,12 +314,12 @@ mod tests {
         let refused: Vec<u64> = budget.shares().map(|share| share.refused).collect();
         assert_eq!(refused, [0, 1, 0, 0, 0, 0]);
         new.hold_anyway(50);
-        assert_eq!(budget.used(), 140, "what is there is there");
-        assert!(!old.try_hold(91) && old.try_hold(80), "less is always possible");
+        assert_eq!(budget.used(), 140, "a forced charge must count beyond the limit");
+        assert!(!old.try_hold(91) && old.try_hold(80), "shrinking must always succeed");
     }
 
     #[test]
-    fn one_at_a_time_goes_beyond_the_total() {
+    fn only_one_overdraft_at_a_time() {
         let budget = Arc::new(MemoryBudget::new(100));
         let first = budget.overdraw();
         assert!(first.is_some() && budget.overdraw().is_none());
@@ -327,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn many_threads_never_have_more_than_there_is_and_leave_nothing() {
+    fn concurrent_charges_respect_limit_and_release() {
         let budget = Arc::new(MemoryBudget::new(1000));
         std::thread::scope(|scope| {
             for thread in 1..=4 {

@@ -1,8 +1,8 @@
-//! What was too much for the memory and went into files.
+//! Statistics on pipeline stages that spill to disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Who puts something into files.
+/// A kind of stage that can spill to disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpillingStage {
     Sort,
@@ -10,16 +10,16 @@ pub enum SpillingStage {
     Lookup,
 }
 
-/// What stages of one kind have put into files since the server began.
+/// Cumulative spill statistics for one kind of stage since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpillCounts {
-    /// How often one of them had to.
+    /// Number of times a stage spilled.
     pub spills: u64,
     pub records: u64,
     pub bytes: u64,
 }
 
-/// The counts of each [`SpillingStage`].
+/// Spill counters for each [`SpillingStage`].
 #[derive(Debug, Default)]
 pub struct SpillCounters([[AtomicU64; 3]; 3]);
 
@@ -46,7 +46,7 @@ mod tests {
     use super::{SpillCounters, SpillCounts, SpillingStage};
 
     #[test]
-    fn each_kind_of_stage_has_counts_of_its_own() {
+    fn spills_are_counted_per_stage_kind() {
         let counters = SpillCounters::default();
         counters.add(SpillingStage::Group, 10, 1000);
         counters.add(SpillingStage::Group, 1, 1);

@@ -1,12 +1,11 @@
-//! Change streams: what happens to documents, told to whoever watches.
+//! Change streams: events derived from the replicated log.
 //!
-//! Owns the way from the log to the events that clients read. The log is the stream: it holds what is
-//! committed, in order, with the names that collections had and what each update changed; a stream is a
-//! place in it ([`ChangeStream`]), and its client's token says which ([`ResumeToken`]). So a stream goes on
-//! over elections, on any member, and neither misses a change nor tells it twice.
+//! The log holds committed changes in order, with collection names and update diffs. A
+//! [`ChangeStream`] is a position in the log, identified by a [`ResumeToken`]. A stream can
+//! therefore resume after an election and on any member, without missing or repeating an event.
 //!
 //! ```text
-//! log ─► ChangeFeed: each entry is read once for all ─► ChangeStream: scope, start, images ─► stages ─► cursor
+//! log ─► ChangeFeed: reads each entry once ─► ChangeStream: scope, start, images ─► stages ─► cursor
 //! ```
 
 mod call_round;
@@ -34,10 +33,10 @@ pub use stream::ChangeStream;
 
 use quire_bson::RawDoc;
 
-/// The stage with which a pipeline begins that reads changes in the place of documents.
+/// The first stage of a change stream pipeline.
 pub const STAGE: &str = "$changeStream";
 
-/// Whether a pipeline reads changes.
+/// Returns whether a pipeline starts with `$changeStream`.
 pub fn are_watched(stages: RawDoc<'_>) -> bool {
     let first = stages.nth(0).and_then(|stage| stage.value().as_document());
     first.and_then(|stage| stage.nth(0)).is_some_and(|stage| stage.key() == STAGE)

@@ -1,8 +1,7 @@
-//! `local.oplog.rs`: the log of a replica set's member, as MongoDB's oplog shows it.
+//! The `local.oplog.rs` virtual collection: the Raft log presented as MongoDB's oplog.
 //!
-//! Owns what can be asked of it: entries from the oldest that is kept to the newest that is applied,
-//! in their order or against it, and whoever tails it waits for the next. It is read from the log
-//! piece by piece; nobody writes to it but by writing elsewhere.
+//! It is read-only, spans the oldest retained to the newest applied entry, and supports reverse
+//! scans and tailable cursors.
 
 mod bounds;
 mod modification;
@@ -21,14 +20,14 @@ pub const DATABASE: &str = "local";
 pub const NAME: &str = "oplog.rs";
 pub const NAMESPACE: &str = "local.oplog.rs";
 
-/// The oplog as `listCollections` and `collStats` tell of it.
+/// Oplog statistics for `listCollections` and `collStats`.
 pub struct OplogStats {
     pub bytes: u64,
     pub entries: u64,
     pub bytes_max: u64,
 }
 
-/// `None` on a node that has no oplog.
+/// Returns the oplog statistics, or `None` on a standalone server.
 pub fn figures(groups: &GroupRouter) -> Option<OplogStats> {
     groups.replica_set()?;
     let replica = groups.replicated().replica();
@@ -40,7 +39,8 @@ pub fn figures(groups: &GroupRouter) -> Option<OplogStats> {
         entries: last.0.saturating_add(1).saturating_sub(first.0),
         bytes_max: match replica.retention() {
             Retention::Size { bytes, .. } => bytes,
-            // A count of entries (`quireLogRetainEntries`) says nothing of bytes: it is as large as it is.
+            // Retention by entry count (`quireLogRetainEntries`) has no byte limit, so report the
+            // current size.
             Retention::Entries(_) => bytes,
         },
     })

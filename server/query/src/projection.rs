@@ -1,12 +1,11 @@
-//! Projections: which fields of a document a reply shows.
+//! Projections for `find` and `$project`: field inclusion, exclusion and computed fields.
 //!
-//! Owns `find`'s projections and the include, exclude and compute part of aggregation's `$project`.
-//! Works on raw bytes: elements that are kept are copied, and only computed fields are decoded. The
-//! kept fields stay in the order of the document; computed and `$elemMatch` fields follow them in
-//! the order of the specification, as in MongoDB.
+//! Retained elements are copied as raw bytes, and only computed fields are decoded. As in MongoDB,
+//! retained fields keep their document order, and computed and `$elemMatch` fields follow in
+//! specification order.
 //!
-//! Never matches the query itself: where `$` needs the position of the matched array element, the
-//! caller hands it in.
+//! A projection never evaluates the query filter. For the positional operator `$`, the caller
+//! supplies the matched array position.
 
 use crate::Constants;
 use crate::document::field_set::FieldSet;
@@ -24,16 +23,17 @@ mod slice;
 
 use slice::ArraySlice;
 
-/// Whose rules a specification follows.
+/// The command whose projection rules apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProjectionMode {
-    /// `find`, `findAndModify`: `$` positional, `$elemMatch` and the short `$slice` are known.
+    /// `find` and `findAndModify`, which allow positional `$`, `$elemMatch` and the short form of
+    /// `$slice`.
     Find,
-    /// `$project`: only fields and expressions.
+    /// `$project`, which allows only fields and expressions.
     Aggregate,
 }
 
-/// Whether the fields that are not named go or stay.
+/// Whether unnamed fields are dropped (inclusion) or kept (exclusion).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProjectionKind {
     Inclusion,
@@ -49,8 +49,8 @@ pub struct Projection {
 }
 
 impl Projection {
-    /// Parses a specification. `filter` is the query's filter, which a `$` positional projection
-    /// refers to; without one such a projection is refused.
+    /// Parses a projection. `filter` is the query filter; without one, a positional `$` projection
+    /// is rejected.
     pub fn parse(
         spec: RawDoc<'_>,
         filter: Option<RawDoc<'_>>,
@@ -61,7 +61,7 @@ impl Projection {
         parse::projection(spec, filter, constants, mode)
     }
 
-    /// True when every document comes out as it is.
+    /// Returns whether the projection leaves every document unchanged.
     pub fn is_identity(&self) -> bool {
         self.kind == ProjectionKind::Exclusion && self.root.entries.is_empty()
     }
@@ -70,7 +70,7 @@ impl Projection {
         self.kind
     }
 
-    /// The fields that may come out other than they are in the document.
+    /// Returns the top-level fields that the projection may modify or remove.
     pub(crate) fn writes(&self) -> FieldSet {
         let entries = self.root.entries.iter();
         let kept = |node: &Node| matches!(node, Node::Include);
@@ -84,7 +84,8 @@ impl Projection {
         }
     }
 
-    /// The fields that it looks at, not those that it only passes on.
+    /// Returns the top-level fields that the projection reads, excluding those it only passes
+    /// through.
     pub(crate) fn reads(&self) -> FieldSet {
         let mut reads = FieldSet::NONE;
         for (name, node) in self.root.entries.iter() {
@@ -101,7 +102,7 @@ impl Projection {
         reads
     }
 
-    /// The fields that it looks at of documents in a field.
+    /// Returns the subfields of `field` that the projection reads.
     pub(crate) fn reads_below(&self, field: &str) -> FieldSet {
         let mut reads = FieldSet::NONE;
         for (name, node) in self.root.entries.iter() {
@@ -128,7 +129,7 @@ impl Projection {
         reads
     }
 
-    /// The fields at the top that are computed.
+    /// Returns the top-level computed fields.
     pub(crate) fn computed(&self) -> impl Iterator<Item = (&str, &Expression)> {
         self.root.entries.iter().filter_map(|(name, node)| match node {
             Node::Computed(value) => Some((name.as_str(), &**value)),
@@ -136,13 +137,13 @@ impl Projection {
         })
     }
 
-    /// True when [`Projection::apply`] needs to know which array element the filter matched.
+    /// Returns whether [`Projection::apply`] needs the array position that the filter matched.
     pub fn needs_position(&self) -> bool {
         self.positional
     }
 
-    /// The projected document, by a projection whose variables were all known to the parser. `position`
-    /// is the array element that the filter matched.
+    /// Projects a document, for a projection without unbound variables. `position` is the array
+    /// position that the filter matched.
     pub fn apply(&self, doc: RawDoc<'_>, position: Option<usize>) -> Result<DocBuf> {
         let mut out = DocBuilder::in_buffer(Vec::with_capacity(doc.as_bytes().len()));
         self.apply_into(Env::of(doc), position, &mut out)?;
@@ -162,26 +163,26 @@ impl Projection {
     }
 }
 
-/// What becomes of one field.
+/// The action for one field.
 #[derive(Clone, Debug)]
 enum Node {
     Include,
     Exclude,
     Slice(ArraySlice),
-    /// The array here, or the first one above, is cut to the element that the filter matched.
+    /// Positional `$`: reduces the first array on the path to the element that the filter matched.
     Positional,
     ElemMatch(Box<Filter>),
     Computed(Box<Expression>),
     Nested(Fields),
 }
 
-/// The fields of one level in the order of the specification.
+/// The fields at one nesting level, in specification order.
 #[derive(Clone, Debug, Default)]
 struct Fields {
     entries: NameMap<Node>,
-    /// Some field below is computed, so the level must exist in the result.
+    /// True if a descendant is computed, so this level must exist in the result.
     computes: bool,
-    /// Some field below is positional.
+    /// True if a descendant is positional.
     positional: bool,
 }
 

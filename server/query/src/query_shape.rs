@@ -1,8 +1,8 @@
-//! What queries have in common that differ in their values alone: by its shape a query is counted and has
-//! settings.
+//! Query shapes: queries with their literal values replaced by types, as used by query statistics
+//! and query settings.
 //!
-//! Owns how a command becomes one. Names, operators and stages stay, and of a value its type. What can be said in
-//! two ways is spelled out, so that `{a: 1}` and `{a: {$eq: 1}}` are of one shape.
+//! Field names, operators and stages are kept. Equivalent forms are normalised, so `{a: 1}` and
+//! `{a: {$eq: 1}}` have the same shape.
 
 mod conditions;
 mod expressions;
@@ -14,30 +14,30 @@ use literals::placeholder;
 use quire_bson::{Bson, DocBuf, Document, RawDoc, RawValue, doc};
 use sha2::{Digest, Sha256};
 
-/// The shape of a command that only reads.
+/// The shape of a read command.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QueryShape {
     document: Document,
     hash: String,
 }
 
-/// How an argument is told in a shape.
+/// How a command argument is represented in a shape.
 #[derive(Clone, Copy)]
 enum ShapePart {
     Conditions,
     Fields,
     Stages,
-    /// Variables by their names.
+    /// A document whose names are kept and whose values become placeholders.
     Variables,
-    /// As it is.
+    /// Unchanged.
     Kept,
-    /// As nothing but its type, and not at all where it is as good as absent.
+    /// A type placeholder, omitted if the value is the default (null, false or zero).
     Literal,
 }
 
 use ShapePart::{Conditions, Fields, Kept, Literal, Stages, Variables};
 
-/// The arguments that make a difference, in the order in which they are told.
+/// The arguments that belong to each command's shape, in output order.
 const COMMANDS: &[(&str, &[(&str, ShapePart)])] = &[
     (
         "find",
@@ -62,14 +62,14 @@ const COMMANDS: &[(&str, &[(&str, ShapePart)])] = &[
     ("count", &[("query", Conditions), ("skip", Literal), ("limit", Literal)]),
 ];
 
-/// The same for all commands.
+/// The shape arguments common to all commands.
 const OF_ALL: &[(&str, ShapePart)] = &[("let", Variables), ("collation", Kept)];
 
-/// The name that a pipeline over a database goes by.
+/// The collection name reported for a database-level aggregation.
 const DATABASE_TARGET: &str = "$cmd.aggregate";
 
 impl QueryShape {
-    /// `None` for a command that is no query.
+    /// Returns the shape of a command, or `None` if it is not a query.
     pub fn of(command: RawDoc<'_>, database: &str) -> Option<QueryShape> {
         let first = command.nth(0)?;
         let (name, parts) = COMMANDS.iter().find(|(name, _)| *name == first.key())?;
@@ -90,12 +90,12 @@ impl QueryShape {
         Some(QueryShape { document, hash })
     }
 
-    /// How people read it.
+    /// Returns the human-readable form of the shape.
     pub fn document(&self) -> &Document {
         &self.document
     }
 
-    /// 64 digits that no other shape has.
+    /// Returns the shape's SHA-256 hash as 64 hex digits.
     pub fn hash(&self) -> &str {
         &self.hash
     }
@@ -105,7 +105,7 @@ impl ShapePart {
     fn of(self, given: Option<RawValue<'_>>) -> Option<Bson> {
         let document = given.and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
         match (self, given) {
-            // These are there without being named.
+            // A filter or pipeline is always part of the shape, even if omitted.
             (Conditions, _) => Some(conditions::filter(document).into()),
             (Stages, _) => {
                 let stages = given.and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn values_make_no_difference_and_all_else_does() {
+    fn shape_ignores_values_but_not_structure() {
         let one = shape(&find(doc! {"a": 1, "b": {"$in": [1, 2]}}));
         for same in [
             find(doc! {"a": 2_i64, "b": {"$in": [5]}}),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shape_reads_like_the_query() {
+    fn shape_document_mirrors_command() {
         let ours = || doc! {"db": "db", "coll": "c"};
         for (command, expected) in [
             (
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_query_has_no_shape() {
+    fn non_query_commands_have_no_shape() {
         for command in [doc! {"insert": "c"}, doc! {"find": 1}, doc! {}] {
             assert!(QueryShape::of(DocBuf::from(&command).as_raw(), "db").is_none(), "{command}");
         }

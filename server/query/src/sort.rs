@@ -1,12 +1,11 @@
 //! Sort patterns and sort keys.
 //!
-//! Owns the reading of `{a: 1, "b.c": -1}` and the making of sort keys: bytes whose plain order is
-//! the order of the documents, so that every sorter (in memory, top-k, spilled, merged) compares
-//! with one `memcmp`. A field that is an array sorts by its smallest element when ascending and by
-//! its largest when descending; all fields below the same array take the same element of it, as the
-//! entry of a compound index over them would.
+//! Parses patterns such as `{a: 1, "b.c": -1}` and encodes order-preserving keys, so that every
+//! sorter (in-memory, top-k, external) compares with `memcmp`. Keys are built from raw BSON without
+//! decoding.
 //!
-//! Never looks at an index and never decodes a document.
+//! An array sorts by its smallest element when ascending and by its largest when descending. Fields
+//! under the same array use the same element, as in a compound index.
 
 use crate::Constants;
 use crate::context::details::{AskedDetails, DISTANCE, RANDOM_VALUE, RowDetail, TEXT_SCORE};
@@ -22,14 +21,14 @@ mod key;
 
 pub(crate) use bound::SortBound;
 
-/// How many fields a pattern may have, as for a compound index.
+/// Maximum number of fields in a pattern, the same as for a compound index.
 const FIELDS_MAX: usize = 32;
 
-/// A parsed sort pattern. An empty one keeps the order in which documents come.
+/// A parsed sort pattern. An empty pattern preserves input order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SortPattern {
     fields: Vec<(String, i32)>,
-    /// Where the value of each field comes from.
+    /// The source of each field's value.
     sources: Vec<SortSource>,
     natural: Option<i32>,
     order: ValueOrder,
@@ -37,24 +36,24 @@ pub struct SortPattern {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum SortSource {
-    /// The components of its path in the document.
+    /// The components of a document path.
     Path(Vec<String>),
-    /// What is known of the document by this name.
+    /// The name of a metadata field.
     Metadata(&'static str),
 }
 
 impl SortPattern {
-    /// Reads a pattern and refuses what MongoDB refuses.
+    /// Parses a pattern, with the same validation as MongoDB.
     pub fn parse(pattern: RawDoc<'_>, order: &ValueOrder) -> Result<SortPattern> {
         SortPattern::read(pattern, order, None, split_path)
     }
 
-    /// The same where documents may come with more than their fields.
+    /// Parses a pattern that may also sort by `$meta`.
     pub fn parse_with(pattern: RawDoc<'_>, constants: &Constants) -> Result<SortPattern> {
         SortPattern::read(pattern, &constants.order, Some(&constants.details), split_path)
     }
 
-    /// The same for the elements of an array, whose names may begin with a dollar.
+    /// Parses a pattern for sorting array elements, whose field names may start with `$`.
     pub(crate) fn of_elements(pattern: RawDoc<'_>, order: &ValueOrder) -> Result<SortPattern> {
         SortPattern::read(pattern, order, None, |path| {
             let name = path.strip_prefix('$').filter(|name| !name.is_empty());
@@ -77,7 +76,7 @@ impl SortPattern {
             let path = element.key();
             if let RawValue::Document(spec) = element.value() {
                 let name = details.and_then(|details| asked_metadata(spec, details));
-                // Every `$meta` sort is descending, even that by distance.
+                // Every `$meta` sort is descending, even by distance.
                 sort.push_metadata(name.ok_or_else(|| meta_error(spec))?, -1);
                 continue;
             }
@@ -108,14 +107,14 @@ impl SortPattern {
         Ok(sort)
     }
 
-    /// The nearest first, of documents that were asked to be near.
+    /// Returns the pattern that sorts proximity query results by ascending distance.
     pub fn by_distance(order: &ValueOrder) -> SortPattern {
         let mut sort = SortPattern::unsorted(order);
         sort.push_metadata(DISTANCE, 1);
         sort
     }
 
-    /// Whether it is that order and nothing else.
+    /// Returns whether the pattern is exactly ascending distance.
     pub fn is_by_distance(&self) -> bool {
         matches!(
             (self.sources.as_slice(), self.fields.as_slice()),
@@ -124,27 +123,27 @@ impl SortPattern {
     }
 
     fn push_metadata(&mut self, name: &'static str, direction: i32) {
-        // No index has a field of this name, so that none seems to be in this order.
+        // No index has a `$`-prefixed field, so none can appear to provide this order.
         self.fields.push((format!("${name}"), direction));
         self.sources.push(SortSource::Metadata(name));
     }
 
-    /// Keeps the order in which documents come.
+    /// Returns the empty pattern, which preserves input order.
     pub(crate) fn unsorted(order: &ValueOrder) -> SortPattern {
         SortPattern { order: order.clone(), ..SortPattern::default() }
     }
 
-    /// True when nothing is to be sorted by.
+    /// Returns whether the pattern has no fields.
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()
     }
 
-    /// The fields in order, each with 1 or -1.
+    /// Returns the fields in order, each with direction 1 or -1.
     pub fn fields(&self) -> &[(String, i32)] {
         &self.fields
     }
 
-    /// The fields at the top of a document that it looks at.
+    /// Returns the top-level fields that the pattern reads.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.sources.iter().filter_map(|source| match source {
             SortSource::Path(path) => path.first().map(String::as_str),
@@ -152,7 +151,7 @@ impl SortPattern {
         })
     }
 
-    /// The fields that it looks at of documents in a field.
+    /// Returns the subfields of `field` that the pattern reads.
     pub(crate) fn reads_below(&self, field: &str) -> FieldSet {
         let mut reads = FieldSet::NONE;
         for source in &self.sources {
@@ -166,35 +165,35 @@ impl SortPattern {
         reads
     }
 
-    /// The order in which the values of each field are.
+    /// Returns the collation of the sort.
     pub fn order(&self) -> &ValueOrder {
         &self.order
     }
 
-    /// The direction of a `{$natural: ±1}` pattern, which asks for the order of the rows.
+    /// Returns the direction of a `{$natural: ±1}` pattern.
     pub fn natural(&self) -> Option<i32> {
         self.natural
     }
 
-    /// The key of a document: of two documents the one with the smaller bytes comes first.
+    /// Returns a document's sort key. Keys compare bytewise in sort order.
     pub fn key(&self, doc: RawDoc<'_>) -> Result<Vec<u8>> {
         let mut key = Vec::with_capacity(16 * self.fields.len());
         self.write_key(doc, &mut key)?;
         Ok(key)
     }
 
-    /// The values by which a document sorts, one for each field.
+    /// Returns the values by which a row sorts, one per field.
     pub(crate) fn values<'a>(&self, row: PipelineRow<'a>) -> Result<Vec<RawValue<'a>>> {
         key::values(self, row)
     }
 
-    /// Appends the key of a document, or of a row with what is known of it, to `out`.
+    /// Appends the sort key of a document or row to `out`.
     pub fn write_key<'a>(&self, row: impl Into<PipelineRow<'a>>, out: &mut Vec<u8>) -> Result<()> {
         key::write(self, row.into(), out)
     }
 }
 
-/// The direction of one field: numbers are cut to integers, and only 1 and -1 are directions.
+/// Parses a sort direction. Doubles are truncated, and the result must be 1 or -1.
 fn direction(path: &str, value: RawValue<'_>) -> Result<i32> {
     let whole = match value {
         RawValue::Int32(n) => i64::from(n),
@@ -226,7 +225,8 @@ fn direction(path: &str, value: RawValue<'_>) -> Result<i32> {
     }
 }
 
-/// What documents are to be sorted by, if the filter that found them knows it. It is told then.
+/// Resolves a `{$meta: …}` sort to its metadata name if the query provides it, and records that it
+/// is needed.
 fn asked_metadata(spec: RawDoc<'_>, details: &AskedDetails) -> Option<&'static str> {
     let name = spec.get("$meta").and_then(RawValue::as_str).filter(|_| spec.count() == 1)?;
     if name == RANDOM_VALUE {
@@ -241,7 +241,7 @@ fn asked_metadata(spec: RawDoc<'_>, details: &AskedDetails) -> Option<&'static s
     })
 }
 
-/// Why a document as a direction is refused: only `$meta` is known, and only what documents come with.
+/// Returns the error for a document as sort direction that is not an available `$meta`.
 fn meta_error(spec: RawDoc<'_>) -> CommandError {
     let Some(first) = spec.nth(0) else {
         return only_meta();
@@ -277,7 +277,7 @@ fn only_meta() -> CommandError {
     CommandError::location(17312, "$meta is the only expression supported by $sort right now")
 }
 
-/// The components of a field path, with the refusals that every field path shares.
+/// Splits and validates a field path.
 fn split_path(path: &str) -> Result<Vec<String>> {
     crate::document::field_path::components(path).map(|parts| parts.map(str::to_owned).collect())
 }

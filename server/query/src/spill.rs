@@ -1,8 +1,7 @@
-//! Documents in files, for a while: what is sorted and does not fit into memory, and what waits for a
-//! client that takes its time.
+//! Temporary spill files, for stages that exceed their memory limit and for idle cursors.
 //!
-//! Owns the form of these files. Where they lie, and that nothing of them outlives the process, is the
-//! business of whoever implements [`SpillStore`]: nothing here does I/O.
+//! This module defines the file formats and does no I/O itself. The [`SpillStore`] implementation
+//! decides where files are stored, and ensures that none outlives the process.
 
 mod documents;
 mod merge;
@@ -25,16 +24,16 @@ use quire_errors::Result;
 use std::fmt;
 use std::ops::Range;
 
-/// Makes files that nobody needs after a crash.
+/// Creates temporary files, which need not survive a crash.
 pub trait SpillStore: fmt::Debug + Send + Sync {
     fn create(&self) -> Result<Box<dyn SpillFile>>;
 }
 
-/// One of them. Dropping it removes it.
+/// A temporary file, deleted on drop.
 pub trait SpillFile: Send {
     fn append(&mut self, bytes: &[u8]) -> Result<()>;
 
-    /// Appends to `out` the `count` bytes that stand from `at` on.
+    /// Appends the `count` bytes at offset `at` to `out`.
     fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()>;
 
     /// Frees the disk space of a range that will not be read again. Ranges must not overlap.

@@ -1,8 +1,8 @@
-//! Whether two servers gave the same answer.
+//! Compares the replies of two servers to the same command.
 //!
-//! Owns what may differ: what servers name themselves, as long as it is one thing's name throughout; times that their
-//! clocks told; the order of fields; numbers in the text of an error; and answers that tell of a server instead of its
-//! data. Meanwhile it learns which names correspond.
+//! Ignored differences: server-generated ids that map one-to-one, clock-derived times, field order,
+//! numbers in error messages, and the content of diagnostic replies. The id mapping is learned
+//! during the comparison.
 
 use crate::correspondence::{Correspondence, MadeName};
 use crate::exchange::{Answered, name_of};
@@ -10,7 +10,7 @@ use crate::run_time::RunTime;
 use quire_bson::{Bson, DocBuf, Document, RawValue, shell_value};
 use std::mem::discriminant;
 
-/// Fields that belong to a reply and not to what was asked.
+/// Reply metadata fields, which are not compared.
 const BESIDE_THE_ANSWER: &[&str] = &[
     "$clusterTime",
     "$configTime",
@@ -24,8 +24,8 @@ const BESIDE_THE_ANSWER: &[&str] = &[
     "topologyVersion",
 ];
 
-/// Commands that are answered with something about the server, its machine or its work. That they are answered is
-/// all that is compared.
+/// Diagnostic commands whose replies describe the server or its host. Only success or the error
+/// code is compared.
 const ABOUT_THE_SERVER: &[&str] = &[
     "buildInfo",
     "collStats",
@@ -55,7 +55,8 @@ const ABOUT_THE_SERVER: &[&str] = &[
     "whatsmyuri",
 ];
 
-/// Sources of pipelines that are the same.
+/// Diagnostic aggregation stages. For pipelines that start with one, only success or the error code
+/// is compared.
 const SOURCES_ABOUT_THE_SERVER: &[&str] = &[
     "$collStats",
     "$currentOp",
@@ -66,16 +67,16 @@ const SOURCES_ABOUT_THE_SERVER: &[&str] = &[
     "$queryStats",
 ];
 
-/// Sizes on disk, in the one list of databases that has them.
+/// The size fields of `listDatabases`, which are not compared.
 const SIZES: &[&str] = &["sizeOnDisk", "totalSize", "totalSizeMb"];
 
-/// A value is shown up to about here.
+/// Maximum number of characters of a value to display.
 const SHOWN_CHARS_MAX: usize = 160;
 
-/// Where two answers differ first.
+/// The first difference between two replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AnswerDifference {
-    /// The path in the reply; empty for the reply as a whole.
+    /// The field path in the reply; empty for the whole reply.
     pub place: String,
     pub expected: String,
     pub found: String,
@@ -97,14 +98,15 @@ impl AnswerDifference {
 
 type Compared = Result<(), AnswerDifference>;
 
-/// Two servers in the middle of their runs, the expected one first.
+/// The state for comparing two servers: their id mapping and their run times, the expected server
+/// first.
 pub(crate) struct Comparison<'a> {
     pub(crate) names: &'a mut Correspondence,
     pub(crate) runs: [RunTime; 2],
 }
 
 impl Comparison<'_> {
-    /// Compares the answers to a command.
+    /// Compares two responses to a command.
     pub(crate) fn answers(
         &mut self,
         command: &Document,
@@ -121,9 +123,9 @@ impl Comparison<'_> {
         }
     }
 
-    /// Learns what two servers call the same from one command that each was sent in its own names.
+    /// Learns id mappings from the same command as sent to each of the two servers.
     pub(crate) fn learn(&mut self, expected: &Document, found: &Document) {
-        // There is nothing to differ but names.
+        // The commands differ only in ids, so the result is irrelevant.
         let _ = self.documents(expected, found, &[]);
     }
 
@@ -143,7 +145,8 @@ impl Comparison<'_> {
         self.documents(expected, found, BESIDE_THE_ANSWER)
     }
 
-    /// Learns what is needed even where the answers differ: a client goes on with its cursor.
+    /// Learns the cursor id and operation time first, since later commands need them even if the
+    /// replies differ.
     fn learn_beforehand(&mut self, expected: &Document, found: &Document) {
         let [own, other] = [expected, found].map(|reply| {
             reply.get_document("cursor").and_then(|cursor| cursor.get_i64("id")).unwrap_or(0)
@@ -157,7 +160,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// Compares by name, and what is simple before what holds more: it says more, and ids stand there.
+    /// Compares fields by name. Scalars go before nested values, because they give clearer
+    /// differences and contain the ids.
     fn documents(&mut self, expected: &Document, found: &Document, beside: &[&str]) -> Compared {
         let counts = |field: &str| !beside.contains(&field);
         for holds_more in [false, true] {
@@ -231,7 +235,7 @@ impl Comparison<'_> {
 
     fn same_name(&mut self, field: &str, expected: &Bson, found: &Bson) -> bool {
         match (MadeName::of(field, expected), MadeName::of(field, found)) {
-            // Most long numbers are no cursors.
+            // Most 64-bit integers are not cursor ids, so no mapping is learned here.
             (Some(own @ MadeName::Cursor(_)), Some(other @ MadeName::Cursor(_))) => {
                 own == other || self.names.knows(&own, &other)
             }
@@ -270,13 +274,13 @@ fn without_sizes(reply: &Document) -> Document {
     kept
 }
 
-/// The words of an error without those that hold digits: ids, times, ports and sizes.
+/// Returns the words of an error message, except those with digits: ids, times, ports and sizes.
 fn wording(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_alphanumeric());
     words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit()))
 }
 
-/// The code of a failure; `None` for a success.
+/// Returns a reply's error code, or `None` on success.
 fn code(reply: &Document) -> Option<i32> {
     let is_ok = match reply.get("ok") {
         Some(Bson::Double(ok)) => *ok == 1.0,
@@ -287,7 +291,7 @@ fn code(reply: &Document) -> Option<i32> {
     (!is_ok).then(|| reply.get_i32("code").unwrap_or_default())
 }
 
-/// A reply in a few words.
+/// Summarises a reply as "ok" or as its error.
 fn told(reply: &Document) -> String {
     match code(reply) {
         None => "ok".to_owned(),
@@ -298,11 +302,11 @@ fn told(reply: &Document) -> String {
 fn outcome(answered: &Answered<Document>) -> String {
     match answered {
         Answered::Reply(reply) => told(reply),
-        Answered::Silence | Answered::HangUp => "no answer".to_owned(),
+        Answered::Silence | Answered::HangUp => "no reply".to_owned(),
     }
 }
 
-/// Two values that are not the same, with their types where they look alike.
+/// Describes two unequal values, adding their types if they print identically.
 fn told_apart(expected: &Bson, found: &Bson) -> AnswerDifference {
     let [was, is] = [expected, found].map(shown);
     if was != is {
@@ -312,7 +316,7 @@ fn told_apart(expected: &Bson, found: &Bson) -> AnswerDifference {
     AnswerDifference::new(with_type(expected), with_type(found))
 }
 
-/// A value as the shell shows it, or its beginning.
+/// Formats a value in shell syntax, truncated if it is long.
 fn shown(value: &Bson) -> String {
     let value = DocBuf::of_value(value);
     cut(shell_value(value.as_raw().nth(0).map_or(RawValue::Null, |element| element.value())))

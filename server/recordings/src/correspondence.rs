@@ -1,15 +1,16 @@
-//! What two servers call the same thing.
+//! The mapping between the server-generated ids of two servers.
 //!
-//! Owns the pairs. A server makes ids of its own for documents that come without one, for cursors, collections,
-//! sessions and places in a stream; a client sends them back, so they are translated on their way to another server.
+//! A server generates document ids, cursor ids, collection UUIDs and resume tokens. Clients send
+//! them back, so they are translated, along with session ids, before a command is replayed on
+//! another server.
 
 use quire_bson::{Binary, BinarySubtype, Bson, Document, ObjectId, Timestamp};
 use std::collections::{HashMap, HashSet};
 
-/// The field in which a change stream's token stands.
+/// The field that holds a change stream resume token.
 const TOKEN: &str = "_data";
 
-/// Something that servers name.
+/// An id that a server generates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum MadeName {
     ObjectId(ObjectId),
@@ -19,7 +20,8 @@ pub(crate) enum MadeName {
 }
 
 impl MadeName {
-    /// The name that a field holds, if it is of a kind that servers make. Any long number may be a cursor's.
+    /// Returns the id in a field if it has a type that servers generate. Any 64-bit integer may be
+    /// a cursor id.
     pub(crate) fn of(field: &str, value: &Bson) -> Option<MadeName> {
         match value {
             Bson::ObjectId(id) => Some(MadeName::ObjectId(*id)),
@@ -44,7 +46,7 @@ impl MadeName {
     }
 }
 
-/// The names of one server, and those of another for the same.
+/// Maps one server's ids and timestamps to another's.
 #[derive(Debug, Default)]
 pub(crate) struct Correspondence {
     others: HashMap<MadeName, MadeName>,
@@ -53,7 +55,7 @@ pub(crate) struct Correspondence {
 }
 
 impl Correspondence {
-    /// Whether both names can be one thing's: they were before, or nobody has heard of either.
+    /// Returns whether two ids correspond. If neither is known yet, they are recorded as a pair.
     pub(crate) fn agree(&mut self, own: MadeName, other: MadeName) -> bool {
         if let Some(known) = self.others.get(&own) {
             return *known == other;
@@ -65,7 +67,8 @@ impl Correspondence {
         is_free
     }
 
-    /// Notes a name that leads to the same, although other names do too: each answer has a new token of a stream's place.
+    /// Records a mapping that need not be one-to-one, since every change stream reply has a new
+    /// resume token.
     pub(crate) fn note(&mut self, own: MadeName, other: MadeName) {
         self.others.entry(own).or_insert(other);
     }
@@ -74,27 +77,27 @@ impl Correspondence {
         self.others.get(own) == Some(other)
     }
 
-    /// Notes what a moment of one server's log is in the other's.
+    /// Maps a log timestamp of one server to the other's.
     pub(crate) fn note_time(&mut self, own: Timestamp, other: Timestamp) {
         self.times.entry(own).or_insert(other);
     }
 
-    /// Gives the session of a command another id, unless it has one: where a recording was played before, a numbered
-    /// write of the same session would be taken for one that was sent again.
+    /// Maps the command's session to a new id, if it has no mapping yet. Otherwise a second replay
+    /// against the same server would treat retryable writes as retries.
     pub(crate) fn renew_session(&mut self, command: &Document, salt: u64) {
         let session = command.get_document("lsid").ok().and_then(|lsid| lsid.get("id"));
         let Some(own) = session.and_then(|id| MadeName::of("id", id)) else { return };
         if let MadeName::Uuid(bytes) = &own
             && !self.others.contains_key(&own)
         {
-            // Of a random UUID the first six bytes are nothing but random.
+            // The first six bytes of a random UUID contain no version or variant bits.
             let salt = salt.to_le_bytes().into_iter().take(6).chain(std::iter::repeat(0));
             let renewed = bytes.iter().zip(salt).map(|(byte, salt)| byte ^ salt).collect();
             self.agree(own, MadeName::Uuid(renewed));
         }
     }
 
-    /// Puts the other server's names into a command.
+    /// Replaces the ids and timestamps in a command with the other server's.
     pub(crate) fn translate(&self, command: &mut Document) {
         for (field, value) in command.iter_mut() {
             self.translate_value(field, value);
@@ -134,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_has_one_other_name_and_is_nobody_elses() {
+    fn id_mapping_is_one_to_one() {
         let mut names = Correspondence::default();
         let name = |number| MadeName::ObjectId(id(number));
         assert!(names.agree(name(1), name(11)) && names.agree(name(1), name(11)));
@@ -144,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_goes_to_the_other_server_in_its_names() {
+    fn command_ids_are_translated() {
         let mut names = Correspondence::default();
         names.agree(MadeName::ObjectId(id(1)), MadeName::ObjectId(id(2)));
         names.agree(MadeName::Cursor(77), MadeName::Cursor(88));
@@ -164,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_is_another_one_each_time_a_recording_is_played() {
+    fn session_ids_are_salted_per_replay() {
         let session = |bytes: Vec<u8>| -> Document {
             let id = Binary { subtype: BinarySubtype::Uuid, bytes };
             doc! { "find": "c", "lsid": { "id": Bson::Binary(id) } }

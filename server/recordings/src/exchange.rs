@@ -1,34 +1,36 @@
-//! The form of a recording: BSON documents one after another, as `mongodump` writes them and `bsondump` shows them.
+//! The recording file format: concatenated BSON documents, as `mongodump` writes and `bsondump`
+//! reads them.
 //!
-//! | field of the first one | |
+//! | header field | meaning |
 //! |---|---|
-//! | `quireRecording` | the number of this form: 1 |
-//! | `version` | the version of MongoDB that the server shows |
-//! | `at` | when the recording began, by the server's clock |
+//! | `quireRecording` | the format version: 1 |
+//! | `version` | the MongoDB version that the server emulates |
+//! | `at` | the start time, by the server's clock |
 //!
-//! | field of each further one | |
+//! Each following document is one exchange:
+//!
+//! | field | meaning |
 //! |---|---|
-//! | `at` | when the answer was ready; that is their order |
-//! | `connection` `application` | who asked, if the application has given its name |
-//! | `database` `command` | what was asked; document sequences stand in the command as arrays |
-//! | `silent` | `true` where the client wanted no answer |
-//! | `reply` | the answer; where there is none, the connection was closed instead |
+//! | `at` | when the reply was ready; exchanges are in this order |
+//! | `connection` `application` | the connection id, and the application name if the client sent one |
+//! | `database` `command` | the request; document sequences are inlined as arrays |
+//! | `silent` | `true` if the client requested no reply |
+//! | `reply` | the reply; otherwise absent if the connection was closed instead |
 //!
-//! Where the file was full, `{full: true}` ends it.
+//! A recording that reached its size limit ends with `{full: true}`.
 
 use quire_bson::{DocBuf, DocBuilder, Document, RawDoc, RawValue, doc};
 use quire_protocol::Request;
 
-/// The number of the form.
 const FORM: i32 = 1;
 
-/// What belongs to a message and not to what it says. The cluster's time is signed with a key.
+/// Message-level fields that are not recorded. `$clusterTime` contains a signature made with a key.
 const OF_THE_MESSAGE: &[&str] = &["$clusterTime", "$db"];
 
-/// How a recording begins.
+/// The header of a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordingStart {
-    /// As it is asked for: `8.0`.
+    /// The emulated version, such as `8.0`.
     pub version: String,
     pub at_millis: i64,
 }
@@ -42,7 +44,8 @@ impl RecordingStart {
         start.finish().into_bytes()
     }
 
-    /// The number of the form that a file has, and how it begins if that is this one; `None` for another kind of file.
+    /// Parses the header. Returns the format version as an error if it is unsupported, and `None`
+    /// if the file is not a recording.
     pub(crate) fn read(first: RawDoc<'_>) -> Option<Result<RecordingStart, i32>> {
         let Some(RawValue::Int32(form)) = first.get("quireRecording") else { return None };
         if form != FORM {
@@ -53,22 +56,22 @@ impl RecordingStart {
     }
 }
 
-/// The end of a recording that has no room for more.
+/// Returns the marker that ends a recording which reached its size limit.
 pub fn full_mark() -> Vec<u8> {
     DocBuf::from(&doc! { "full": true }).into_bytes()
 }
 
-/// What became of a question.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Answered<T> {
     Reply(T),
-    /// None was wanted.
+    /// The client requested no reply (`moreToCome`).
     Silence,
-    /// The connection was closed instead.
+    /// The server closed the connection instead of replying.
     HangUp,
 }
 
-/// An exchange as the server has it.
+/// A request and its outcome, borrowed from the server for recording.
 #[derive(Debug)]
 pub struct ServedExchange<'a> {
     pub at_millis: i64,
@@ -79,7 +82,7 @@ pub struct ServedExchange<'a> {
 }
 
 impl ServedExchange<'_> {
-    /// Appends it to what `out` holds.
+    /// Appends the encoded exchange to `out`.
     pub fn write(&self, out: Vec<u8>) -> Vec<u8> {
         let mut exchange = DocBuilder::in_buffer(out);
         exchange.append("at", RawValue::DateTime(self.at_millis));
@@ -119,7 +122,7 @@ fn copy(said: RawDoc<'_>, out: &mut DocBuilder) {
     }
 }
 
-/// An exchange as a recording has it.
+/// A request and its outcome, read from a recording.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Exchange {
     pub at_millis: i64,
@@ -147,7 +150,6 @@ impl Exchange {
         })
     }
 
-    /// The name of the command.
     pub fn name(&self) -> &str {
         name_of(&self.command)
     }

@@ -1,6 +1,4 @@
-//! What came out when a recording was played.
-//!
-//! Owns that each question is told once, however often it was asked.
+//! The differences found by a replay, grouped by query shape so that each is reported once.
 
 use crate::comparison::AnswerDifference;
 use crate::exchange::Exchange;
@@ -8,17 +6,17 @@ use crate::question;
 use std::collections::HashMap;
 use std::fmt::Write;
 
-/// A question that was answered differently.
+/// A request shape whose replies differed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub question: String,
-    /// How often it was, with whatever values.
+    /// How many requests of this shape had a different reply.
     pub times: u64,
-    /// At the first time.
+    /// The difference at the first occurrence.
     pub difference: AnswerDifference,
 }
 
-/// Everything that was found, in the order in which it was asked.
+/// The number of replayed requests and the differences found, in request order.
 #[derive(Debug, Default)]
 pub struct Findings {
     pub asked: u64,
@@ -44,15 +42,15 @@ impl Findings {
         &self.found
     }
 
-    /// The same for people, to whom both servers have names.
+    /// Formats a report. `expected` and `found` are the names of the two servers.
     pub fn tell(&self, expected: &str, found: &str) -> String {
         let asked = self.asked;
         let differ: u64 = self.found.iter().map(|finding| finding.times).sum();
         if differ == 0 {
-            return format!("{found} answers all {asked} questions as {expected} does.\n");
+            return format!("{found} matches {expected} on all {asked} requests.\n");
         }
         let mut text =
-            format!("{found} answers {differ} of {asked} questions otherwise than {expected}:\n");
+            format!("{found} differs from {expected} on {differ} of {asked} requests:\n");
         for Finding { question, times, difference } in &self.found {
             let often = if *times == 1 { String::new() } else { format!("  ({times} times)") };
             let place = match difference.place.as_str() {
@@ -75,7 +73,7 @@ mod tests {
     use quire_bson::doc;
 
     #[test]
-    fn a_question_is_told_once_and_counted() {
+    fn differences_are_grouped_and_counted() {
         let mut findings = Findings::default();
         let exchange = |sheets: i32| Exchange {
             at_millis: 0,
@@ -85,7 +83,7 @@ mod tests {
             answered: Answered::Silence,
         };
         findings.note(&exchange(1), Ok(()));
-        assert_eq!(findings.tell("8.0", "9.0"), "9.0 answers all 1 questions as 8.0 does.\n");
+        assert_eq!(findings.tell("8.0", "9.0"), "9.0 matches 8.0 on all 1 requests.\n");
         for sheets in [2, 3] {
             let difference = AnswerDifference {
                 place: "cursor.firstBatch".to_owned(),
@@ -96,9 +94,7 @@ mod tests {
         }
         assert_eq!(
             findings.tell("8.0", "9.0"),
-            "9.0 answers 2 of 3 questions otherwise than 8.0:\n  \
-             shop.orders find { filter: { sheets: 2 } }  (2 times)\n    \
-             cursor.firstBatch: 2 items from 8.0, 0 items from 9.0\n"
+            "9.0 differs from 8.0 on 2 of 3 requests:\n  shop.orders find { filter: { sheets: 2 } }  (2 times)\n    cursor.firstBatch: 2 items from 8.0, 0 items from 9.0\n"
         );
     }
 }

@@ -1,8 +1,9 @@
-//! What clients asked a server and were answered, kept in a file, and asked of other servers again.
+//! Traffic recordings: client requests and replies stored in a file, and replayed against other
+//! servers.
 //!
-//! Owns the form of such a recording, asking its questions of another server, and what counts as the same answer: ids,
-//! cursors, sessions and times are each server's own. It is asked over sockets that block, by programs that do nothing
-//! else meanwhile; a server that serves only writes recordings.
+//! Defines the file format, replay, and the comparison of replies, which allows for
+//! server-generated ids, cursors, sessions and timestamps. Replay uses blocking sockets and is
+//! meant for command-line tools; a running server only writes recordings.
 //!
 //! ```text
 //! server -> ServedExchange -> file -> RecordingReader -> Player -> another server

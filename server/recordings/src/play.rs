@@ -1,7 +1,7 @@
-//! Asking other servers what a recording has asked.
+//! Replays a recording against other servers.
 //!
-//! Owns the order: one question after another, as they were answered then, whoever had asked. What had to wait for
-//! something else comes behind it, so nothing waits in vain.
+//! Requests from all connections are sent one at a time, in the order of their recorded replies. A
+//! request that waited for another one therefore comes after it and does not block.
 
 use crate::comparison::{AnswerDifference, Comparison};
 use crate::correspondence::Correspondence;
@@ -14,9 +14,10 @@ use std::io::{self, Read};
 use std::panic::resume_unwind;
 use std::time::SystemTime;
 
-/// A server that can be asked.
+/// A server that a recording can be replayed against.
 pub trait AnsweringServer {
-    /// The answer to a command; the error is for a server that is not there.
+    /// Sends a command and returns its outcome. Fails only if the server is unreachable or violates
+    /// the protocol.
     fn ask(
         &mut self,
         application: Option<&str>,
@@ -25,7 +26,7 @@ pub trait AnsweringServer {
     ) -> io::Result<Answered<Document>>;
 }
 
-/// A server to which a recording is played from its beginning.
+/// Replays one recording against one server, translating ids.
 pub struct Player<S> {
     server: S,
     names: Correspondence,
@@ -33,17 +34,17 @@ pub struct Player<S> {
     began: i64,
 }
 
-/// A question in the names of the server that was asked, and its answer.
+/// A replayed command, with the target server's ids, and its outcome.
 struct Played {
     command: Document,
     answered: Answered<Document>,
     run: RunTime,
-    /// From what was recorded.
+    /// The comparison with the recorded reply.
     difference: Result<(), AnswerDifference>,
 }
 
 impl<S: AnsweringServer> Player<S> {
-    /// `salt` is another one each time, for the ids of sessions.
+    /// Creates a player. `salt` is mixed into session ids and must differ between replays.
     pub fn new(server: S, salt: u64) -> Player<S> {
         Player { server, names: Correspondence::default(), salt, began: now_millis() }
     }
@@ -51,7 +52,7 @@ impl<S: AnsweringServer> Player<S> {
     fn play(&mut self, exchange: &Exchange, recorded_since: i64) -> Result<Played, RecordingFault> {
         let mut own = exchange.command.clone();
         if let Ok(concern) = own.get_document_mut("readConcern") {
-            // Whatever it asks for has happened: it was asked before.
+            // Replay is sequential, so causal consistency already holds.
             concern.remove("afterClusterTime");
         }
         self.names.renew_session(&own, self.salt);
@@ -69,7 +70,7 @@ impl<S: AnsweringServer> Player<S> {
     }
 }
 
-/// Plays a recording to a server, and compares its answers with those that were recorded.
+/// Replays a recording against a server and compares its replies with the recorded ones.
 pub fn replay<S: AnsweringServer>(
     recording: &mut RecordingReader<impl Read>,
     player: &mut Player<S>,
@@ -82,8 +83,8 @@ pub fn replay<S: AnsweringServer>(
     Ok(findings)
 }
 
-/// Plays a recording to several servers side by side, and compares the answers of each with those of the first. Gives
-/// what was found of the others. What was recorded only tells them what to ask.
+/// Replays a recording against several servers in lockstep, and returns the differences of each
+/// from the first. The recorded replies are used only to translate ids.
 pub fn compare_servers<S: AnsweringServer + Send>(
     recording: &mut RecordingReader<impl Read>,
     players: &mut [Player<S>],
@@ -103,7 +104,7 @@ pub fn compare_servers<S: AnsweringServer + Send>(
     Ok(compared.into_iter().map(|(_, findings)| findings).collect())
 }
 
-/// Asks all of them at one time: what waits for a second does so with each.
+/// Sends one request to all servers concurrently, so that slow requests overlap.
 fn play_to_all<S: AnsweringServer + Send>(
     players: &mut [Player<S>],
     exchange: &Exchange,
@@ -129,7 +130,8 @@ fn next_played(
     }
 }
 
-/// Whether a command would end a server or its set, which others may be using.
+/// Returns whether a command could stop or reconfigure a server or replica set. Such commands are
+/// not replayed.
 fn steers_the_server(command: &str) -> bool {
     command.eq_ignore_ascii_case("shutdown") || command.starts_with("replSet")
 }

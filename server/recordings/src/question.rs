@@ -1,12 +1,12 @@
-//! A question as people read it, and what makes two of them the same one.
+//! Formats recorded requests for display, and computes their query shape for grouping.
 //!
-//! Owns which fields of a command are its driver's and not its application's.
+//! Fields that the driver adds are omitted from both.
 
 use crate::comparison::cut;
 use crate::exchange::Exchange;
 use quire_bson::{Bson, DocBuf, Document, shell_text};
 
-/// Fields that drivers add to what an application asks.
+/// Fields that drivers add to an application's commands.
 const OF_THE_DRIVER: &[&str] = &[
     "$readPreference",
     "apiDeprecationErrors",
@@ -19,7 +19,7 @@ const OF_THE_DRIVER: &[&str] = &[
     "txnNumber",
 ];
 
-/// `shop.orders find { filter: { sheets: 24 } }`
+/// Formats a request for display, such as `shop.orders find { filter: { sheets: 24 } }`.
 pub(crate) fn text(exchange: &Exchange) -> String {
     let database = &exchange.database;
     let (name, rest) = parts(&exchange.command);
@@ -30,16 +30,16 @@ pub(crate) fn text(exchange: &Exchange) -> String {
     cut(format!("{target} {name} {}", shell_text(DocBuf::from(&rest).as_raw())))
 }
 
-/// What the question has in common with others that ask for other values.
+/// Returns the request's shape, which is the same for requests that differ only in values.
 pub(crate) fn outline(exchange: &Exchange) -> String {
     let (name, rest) = parts(&exchange.command);
-    // A collection; of a getMore it is only a cursor.
+    // The collection name. For `getMore` the value is a cursor id, which is ignored.
     let target = exchange.command.get_str(name).unwrap_or_default();
     let rest = Bson::Document(outline_of(&rest));
     format!("{} {name} {target} {rest}", exchange.database)
 }
 
-/// The name of the command, and what the application has said beside its target.
+/// Returns the command name and the application's other fields.
 fn parts(command: &Document) -> (&str, Document) {
     let name = crate::exchange::name_of(command);
     let fields = command.iter().skip(1);
@@ -59,7 +59,7 @@ fn outline_value(value: &Bson) -> Bson {
             kinds.dedup();
             Bson::Array(kinds)
         }
-        // These decide what a query means, and paths do.
+        // Keep these values and field paths, since they change a query's meaning.
         Bson::Null | Bson::Boolean(_) | Bson::RegularExpression(_) => value.clone(),
         Bson::String(text) if text.starts_with('$') => value.clone(),
         _ => Bson::String(format!("{:?}", value.element_type())),
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_question_reads_without_what_its_driver_says() {
+    fn text_omits_driver_fields() {
         let find = doc! { "find": "orders", "filter": { "a.b": null }, "lsid": { "id": 1 } };
         assert_eq!(text(&asked(find)), "shop.orders find { filter: { a.b: null } }");
         assert_eq!(text(&asked(doc! { "ping": 1 })), "shop ping {}");
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn questions_for_other_values_are_the_same_one() {
+    fn shape_ignores_values() {
         let find = |filter: Document| outline(&asked(doc! { "find": "c", "filter": filter }));
         assert_eq!(find(doc! { "a": 1, "b": [1, 2] }), find(doc! { "a": 2, "b": [3] }));
         for other in

@@ -1,7 +1,6 @@
-//! Reading a recording, one exchange after another.
+//! Reads a recording one exchange at a time.
 //!
-//! Owns that no more of a file is in memory than one exchange, and what becomes of a file that is not whole: what a
-//! server that was killed had not written to its end is as good as not recorded.
+//! An incomplete last exchange, as left by a killed server, is treated as the end of the file.
 
 use crate::exchange::{Exchange, RecordingStart};
 use quire_bson::validate::DEPTH_MAX;
@@ -9,35 +8,35 @@ use quire_bson::{DocumentLimits, validate};
 use quire_protocol::MESSAGE_BYTES_MAX;
 use std::io::{self, Read};
 
-/// A request, its reply, and what surrounds them.
+/// Maximum size of an exchange: a request, a reply and metadata.
 const EXCHANGE_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX + (64 << 10);
 
 const LIMITS: DocumentLimits =
     DocumentLimits { bytes_max: EXCHANGE_BYTES_MAX, depth_max: DEPTH_MAX };
 
-/// Why a recording cannot be read, or not be played.
+/// An error while reading or replaying a recording.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordingFault {
-    #[error("it is no recording")]
+    #[error("the file is not a recording")]
     Foreign,
-    #[error("its form has the number {0}, which is newer than this program")]
+    #[error("unsupported recording format version {0}; use a newer quired")]
     Newer(i32),
-    #[error("it is damaged")]
+    #[error("the recording is corrupt")]
     Damaged,
-    #[error("it cannot be read: {0}")]
+    #[error("cannot read the recording: {0}")]
     Unreadable(io::Error),
-    #[error("the server that was asked is gone: {0}")]
+    #[error("lost the connection to the target server: {0}")]
     ServerGone(io::Error),
 }
 
-/// Reads a recording.
+/// A streaming reader for a recording file.
 #[derive(Debug)]
 pub struct RecordingReader<R> {
     input: R,
     pub start: RecordingStart,
-    /// Exchanges that were left out, since they make no sense.
+    /// Number of malformed exchanges that were skipped.
     pub left_out: u64,
-    /// It was full before its clients were done.
+    /// Whether recording stopped early at the size limit.
     pub is_full: bool,
 }
 
@@ -54,7 +53,7 @@ impl<R: Read> RecordingReader<R> {
         Ok(RecordingReader { input, start, left_out: 0, is_full: false })
     }
 
-    /// The next exchange; `None` at the end.
+    /// Returns the next exchange, or `None` at the end.
     pub fn next_exchange(&mut self) -> Result<Option<Exchange>, RecordingFault> {
         while let Some(bytes) = next_document(&mut self.input)? {
             let document = validate(&bytes, LIMITS).ok();
@@ -71,7 +70,7 @@ impl<R: Read> RecordingReader<R> {
     }
 }
 
-/// The bytes of the next document; `None` where the file ends before it does.
+/// Reads the next BSON document. Returns `None` if the file ends first.
 fn next_document(input: &mut impl Read) -> Result<Option<Vec<u8>>, RecordingFault> {
     let mut bytes = Vec::new();
     input.by_ref().take(4).read_to_end(&mut bytes).map_err(RecordingFault::Unreadable)?;
@@ -120,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_is_read_again_without_what_belongs_to_its_message() {
+    fn exchanges_round_trip_without_message_fields() {
         let reply = DocBuf::from(&doc! { "n": 2, "$clusterTime": { "signature": "s" }, "ok": 1.0 });
         let answers = [Answered::Reply(reply.as_raw()), Answered::Silence, Answered::HangUp];
         let file =
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_not_whole_ends_earlier_and_another_one_is_refused() {
+    fn truncated_corrupt_and_foreign_files_are_handled() {
         let whole = [start().to_bytes(), written(Answered::HangUp)].concat();
         for cut in [whole.len() - 1, start().to_bytes().len() + 2, start().to_bytes().len()] {
             let mut reader = RecordingReader::open(&whole[..cut]).unwrap();

@@ -1,11 +1,10 @@
-//! Times that two runs have in common.
-//!
-//! Owns when two different times may be the same one: both were read from a clock while its run went on.
+//! Decides whether timestamps from two runs are equivalent, because each was read from the clock
+//! during its run.
 
-/// Clocks are read before and after what they date.
+/// Tolerance, since a clock is read slightly before or after the event that it dates.
 const LENIENCE_MILLIS: u64 = 1000;
 
-/// How far a run has come, in milliseconds since the epoch.
+/// The start and current time of a run, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RunTime {
     pub(crate) began: i64,
@@ -13,8 +12,8 @@ pub(crate) struct RunTime {
 }
 
 impl RunTime {
-    /// Whether `own` can be to this run what `time` is to the other one. One may be much slower, and a clock that a
-    /// test has set may say the same in both.
+    /// Returns whether `own` in this run is equivalent to `time` in the other. Allows for one run
+    /// being much slower, and for a clock that a test set to the same value in both.
     pub(crate) fn matches(self, own: i64, other: RunTime, time: i64) -> bool {
         if own == time {
             return true;
@@ -34,7 +33,7 @@ mod tests {
     use super::RunTime;
 
     #[test]
-    fn only_what_the_clocks_said_is_the_same_at_another_time() {
+    fn only_clock_derived_times_match_across_runs() {
         const HOUR: i64 = 3_600_000;
         let recorded = RunTime { began: HOUR, now: HOUR + 60_000 };
         let played = RunTime { began: 50 * HOUR, now: 50 * HOUR + 900 };
@@ -42,11 +41,11 @@ mod tests {
             (5, 5, true),
             (HOUR + 59_000, 50 * HOUR + 800, true),
             (HOUR - 900, 50 * HOUR, true),
-            // Written by a client, or by a clock that tells another time.
+            // Times supplied by a client, or outside the run.
             (5, 6, false),
             (HOUR - 2_000, 50 * HOUR, false),
             (2 * HOUR, 50 * HOUR, false),
-            // A clock that was set.
+            // A clock that a test has set.
             (90 * HOUR, 90 * HOUR + 300, true),
         ] {
             assert_eq!(recorded.matches(own, played, other), is_same, "{own} {other}");

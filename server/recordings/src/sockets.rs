@@ -1,7 +1,8 @@
-//! A server as a client reaches it.
+//! A blocking TCP client for replaying recordings.
 //!
-//! Owns one connection for each application that a recording has, since faults may be for one of them, and how commands
-//! are sent: documents in sequences, as drivers do, for many of them are longer than one document may be.
+//! Each recorded application has its own connection, since fail points may select by application
+//! name. Like drivers, it sends documents as OP_MSG document sequences, because a batch can exceed
+//! the maximum document size.
 
 use crate::exchange::Answered;
 use crate::play::AnsweringServer;
@@ -14,19 +15,19 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// The fields of commands that are sent as sequences.
+/// The command fields that are sent as document sequences.
 const SEQUENCES: &[&str] = &["deletes", "documents", "nsInfo", "ops", "updates"];
 
-/// Applications that have a connection at one time.
+/// Maximum number of open connections, one per application.
 const CONNECTIONS_MAX: usize = 100;
 
-/// Who has not answered by then does not.
+/// Socket read and write timeout.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A server at an address.
+/// A replay target that is reached over TCP.
 #[derive(Debug)]
 pub struct SocketServer {
-    /// `host:port`
+    /// The server's `host:port`.
     address: String,
     connections: HashMap<Option<String>, ServerSocket>,
 }
@@ -58,7 +59,7 @@ impl AnsweringServer for SocketServer {
                 Ok(Answered::Reply(reply))
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(error),
-            // Whether there is a server at all shows when it is to be connected to again.
+            // If the server is down, the next connection attempt reports it.
             Err(_) => Ok(Answered::HangUp),
         }
     }
@@ -68,7 +69,7 @@ impl AnsweringServer for SocketServer {
 struct ServerSocket(TcpStream);
 
 impl ServerSocket {
-    /// Connects and greets, as the application did.
+    /// Connects and sends a handshake with the application's name.
     fn open(address: &str, application: Option<&str>) -> io::Result<ServerSocket> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
@@ -80,7 +81,8 @@ impl ServerSocket {
         if let Some(name) = application {
             client.insert("application", doc! { "name": name });
         }
-        // Every version knows the old name. A fault may be for the very greeting.
+        // Every version supports the legacy `isMaster`. Ignore errors, since a fail point may
+        // target the handshake.
         let _ = socket.exchange("admin", &doc! { "isMaster": 1, "client": client });
         Ok(socket)
     }
@@ -97,7 +99,7 @@ impl ServerSocket {
         Ok(reply.body().to_document())
     }
 
-    /// Reads on until there are so many bytes.
+    /// Reads until `reply` holds `bytes` bytes.
     fn read_up_to(&mut self, reply: &mut Vec<u8>, bytes: usize) -> io::Result<()> {
         let missing = bytes.saturating_sub(reply.len()) as u64;
         Read::take(&mut self.0, missing).read_to_end(reply)?;
@@ -131,7 +133,7 @@ fn message(database: &str, command: &Document) -> Vec<u8> {
     message
 }
 
-/// The documents of a field that is sent as a sequence.
+/// Returns a field's documents if it is sent as a document sequence.
 fn sequence(field: &str, value: &Bson) -> Option<Vec<DocBuf>> {
     let items = value.as_array().filter(|items| SEQUENCES.contains(&field) && !items.is_empty())?;
     items.iter().map(|item| item.as_document().map(DocBuf::from)).collect()
@@ -154,7 +156,7 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
 
     #[test]
-    fn documents_travel_in_sequences_and_all_else_in_the_body() {
+    fn documents_are_sent_as_sequences() {
         let command =
             doc! { "insert": "c", "documents": [{ "_id": 1 }, { "_id": 2 }], "ordered": false };
         let request = decode(message("shop", &command), DecodeLimits::default()).unwrap();
@@ -166,7 +168,7 @@ mod tests {
         assert_eq!(request.sequences().count(), 0);
     }
 
-    /// Answers whatever comes, until the command `last`.
+    /// Replies to every command, and closes the connection on the command `last`.
     fn serve(mut stream: TcpStream) {
         let mut frames = FrameBuffer::new();
         let mut part = [0; 1000];
@@ -185,13 +187,13 @@ mod tests {
                 stream.write_all(&reply).unwrap();
             }
             let read = stream.read(&mut part).unwrap();
-            assert_ne!(read, 0, "it stays connected");
+            assert_ne!(read, 0, "the client stays connected");
             frames.room().extend_from_slice(&part[..read]);
         }
     }
 
     #[test]
-    fn a_connection_serves_until_it_ends_and_then_there_is_another_one() {
+    fn client_reconnects_after_connection_closes() {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let mut server = SocketServer::at(listener.local_addr().unwrap().to_string());
         let serving = std::thread::spawn(move || {
@@ -208,6 +210,6 @@ mod tests {
             assert_eq!(answered, Answered::HangUp);
         }
         serving.join().unwrap();
-        assert!(server.ask(None, "shop", &doc! { "ping": 1 }).is_err(), "nobody listens");
+        assert!(server.ask(None, "shop", &doc! { "ping": 1 }).is_err(), "the listener is closed");
     }
 }

@@ -1,8 +1,7 @@
-//! The configuration document of a replica set.
+//! The replica set configuration document.
 //!
-//! Owns reading it strictly, writing it as `replSetGetConfig` shows it, and what follows from it
-//! alone: how many votes there are and how many of them a majority is. Which configurations are
-//! valid stands in [`validate`], which may follow one another in [`reconfig`].
+//! Parses it strictly, formats it for `replSetGetConfig`, and computes vote counts and majorities.
+//! See [`validate`] for validity rules and [`reconfig`] for allowed changes.
 
 pub mod initiate;
 mod itself;
@@ -21,16 +20,15 @@ pub use validate::{MEMBERS_MAX, VOTERS_MAX, validate};
 use quire_bson::{Bson, Document, FieldReader, RawDoc, doc, fields};
 use quire_errors::{Code, CommandError, Result};
 
-/// The term of a configuration that no primary has installed.
+/// The term of a configuration that was not installed by a primary.
 pub const TERM_UNINITIALIZED: i64 = -1;
 
-/// A replica set's configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicaSetConfig {
-    /// The name of the set.
+    /// The replica set name (`_id`).
     pub name: String,
     pub version: i64,
-    /// The term of the primary that installed it.
+    /// The term of the primary that installed this configuration.
     pub term: i64,
     pub members: Vec<MemberConfig>,
     pub protocol_version: i64,
@@ -38,7 +36,7 @@ pub struct ReplicaSetConfig {
     pub settings: ReplicaSetSettings,
 }
 
-/// Whether the internal mark on members that still wait for their vote is written.
+/// Whether to include the internal `newlyAdded` field when formatting members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NewlyAdded {
     Hidden,
@@ -46,7 +44,8 @@ pub enum NewlyAdded {
 }
 
 impl ReplicaSetConfig {
-    /// Reads a configuration field by field. That the whole makes sense is for [`validate`] to say.
+    /// Parses a configuration document. Rules that span several members are checked by
+    /// [`validate`].
     pub fn parse(doc: RawDoc<'_>) -> Result<ReplicaSetConfig> {
         let mut fields = FieldReader::new("ReplSetConfig", doc)?;
         let name = fields.str("_id")?.to_owned();
@@ -79,7 +78,7 @@ impl ReplicaSetConfig {
         })
     }
 
-    /// Writes it with all defaults, as `replSetGetConfig` shows it.
+    /// Formats the configuration with all defaults, as `replSetGetConfig` returns it.
     pub fn to_document(&self, newly_added: NewlyAdded) -> Document {
         let members = self.members.iter().map(|member| member.to_document(newly_added));
         doc! {
@@ -101,7 +100,7 @@ impl ReplicaSetConfig {
         self.members.iter_mut().find(|member| member.id == id)
     }
 
-    /// The members that vote: those with a vote that do not wait for it any more.
+    /// Returns the voting members, excluding `newlyAdded` ones.
     pub fn voters(&self) -> impl Iterator<Item = &MemberConfig> {
         self.members.iter().filter(|member| member.is_voter())
     }
@@ -110,35 +109,35 @@ impl ReplicaSetConfig {
         self.voters().count()
     }
 
-    /// The voters that hold data.
+    /// Returns the number of data-bearing voters.
     pub fn writable_voter_count(&self) -> usize {
         self.voters().filter(|member| member.is_data_bearing()).count()
     }
 
-    /// How many votes win an election.
+    /// Returns the number of votes needed to win an election.
     pub fn majority_vote_count(&self) -> usize {
         self.voter_count() / 2 + 1
     }
 
-    /// How many data-bearing voters `w: "majority"` needs.
+    /// Returns the number of data-bearing voters that `w: "majority"` requires.
     pub fn write_majority_count(&self) -> usize {
         self.majority_vote_count().min(self.writable_voter_count())
     }
 
-    /// Whether a write concern nobody set means `majority`: not where arbiters would make it wait
-    /// as soon as one data-bearing member is away.
+    /// Returns whether the implicit default write concern is `majority`. It is not if, because of
+    /// arbiters, losing one data-bearing member would block such writes.
     pub fn implicit_default_is_majority(&self) -> bool {
         let has_arbiter = self.members.iter().any(|member| member.arbiter_only);
         !has_arbiter || self.writable_voter_count() > self.majority_vote_count()
     }
 
-    /// How errors and logs name this version of the configuration.
+    /// Formats the version and term for error and log messages.
     pub fn version_and_term(&self) -> String {
         format!("{{version: {}, term: {}}}", self.version, self.term)
     }
 
-    /// Whether a member with this configuration would take `other` for newer. Configurations of a
-    /// forced reconfiguration have no term, so their versions alone count.
+    /// Returns whether `other` is newer, comparing terms and then versions. Forced configurations
+    /// have no term and are compared by version only.
     pub fn is_older_than(&self, other: &ReplicaSetConfig) -> bool {
         let by_term = self.term != TERM_UNINITIALIZED && other.term != TERM_UNINITIALIZED;
         if by_term && self.term != other.term {
@@ -161,7 +160,7 @@ fn parse_members(list: RawDoc<'_>) -> Result<Vec<MemberConfig>> {
         .collect()
 }
 
-/// Versions and terms are shown as int32 while they fit.
+/// Returns an int32 if `n` fits, otherwise an int64.
 fn number(n: i64) -> Bson {
     i32::try_from(n).map_or(Bson::Int64(n), Bson::Int32)
 }

@@ -1,8 +1,8 @@
-//! Who stands for election, how soon, and to whom a primary hands over.
+//! Election policy: which members stand for election, how soon, and to whom a primary hands over.
 //!
-//! The log's core elects any voter that has everything committed; priorities, freezes and members
-//! that clients must not write to are unknown to it. Owns those rules. They only ever delay or prefer
-//! somebody: safety never depends on them.
+//! Raft would elect any up-to-date voter. This module adds MongoDB's priorities, priority takeover,
+//! freezing and unelectable members. These rules only delay or prefer candidates; safety never
+//! depends on them.
 
 mod order;
 
@@ -14,21 +14,21 @@ use std::cmp::Ordering;
 use std::fmt;
 use thiserror::Error;
 
-/// For each electable member of higher priority a member waits a quarter of the timeout longer: more
-/// than the jitter of the timeouts, which is 15 %, so that the best of those who live is first.
+/// Each higher-priority member adds this percentage to the election timeout. It exceeds the 15 %
+/// jitter, so the best live member campaigns first.
 const RANK_STEP_PERCENT: u64 = 25;
 
-/// After so many elections without a winner a member stands that is not meant to lead: it may be the
-/// only one with the newest entries.
+/// After this many failed elections, unelectable voters also stand, because one of them may be the
+/// only member with the newest entries.
 pub const FAILED_ELECTIONS_BEFORE_SILENT: u32 = 2;
 
-/// Why there was an election, as `electionCandidateMetrics` spells it.
+/// The reason for an election, as reported in `electionCandidateMetrics`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionReason {
     ElectionTimeout,
     PriorityTakeover,
     StepUpRequest,
-    /// The primary asked for it when it stepped down.
+    /// Election handoff: the primary requested it when stepping down.
     StepUpRequestSkipDryRun,
 }
 
@@ -43,29 +43,29 @@ impl fmt::Display for ElectionReason {
     }
 }
 
-/// What a member knows of itself when its timeout ends.
+/// The local state that determines whether a member stands for election.
 #[derive(Clone, Copy, Debug)]
 pub struct CandidateStatus<'a> {
     pub own: &'a MemberConfig,
     pub state: MemberState,
-    /// By `replSetFreeze`, or after stepping down.
+    /// Whether the member is frozen by `replSetFreeze` or a recent step-down.
     pub is_frozen: bool,
-    /// By `replSetMaintenance`.
+    /// Whether the member is in maintenance mode (`replSetMaintenance`).
     pub in_maintenance: bool,
-    /// How many elections have passed without a winner since there was a primary.
+    /// Number of elections without a winner since the last primary.
     pub failed_elections: u32,
 }
 
-/// In which role a member stands.
+/// The purpose for which a member stands for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stand {
-    /// To be primary.
+    /// To become primary.
     Openly,
-    /// To bring the others up to date and hand over to one of them: clients see no primary.
+    /// Only to replicate its entries and then hand over. Clients never see it as primary.
     Silently,
 }
 
-/// Why a member does not stand.
+/// Why a member does not stand for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Abstention {
     #[error("member is not currently a secondary (it is {0})")]
@@ -83,7 +83,7 @@ pub enum Abstention {
 }
 
 impl CandidateStatus<'_> {
-    /// Whether it stands now, and as what.
+    /// Decides whether the member stands for election now, and for what purpose.
     pub fn decide(&self) -> Result<Stand, Abstention> {
         if !self.own.is_voter() {
             return Err(Abstention::NoVote);
@@ -118,7 +118,7 @@ impl CandidateStatus<'_> {
     }
 }
 
-/// How many electable members that are up come before this one.
+/// Returns the number of live, electable members with a higher priority than `own`.
 pub fn rank(
     config: &ReplicaSetConfig,
     own: &MemberConfig,
@@ -134,15 +134,15 @@ pub fn rank(
     u32::try_from(better.count()).unwrap_or(u32::MAX)
 }
 
-/// How long a member of this rank waits for a silent primary, before jitter.
+/// Returns the election timeout of a member with this rank, excluding jitter.
 pub fn timeout_millis(config: &ReplicaSetConfig, rank: u32) -> u64 {
     let base = u64::try_from(config.settings.election_timeout_millis).unwrap_or(1);
     let percent = u64::from(rank).saturating_mul(RANK_STEP_PERCENT).saturating_add(100);
     base.saturating_mul(percent) / 100
 }
 
-/// How long a member waits before it takes over from a primary of lower priority; `None` where it
-/// has no reason to. The best waits shortest, and every one longer than an election takes.
+/// Returns the delay before a priority takeover, or `None` if `own` does not outrank the primary.
+/// Higher priorities wait less, but always at least one election timeout.
 pub fn takeover_delay_millis(
     config: &ReplicaSetConfig,
     own: &MemberConfig,
@@ -157,21 +157,22 @@ pub fn takeover_delay_millis(
     Some(base.saturating_mul(turns))
 }
 
-/// What a primary knows of another member.
+/// The primary's view of another member, for choosing a successor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Follower {
     pub member: MemberId,
-    /// Heard of lately, as a secondary that is neither frozen nor in maintenance.
+    /// Whether the member recently reported being a secondary that is neither frozen nor in
+    /// maintenance.
     pub is_ready: bool,
-    /// Votes below: a node that is still catching up cannot win.
+    /// Whether the member is a Raft voter. A learner that is still catching up cannot win.
     pub votes: bool,
-    /// The newest position of the log it is known to have.
+    /// The last log index that the member is known to have.
     pub matched: u64,
     pub applied: u64,
 }
 
-/// The member to hand over to: electable, ready, with everything up to `last`. Of several it is the
-/// one of the highest priority, then the one that has applied most and so takes writes soonest.
+/// Chooses the target of a leadership transfer among electable, ready members that have the log up
+/// to `last`. Prefers the highest priority, then the highest applied index.
 pub fn successor(
     config: &ReplicaSetConfig,
     own: MemberId,
@@ -189,7 +190,7 @@ pub fn successor(
     });
     let best = fit.max_by(|(a, their), (b, other)| {
         let by_priority = a.effective_priority().total_cmp(&b.effective_priority());
-        // The smaller `_id` last: of equals the choice is always the same.
+        // Break ties by the lowest `_id`, so that the choice is deterministic.
         by_priority.then(their.applied.cmp(&other.applied)).then(reverse(a.id, b.id))
     });
     best.map(|(member, _)| member.id)

@@ -1,60 +1,62 @@
-//! What `hello` says of the replica set, by which drivers find the primary.
+//! The replica set fields of the `hello` and `isMaster` replies, which drivers use for server
+//! discovery.
 //!
-//! Owns which fields a member shows in which state. The fields that every server has (limits, wire
-//! versions, the clock) are its command's.
+//! Fields common to all servers (limits, wire versions, local time) are added by the command
+//! itself.
 
 use crate::config::{MemberConfig, ReplicaSetConfig};
 use crate::optime::OpTime;
 use crate::state::MemberState;
 use quire_bson::{Bson, DateTime, DocBuilder, ObjectId, RawValue};
 
-/// Which of the two spellings of the command was used.
+/// Whether the command was `hello` or the legacy `isMaster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HelloSpelling {
     Hello,
     IsMaster,
 }
 
-/// What a node knows of itself and its set at one moment.
+/// A node's replica set state, as reported by `hello`.
 #[derive(Clone, Debug)]
 pub enum Hello<'a> {
-    /// Started as a member of a set, and not yet told which, or told that it is not one any more.
+    /// The node was started with `--replSet` but has no configuration yet, or has been removed from
+    /// it.
     NoConfig,
     Member(HelloMember<'a>),
 }
 
-/// A node that its configuration names.
+/// The `hello` state of a node that is a member of its configuration.
 #[derive(Clone, Debug)]
 pub struct HelloMember<'a> {
     pub config: &'a ReplicaSetConfig,
-    /// Its own position among the members.
+    /// This node's index in `config.members`.
     pub own: usize,
     pub state: MemberState,
-    /// Whether it takes writes: a primary does so only once it has applied its predecessors'.
+    /// Whether the node accepts writes. A new primary does so only after applying all earlier
+    /// entries.
     pub is_writable: bool,
-    /// The position of the primary, where one is known.
+    /// The primary's index in `config.members`, if known.
     pub primary: Option<usize>,
-    /// By which drivers know a primary from its predecessors. `None` where it may be younger than they are: a
-    /// server without a set begins anew with every new directory, and would be taken for one that is over.
+    /// The term from which `electionId` is derived. `None` for a standalone server, whose term
+    /// restarts with each new data directory, so that drivers would consider it a stale primary.
     pub term: Option<i64>,
     pub last_write: LastWrite,
-    /// The host by which the client called this member over TLS: members are shown to it as they are
-    /// called in the network that this name belongs to.
+    /// The TLS server name (SNI) that the client used, which selects the split horizon.
     pub called: Option<&'a str>,
 }
 
-/// The newest entry applied here and the newest that a majority is known to have.
+/// The `lastWrite` field: the last applied and the last majority-committed operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastWrite {
     pub applied: OpTime,
-    /// Milliseconds since the epoch.
+    /// Milliseconds since the Unix epoch.
     pub applied_millis: i64,
     pub majority: OpTime,
     pub majority_millis: i64,
 }
 
-/// The id of the election that a term began with. Later terms have greater ids, by which drivers know
-/// a primary from its predecessor.
+/// Returns the `electionId` of a term. It increases with the term, which lets drivers detect a
+/// stale primary.
 pub fn election_id(term: i64) -> ObjectId {
     let mut bytes = [0; 12];
     let (head, tail) = bytes.split_at_mut(4);
@@ -63,7 +65,7 @@ pub fn election_id(term: i64) -> ObjectId {
     ObjectId::from_bytes(bytes)
 }
 
-/// Appends the fields that a member of a set has beside every other server's.
+/// Appends the replica set fields to a `hello` reply.
 pub fn append(b: &mut DocBuilder, hello: &Hello<'_>, spelling: HelloSpelling) {
     match hello {
         Hello::NoConfig => {
@@ -93,7 +95,7 @@ impl HelloMember<'_> {
         }
         let is_primary = self.state == MemberState::Primary;
         let is_writable = is_primary && self.is_writable;
-        // A leader that does not yet take writes is nobody's primary: drivers wait for it.
+        // A leader that is not yet writable reports itself as a secondary, so that drivers wait.
         let is_secondary = self.state == MemberState::Secondary || is_primary && !self.is_writable;
         append_role(b, spelling, is_writable, is_secondary);
         let primary = self.primary.and_then(|position| self.config.members.get(position));
@@ -110,7 +112,7 @@ impl HelloMember<'_> {
         b.append_with("lastWrite", |b| self.last_write.append(b));
     }
 
-    /// The members that clients may talk to, by what they are to them.
+    /// Appends the `hosts`, `passives` and `arbiters` lists, omitting hidden and delayed members.
     fn append_members(&self, b: &mut DocBuilder) {
         let shown = self.config.members.iter().filter(|m| !m.hidden && m.delay_secs == 0);
         let of = |kind: Kind| shown.clone().filter(move |m| Kind::of(m) == kind);
@@ -125,7 +127,7 @@ impl HelloMember<'_> {
         }
     }
 
-    /// The network from which the client sees the set, by its name in the configuration.
+    /// Returns the name of the split horizon that matches the client's TLS server name.
     fn horizon(&self) -> Option<&str> {
         let called = self.called?;
         let own = self.config.members.get(self.own)?;
@@ -133,7 +135,7 @@ impl HelloMember<'_> {
         Some(&seen.name)
     }
 
-    /// A member's address as the client can reach it.
+    /// Returns a member's address in the client's split horizon.
     fn address_of(&self, member: &MemberConfig) -> String {
         let horizon = self.horizon();
         let seen = member.horizons.iter().find(|seen| horizon == Some(seen.name.as_str()));
@@ -141,7 +143,7 @@ impl HelloMember<'_> {
     }
 }
 
-/// What a member is to clients.
+/// The `hello` list in which a member appears.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Host,

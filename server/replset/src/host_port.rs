@@ -1,15 +1,13 @@
-//! A host name with a port, as configurations, seed lists and `hello` spell it.
+//! Parses and formats `host:port` addresses for configurations, seed lists and `hello`.
 //!
-//! Owns parsing and printing. Two are equal when they are spelled alike: no name is ever resolved
-//! here.
+//! Addresses are compared textually; names are never resolved.
 
 use quire_errors::{CommandError, Result};
 use std::fmt;
 
-/// The port of a host that names none.
+/// The port used when an address has none.
 pub const DEFAULT_PORT: u16 = 27017;
 
-/// A host and the port it listens on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct HostPort {
     host: String,
@@ -21,7 +19,7 @@ impl HostPort {
         HostPort { host: host.into(), port }
     }
 
-    /// Reads `host`, `host:port`, `[ipv6]` or `[ipv6]:port`.
+    /// Parses `host`, `host:port`, `[ipv6]` or `[ipv6]:port`.
     pub fn parse(text: &str) -> Result<HostPort> {
         let text = text.trim();
         let (host, port) = match text.strip_prefix('[') {
@@ -54,7 +52,7 @@ impl HostPort {
         self.port
     }
 
-    /// Whether only processes on the same machine can mean it.
+    /// Returns whether this is a loopback address or a Unix socket path.
     pub fn is_localhost(&self) -> bool {
         let host = self.host.as_str();
         host == "localhost" || host == "::1" || host.starts_with("127.") || host.starts_with('/')
@@ -82,7 +80,7 @@ fn parse_port(text: &str, port: &str) -> Result<u16> {
             "Empty port component parsing HostAndPort from \"{text}\""
         )));
     }
-    // `parse` would take a plus sign.
+    // `parse` would accept a leading plus sign.
     if !port.bytes().all(|b| b.is_ascii_digit()) {
         return Err(CommandError::failed_to_parse(format!(
             "Bad digit while parsing port number \"{port}\" of HostAndPort \"{text}\""
@@ -110,7 +108,7 @@ mod tests {
     use super::HostPort;
 
     #[test]
-    fn a_host_is_printed_with_its_port_always() {
+    fn formatted_address_includes_port() {
         let table = [
             ("a", "a:27017"),
             ("a.example.net:1", "a.example.net:1"),
@@ -127,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_host_is_refused() {
+    fn malformed_addresses_are_rejected() {
         let table = [
             ("", "Empty host component"),
             (":1", "Empty host component"),
@@ -149,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn local_names_are_known_as_such() {
+    fn localhost_addresses_are_recognised() {
         for local in ["localhost", "127.0.0.1:1", "127.1.2.3", "[::1]:2", "/tmp/x.sock"] {
             assert!(HostPort::parse(local).unwrap().is_localhost(), "{local}");
         }

@@ -1,10 +1,8 @@
-//! What MongoDB calls a replica set: its configuration, its members' states, and what clients are
-//! told of both.
+//! MongoDB-compatible replica sets: configuration, member states and topology reporting.
 //!
-//! Owns the rules: which configurations are valid and may follow one another, who may vote, stand
-//! and be stepped down to, when a write concern is satisfied, and the shape of `hello` and
-//! `replSetGetStatus`. These modules are pure functions over plain values: no clock, no sockets, no
-//! threads. [`set`] applies them to a running member. Agreement itself is the business of
+//! Defines which configurations and reconfigurations are valid, which members may vote or be
+//! elected, when a write concern is satisfied, and the replies to `hello` and `replSetGetStatus`.
+//! These rules are pure functions; [`set`] applies them to a running member. Consensus itself is in
 //! `server/consensus`.
 
 pub mod config;

@@ -1,54 +1,53 @@
-//! How members of a configuration are bound to nodes, and which nodes vote below.
+//! Maps replica set members to Raft nodes, and derives the Raft voters and learners.
 //!
-//! A member is an entry of the configuration; a node is a data directory, known by a random number
-//! drawn when it was made (its raft id). The log below counts nodes. Owns the binding between both,
-//! its bytes inside each Configuration entry, and the steps from one set of voting nodes to the next.
+//! A member is an entry in the configuration. A node is a data directory, identified by a random
+//! Raft id. This module stores the binding between them in configuration log entries and computes
+//! each membership transition.
 //!
-//! A vote in the configuration and a vote below are two things: a node votes below only once it has
-//! caught up, however long its member has been promised a vote. So a set can be initiated with three
-//! voters while the data lies on one.
+//! A member with a configured vote becomes a Raft voter only once its node has caught up. A replica
+//! set can therefore be initiated with three voting members while only one has data.
 
 use crate::config::{MemberConfig, MemberId, NewlyAdded, ReplicaSetConfig};
 use quire_bson::{Bson, DocBuf, Document, DocumentLimits, RawDoc, RawValue, doc};
 use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
 
-/// The number of a data directory.
+/// The Raft node id of a data directory.
 pub type RaftId = u64;
 
-/// A configuration with the nodes that its members are bound to.
+/// A replica set configuration together with each member's Raft node id.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BoundConfig {
     pub config: ReplicaSetConfig,
-    /// A member nobody has reached yet has no node.
+    /// Members that have not been contacted yet have no entry.
     pub nodes: BTreeMap<MemberId, RaftId>,
 }
 
-/// The nodes that vote below and those that only receive.
+/// The Raft voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RaftSets {
     pub voters: BTreeSet<RaftId>,
     pub learners: BTreeSet<RaftId>,
 }
 
-/// Bytes that are not those of a [`BoundConfig`].
+/// An error decoding a stored [`BoundConfig`].
 #[derive(Debug, Error)]
-#[error("the membership's detail cannot be read: {0}")]
+#[error("failed to decode the stored replica set configuration: {0}")]
 pub struct BadBoundConfig(String);
 
-/// Why a member cannot be bound to a node.
+/// Why a member cannot be bound to a Raft node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BindError {
     #[error("there is no member with _id {0}")]
     NoSuchMember(MemberId),
-    #[error("the node is bound to the member with _id {0} already")]
+    #[error("the node is already bound to the member with _id {0}")]
     BoundElsewhere(MemberId),
     #[error("the last voter cannot be replaced")]
     LastVoter,
 }
 
 impl BoundConfig {
-    /// The first binding: of the initiator alone, or of all that were reached.
+    /// Creates a binding, dropping nodes whose member is not in the configuration.
     pub fn new(config: ReplicaSetConfig, nodes: BTreeMap<MemberId, RaftId>) -> BoundConfig {
         let mut detail = BoundConfig { config, nodes };
         detail.forget_strangers();
@@ -56,7 +55,7 @@ impl BoundConfig {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        // The bits of an id matter, not its sign.
+        // Raft ids are stored as int64 with the same bit pattern.
         let nodes: Document = self
             .nodes
             .iter()
@@ -88,33 +87,34 @@ impl BoundConfig {
         self.config.member(*member)
     }
 
-    /// The nodes of arbiters.
+    /// Returns the Raft ids of the arbiters.
     pub fn arbiters(&self) -> impl Iterator<Item = RaftId> {
         let is_arbiter = |node: &RaftId| self.member_of(*node).is_some_and(|own| own.arbiter_only);
         self.nodes.values().copied().filter(is_arbiter)
     }
 
-    /// Whether the configuration promises this node a vote.
+    /// Returns whether the node's member has `votes: 1`, even if it is still `newlyAdded`.
     fn is_promised(&self, node: RaftId) -> bool {
         self.member_of(node).is_some_and(|member| member.has_vote)
     }
 
-    /// Who votes when everybody has caught up: the nodes of members with a vote that do not wait for
-    /// it.
+    /// Returns the voters and learners once all nodes have caught up. `newlyAdded` members remain
+    /// learners.
     pub fn settled_sets(&self) -> RaftSets {
         let is_voter = |node| self.member_of(node).is_some_and(MemberConfig::is_voter);
         self.split(is_voter)
     }
 
-    /// Who votes at the beginning: the node with the data.
+    /// Returns the initial sets, in which only the initiating node votes.
     pub fn founding_sets(&self, initiator: RaftId) -> RaftSets {
         self.split(|node| node == initiator)
     }
 
-    /// Who votes after this configuration has replaced another under which `voters` did: those that
-    /// still have their vote. Others receive until [`BoundConfig::promotion`] lets them vote.
+    /// Returns the sets under this configuration, given the previous `voters`. Those that still
+    /// have a vote remain voters; the rest are learners until [`BoundConfig::promotion`] promotes
+    /// them.
     ///
-    /// There may be nobody left; such a change must not be proposed.
+    /// The result may have no voters, in which case the change must not be proposed.
     pub fn sets_after(&self, voters: &BTreeSet<RaftId>) -> RaftSets {
         self.split(|node| {
             let is_voter = self.member_of(node).is_some_and(MemberConfig::is_voter);
@@ -127,11 +127,11 @@ impl BoundConfig {
         RaftSets { voters, learners }
     }
 
-    /// The next step towards what the configuration promises: every promised node that has caught up
-    /// gets its vote. `None` while there is none.
+    /// Promotes every learner that has a configured vote and has caught up. Returns `None` if there
+    /// is none.
     ///
-    /// A configuration in which a member waited for its vote is replaced by one in which it does not,
-    /// so its version grows. Members of a first configuration never waited: theirs stays as it is.
+    /// Clearing `newlyAdded` increments the configuration version. Initial members never have that
+    /// flag, so promoting them does not.
     pub fn promotion(
         &self,
         voters: &BTreeSet<RaftId>,
@@ -163,11 +163,11 @@ impl BoundConfig {
         Some((next, sets))
     }
 
-    /// Binds a member to the node that answers under its address.
+    /// Binds a member to the node that responds at its address. Returns `None` if it is already
+    /// bound to that node.
     ///
-    /// A member's first node is simply taken. Another node than before is a disk that was wiped or
-    /// replaced: it promised nothing that its predecessor promised, so it loses the vote and waits
-    /// for a new one. `None` when the member is bound to that node already.
+    /// If the member had a different node, its disk was wiped or replaced. The new node lacks the
+    /// old one's votes and entries, so it becomes a `newlyAdded` learner.
     pub fn bound(
         &self,
         member: MemberId,
@@ -192,8 +192,8 @@ impl BoundConfig {
         Ok(Some((next, sets)))
     }
 
-    /// The binding under another configuration: a member keeps its node, even under a new address,
-    /// and who is no member any more loses it.
+    /// Carries the binding over to a new configuration. Members keep their node even if their
+    /// address changes; removed members lose it.
     pub fn with_config(&self, config: ReplicaSetConfig) -> BoundConfig {
         BoundConfig::new(config, self.nodes.clone())
     }
@@ -214,7 +214,7 @@ fn decode_nodes(doc: RawDoc<'_>) -> Result<BTreeMap<MemberId, RaftId>, BadBoundC
             let member = element.key().parse::<MemberId>().ok();
             match (member, element.value()) {
                 (Some(member), RawValue::Int64(node)) => Ok((member, node.cast_unsigned())),
-                _ => Err(BadBoundConfig(format!("nodes.{} is no binding", element.key()))),
+                _ => Err(BadBoundConfig(format!("nodes.{} is not a valid member binding", element.key()))),
             }
         })
         .collect()

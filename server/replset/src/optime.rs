@@ -1,9 +1,9 @@
-//! A position in the history of the set: the timestamp of an entry and the term it was written in.
+//! MongoDB's `OpTime`: a position in the replica set's history.
 
 use quire_bson::{Bson, Document, RawDoc, RawValue, Timestamp, doc};
 use std::cmp::Ordering;
 
-/// The timestamp of an entry and its term.
+/// The timestamp of a log entry and the term in which it was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpTime {
     pub ts: Timestamp,
@@ -17,7 +17,8 @@ impl Default for OpTime {
 }
 
 impl OpTime {
-    /// Before everything: what members show that have nothing or were never heard of.
+    /// Sorts before all other values. Reported for members that have no entries or have never
+    /// responded.
     pub const NULL: OpTime = OpTime { ts: Timestamp { time: 0, increment: 0 }, t: -1 };
 
     pub fn new(time: u32, increment: u32, term: i64) -> OpTime {
@@ -28,7 +29,7 @@ impl OpTime {
         self == OpTime::NULL
     }
 
-    /// The second it was written in, in milliseconds since the epoch.
+    /// Returns the timestamp's seconds as milliseconds since the Unix epoch.
     pub fn millis(self) -> i64 {
         i64::from(self.ts.time).saturating_mul(1000)
     }
@@ -37,7 +38,7 @@ impl OpTime {
         doc! { "ts": self.ts, "t": self.t }
     }
 
-    /// Reads what [`OpTime::to_document`] wrote; `None` when it is something else.
+    /// Parses a `{ts, t}` document. Returns `None` if it is malformed.
     pub fn from_raw(doc: RawDoc<'_>) -> Option<OpTime> {
         let RawValue::Timestamp { time, increment } = doc.get("ts")? else { return None };
         let term = quire_bson::as_exact_i64(doc.get("t")?)?;
@@ -51,7 +52,7 @@ impl From<OpTime> for Bson {
     }
 }
 
-/// A later term is later whatever the timestamps say.
+/// Orders by term first, then by timestamp.
 impl Ord for OpTime {
     fn cmp(&self, other: &OpTime) -> Ordering {
         let key = |o: &OpTime| (o.t, o.ts.time, o.ts.increment);
@@ -71,7 +72,7 @@ mod tests {
     use quire_bson::{DocBuf, doc};
 
     #[test]
-    fn op_times_are_ordered_by_term_first() {
+    fn op_times_sort_by_term_first() {
         let ascending = [
             OpTime::NULL,
             OpTime::new(9, 9, 1),
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn an_op_time_survives_being_written() {
+    fn op_time_round_trips() {
         let op_time = OpTime::new(1_700_000_000, 7, 3);
         let buf = DocBuf::from(&op_time.to_document());
         assert_eq!(OpTime::from_raw(buf.as_raw()), Some(op_time));

@@ -1,16 +1,15 @@
-//! Which member a client wants to read from, and whether a member in some state may serve it.
+//! Read preference: parses `$readPreference` and checks whether this member may serve a command.
 //!
-//! Drivers choose the member; a server only asks whether a secondary would have been right. Owns
-//! reading `$readPreference` and the refusals of members that may not serve.
+//! Drivers select the member; the server checks only whether the preference allows a secondary.
 
 use crate::state::MemberState;
 use quire_bson::{Number, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 
-/// Less could not be told from the delay of heartbeats.
+/// Minimum `maxStalenessSeconds`. Smaller values cannot be distinguished from heartbeat delay.
 const STALENESS_MIN_SECS: i64 = 90;
 
-/// Which kind of member is wanted.
+/// A read preference mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReadPreferenceMode {
     #[default]
@@ -29,8 +28,8 @@ const MODES: &[(&str, ReadPreferenceMode)] = &[
     ("nearest", ReadPreferenceMode::Nearest),
 ];
 
-/// A read preference. Its tags, staleness and hedging concern the driver's choice, which is made
-/// when the request arrives, so they are checked and not kept.
+/// A parsed read preference. Tags, staleness and hedging affect only the driver's server selection,
+/// so they are validated and discarded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadPreference {
     pub mode: ReadPreferenceMode,
@@ -66,7 +65,7 @@ impl ReadPreference {
         }
     }
 
-    /// Whether a secondary may serve it.
+    /// Returns whether a secondary may serve the read.
     pub fn allows_secondary(self) -> bool {
         self.mode != ReadPreferenceMode::Primary
     }
@@ -88,7 +87,7 @@ fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
     fields::wrong_type(&format!("$readPreference.{name}"), value, expected)
 }
 
-/// Whether the tags ask for anything: an empty set matches every member.
+/// Validates the tag sets. Returns false if they are all empty and so match every member.
 fn check_tags(value: RawValue<'_>) -> Result<bool> {
     let sets = value.as_array().ok_or_else(|| wrong_type("tags", value, "array"))?;
     let mut asks = false;
@@ -117,7 +116,7 @@ fn check_staleness(value: RawValue<'_>) -> Result<bool> {
     };
     match number.to_i64_clamped() {
         ..0 => Err(CommandError::bad_value("maxStalenessSeconds must be a non-negative integer")),
-        // No bound.
+        // Zero means no limit.
         0 => Ok(false),
         1..STALENESS_MIN_SECS => Err(CommandError::new(
             Code::MaxStalenessOutOfRange,
@@ -137,21 +136,21 @@ fn check_hedge(value: RawValue<'_>) -> Result<bool> {
     }
 }
 
-/// Where a command may run.
+/// The member states in which a command may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandPlace {
-    /// On the primary alone.
+    /// Only on a writable primary.
     Primary,
-    /// On a secondary too, if the client allows it.
+    /// Also on a secondary, if the read preference allows it.
     SecondaryIfAllowed,
-    /// On every member that has the data.
+    /// On any primary or secondary, regardless of read preference.
     DataBearing,
-    /// On every member, whatever it is doing.
+    /// On any member, in any state.
     Anywhere,
 }
 
-/// Refuses a command that this member may not serve. `is_writable` is true on a primary that takes
-/// writes.
+/// Rejects a command that this member may not serve in its current state. `is_writable` is true on
+/// a primary that accepts writes.
 pub fn check_may_serve(
     place: CommandPlace,
     preference: ReadPreference,
@@ -173,7 +172,7 @@ pub fn check_may_serve(
         }
         CommandPlace::SecondaryIfAllowed | CommandPlace::DataBearing | CommandPlace::Anywhere => {}
     }
-    // A primary that does not take writes yet has everything a secondary has.
+    // A primary that is not yet writable can serve the same reads as a secondary.
     if state.is_readable() {
         return Ok(());
     }

@@ -1,8 +1,8 @@
-//! A running member of a replica set.
+//! The runtime state of a replica set member.
 //!
-//! Owns what the rules of the other modules are applied to: the configuration in force, what was
-//! last heard of the others, who is frozen or in maintenance. It decides nothing about safety; the
-//! replica below does. It moves when it is told of a change, asked by a command, or given a beat.
+//! Holds the current configuration, the peers' last reported states, and freeze and maintenance
+//! flags. It is driven by notifications from the replica, by commands and by a periodic task.
+//! Safety is enforced by the Raft replica, not here.
 
 mod advice;
 mod auto_initiate;
@@ -41,78 +41,78 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// Who answers at an address.
+/// The identity of the server that responds at an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub node: RaftId,
     pub set_name: String,
-    /// The process; tells this one from others.
+    /// Uniquely identifies the server process, so that a node can recognise itself.
     pub process: ObjectId,
-    /// Version and term of its configuration, if it has one.
+    /// The version and term of the peer's configuration, if it has one.
     pub configuration: Option<(i64, i64)>,
-    /// It holds no data of users.
+    /// Whether the peer has no user data.
     pub is_empty: bool,
 }
 
-/// The world outside of this process.
+/// The network, clock and randomness that a replica set member depends on.
 pub trait ReplicaSetHost: Send + Sync {
-    /// Asks who answers at an address, and waits so long for each of its answers; the error tells an
-    /// operator why nobody does.
+    /// Requests the identity of the server at `host`, waiting up to `timeout` for each response.
+    /// The error is a message for the operator.
     fn probe(
         &self,
         host: &HostPort,
         patience: Duration,
     ) -> BoxedFuture<'static, Result<PeerIdentity, String>>;
 
-    /// The other members' nodes and addresses, and our own.
+    /// Sets this member's own address and the node ids and addresses of its peers.
     fn set_members(&self, own: Option<&HostPort>, others: Vec<(RaftId, HostPort)>);
 
-    /// Tells another member something; it may get lost.
+    /// Sends a best-effort gossip message to a peer.
     fn tell(&self, node: RaftId, bytes: Vec<u8>);
 
-    /// Why another member cannot be reached at the moment.
+    /// Returns the current connection error for a peer, if any.
     fn trouble_with(&self, node: RaftId) -> Option<String>;
 
-    /// Whether this member may stand for election, for all that the world outside has to say.
+    /// Returns whether the host environment allows this member to stand for election.
     fn allows_standing(&self) -> bool {
         true
     }
 
     fn sleep(&self, duration: Duration) -> BoxedFuture<'static, ()>;
 
-    /// The wall clock in milliseconds since the epoch.
+    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     fn now_millis(&self) -> i64;
 
     fn random(&self) -> u64;
 }
 
-/// Hears of what clients must be told.
+/// Receives replica set events that affect clients.
 pub trait Listener: Send + Sync {
-    /// What `hello` shows has changed.
+    /// Called when the topology reported by `hello` changes.
     fn changed(&self);
 
-    /// This member takes no writes any more: those that run must end.
+    /// Called when this member stops accepting writes. Running writes must be interrupted.
     fn stepped_down(&self);
 
-    /// This member is primary no more, and nobody told it to step down.
+    /// Called when this member loses the primary role without a requested step-down.
     fn deposed(&self);
 
-    /// Another member tells of its clients.
+    /// Called with a notice from a peer about its clients.
     fn told(&self, notice: Notice);
 }
 
-/// What a member is from its start on.
+/// The fixed identity and startup options of a member.
 #[derive(Clone, Debug)]
 pub struct Founding {
     pub name: String,
     pub seeds: Vec<HostPort>,
-    /// Where this process listens, as it knows itself.
+    /// This server's own listening address.
     pub address: HostPort,
     pub node: RaftId,
     pub process: ObjectId,
 }
 
-/// See the module.
+/// A running replica set member.
 pub struct ReplicaSet {
     founding: Founding,
     outside: Arc<dyn ReplicaSetHost>,
@@ -120,20 +120,22 @@ pub struct ReplicaSet {
     parts: OnceLock<Parts>,
     listener: OnceLock<Arc<dyn Listener>>,
     inner: Mutex<Inner>,
-    /// Rings when anything changed that somebody may wait for.
+    /// Signalled on any state or progress change that a task may be waiting for.
     pub progressed: Signal,
-    /// The greatest cluster time seen.
+    /// The highest cluster time seen.
     seen_time: AtomicU64,
-    /// The greatest that somebody spoke of who may not set it.
+    /// The highest cluster time reported by a client that is not authorised to advance it.
     rumoured_time: AtomicU64,
     has_default_concern: AtomicBool,
-    /// Where clients find a server that was started without a set; `None` for a member of one.
+    /// The advertised address policy of a standalone server; `None` for a replica set member.
     advertised: Option<Advertised>,
-    /// No client may know of elections before its own: it has data that were never a set's.
+    /// Whether this standalone server's data never belonged to a replica set, so that its terms
+    /// mean nothing to clients.
     begins_anew: bool,
 }
 
-/// What exists only after the replica was started, which needs the set to report to.
+/// Components attached after construction, because the replica needs the `ReplicaSet` as its
+/// observer.
 struct Parts {
     replica: Arc<Replica>,
     sequencer: Arc<Sequencer>,
@@ -146,33 +148,33 @@ struct Inner {
     heard: BTreeMap<RaftId, Heard>,
     frozen_until: Option<Instant>,
     maintenance: u32,
-    /// An ordered step-down is going on.
+    /// Whether a requested step-down is in progress.
     stepping_down: bool,
-    /// A configuration is being made or changed.
+    /// Whether an initiation or reconfiguration is in progress.
     configuring: bool,
-    /// What the replica was told last, and how many times it was told anything.
+    /// The version and value of the last candidacy sent to the replica.
     candidacy: (u64, Option<Candidacy>),
-    /// In which order members of equal priority stand, where a test has said it.
+    /// Test override of the election order among members of equal priority.
     candidate_order: Option<CandidateOrder>,
     elected: Option<Elected>,
-    /// The newest entry it had when it last did not lead.
+    /// The last applied optime while this member was not the leader.
     newest_before: OpTime,
     last_gossip: Option<Instant>,
     gossip_is_due: bool,
-    /// What the others were told last about being frozen or in maintenance.
+    /// The frozen or maintenance status last gossiped to the peers.
     told_to_keep_out: bool,
-    /// When the others were told that moments are read.
+    /// When the peers were last notified of snapshot reads.
     told_of_reads: Option<Instant>,
     last_probe: Option<Instant>,
-    /// A member of higher priority has been ready since.
+    /// Since when a higher-priority member has been ready to take over.
     takeover_since: Option<Instant>,
-    /// When this member last had no leader to follow.
+    /// Since when this member has known no leader.
     leaderless_since: Option<Instant>,
     failed_elections: u32,
     copy_began: Option<(Instant, i64)>,
 }
 
-/// What was last heard of another member.
+/// The last gossip received from a peer.
 struct Heard {
     gossip: Gossip,
     at: Instant,
@@ -180,12 +182,12 @@ struct Heard {
     since: Instant,
 }
 
-/// How this member became primary.
+/// Details of the election that made this member primary.
 #[derive(Clone, Copy)]
 struct Elected {
     term: i64,
     at_millis: i64,
-    /// The newest entry it had then.
+    /// The last applied optime before the election.
     newest: OpTime,
 }
 
@@ -207,13 +209,15 @@ impl ReplicaSet {
         }
     }
 
-    /// Tells the set of the replica that reports to it.
+    /// Attaches the started replica and sequencer.
     pub fn attach(&self, replica: Arc<Replica>, sequencer: Arc<Sequencer>) {
-        // Whoever has no configuration yet may wait for a copy, and has to ask again for what is lost.
+        // Start ticking now: a member without a configuration may be installing a snapshot and must
+        // retry lost requests.
         replica.set_tick(local_status::tick(crate::config::ELECTION_TIMEOUT_MILLIS));
         let _ = self.parts.set(Parts { replica, sequencer });
         self.note_view();
-        // The replica may have reported before there was anybody to tell how to tick.
+        // The replica may have reported its configuration before it was attached, so apply that
+        // now.
         self.tell_addresses(&self.local_status());
     }
 
@@ -225,17 +229,17 @@ impl ReplicaSet {
         &self.founding.name
     }
 
-    /// This data directory among the nodes.
+    /// Returns this node's Raft id.
     pub fn node(&self) -> RaftId {
         self.founding.node
     }
 
-    /// Where this process listens, as it knows itself.
+    /// Returns this server's own listening address.
     pub fn address(&self) -> &HostPort {
         &self.founding.address
     }
 
-    /// The configuration in force with the nodes of its members.
+    /// Returns the current configuration with its node bindings.
     pub fn detail(&self) -> Option<Arc<BoundConfig>> {
         self.inner.lock().detail.clone()
     }
@@ -244,7 +248,7 @@ impl ReplicaSet {
         self.parts.get().ok_or_else(crate::status::not_initialized)
     }
 
-    /// Waits until something has changed, or a moment has passed.
+    /// Waits for a state change after generation `seen`, or until the timeout.
     async fn changed_or(&self, seen: u64, patience: Duration) {
         let changed = self.progressed.changed_since(seen);
         let _ = quire_execution::wait::race(changed, self.outside.sleep(patience)).await;

@@ -1,30 +1,30 @@
-//! The states a member can be in, with the numbers and names that clients and operators read.
+//! Replica set member states, with MongoDB's numbers and names.
 
 use std::fmt;
 
-/// What a member is doing, as `replSetGetStatus` numbers it.
+/// A member's state, as reported by `replSetGetStatus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MemberState {
-    /// Not yet part of a set.
+    /// Has no replica set configuration yet.
     Startup,
     Primary,
     Secondary,
-    /// Has the data of the past, but cannot serve reads.
+    /// Has data but cannot serve reads.
     Recovering,
-    /// Receiving its first copy of the data.
+    /// Performing initial sync.
     Startup2,
-    /// Never heard of.
+    /// Has never responded.
     Unknown,
     Arbiter,
-    /// Heard of, but not lately.
+    /// Has not responded recently.
     Down,
-    /// Never entered here, since nothing committed is undone; other servers' numbering has it.
+    /// Never entered, because committed entries are not rolled back. Exists for compatibility with
+    /// MongoDB.
     Rollback,
-    /// Not in the configuration any more.
+    /// No longer in the configuration.
     Removed,
 }
 
-/// Every state with its number and name.
 const STATES: &[(MemberState, i32, &str)] = &[
     (MemberState::Startup, 0, "STARTUP"),
     (MemberState::Primary, 1, "PRIMARY"),
@@ -44,12 +44,12 @@ impl MemberState {
         row.map_or((6, "UNKNOWN"), |(_, number, name)| (*number, name))
     }
 
-    /// The number clients read as `state` and `myState`.
+    /// Returns the number reported as `state` and `myState`.
     pub fn number(self) -> i32 {
         self.row().0
     }
 
-    /// The name clients read as `stateStr`.
+    /// Returns the name reported as `stateStr`.
     pub fn name(self) -> &'static str {
         self.row().1
     }
@@ -58,7 +58,7 @@ impl MemberState {
         STATES.iter().find(|(_, own, _)| *own == number).map(|(state, _, _)| *state)
     }
 
-    /// Whether its data may be read, given that the client allows for a secondary.
+    /// Returns whether a member in this state can serve reads, subject to the read preference.
     pub fn is_readable(self) -> bool {
         matches!(self, MemberState::Primary | MemberState::Secondary)
     }
@@ -75,7 +75,7 @@ mod tests {
     use super::{MemberState, STATES};
 
     #[test]
-    fn numbers_and_names_are_those_that_clients_know() {
+    fn numbers_and_names_match_mongodb() {
         let shown: Vec<(i32, &str)> =
             STATES.iter().map(|(state, _, _)| (state.number(), state.name())).collect();
         let known = [
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_comes_back_from_its_number_and_four_is_none() {
+    fn state_numbers_round_trip() {
         for (state, number, _) in STATES {
             assert_eq!(MemberState::from_number(*number), Some(*state));
         }
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_primary_and_secondaries_are_readable() {
+    fn only_primary_and_secondary_are_readable() {
         let readable: Vec<_> = STATES.iter().filter(|row| row.0.is_readable()).collect();
         assert_eq!(readable.len(), 2);
     }

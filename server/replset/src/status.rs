@@ -1,7 +1,4 @@
-//! The answer of `replSetGetStatus`, by which operators and tools watch a set.
-//!
-//! Owns its shape. Everything in it is handed in: what a member knows of itself, what it last heard
-//! of the others, how it became primary, and how far a first copy of the data has come.
+//! Formats the `replSetGetStatus` reply from values supplied by the caller.
 
 mod initial_sync;
 mod member;
@@ -18,50 +15,50 @@ use crate::write_concern::count_fields;
 use quire_bson::{Bson, DateTime, Document, Timestamp, doc};
 use quire_errors::{Code, CommandError};
 
-/// An entry's position with the wall clock of the primary that wrote it.
+/// An optime with the wall-clock time of the primary that wrote it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimedPosition {
     pub op_time: OpTime,
-    /// Milliseconds since the epoch.
+    /// Milliseconds since the Unix epoch.
     pub wall_millis: i64,
 }
 
 impl TimedPosition {
-    /// What is shown of a member that nothing is known of.
+    /// The position reported for a member whose progress is unknown.
     pub const NULL: TimedPosition = TimedPosition { op_time: OpTime::NULL, wall_millis: 0 };
 }
 
-/// How far this member has got.
+/// This member's replication progress (`optimes`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberPositions {
     pub committed: TimedPosition,
     pub applied: TimedPosition,
-    /// On its disk.
+    /// The last entry synced to disk.
     pub durable: TimedPosition,
-    /// The position that a restart would begin from.
+    /// The position from which crash recovery would start (`lastStableRecoveryTimestamp`).
     pub recovered_from: Timestamp,
 }
 
-/// What a member knows of its set.
+/// The contents of a `replSetGetStatus` reply.
 #[derive(Clone, Debug)]
 pub struct Status<'a> {
     pub config: &'a ReplicaSetConfig,
     pub state: MemberState,
-    /// Milliseconds since the epoch.
+    /// Milliseconds since the Unix epoch.
     pub now_millis: i64,
     pub term: i64,
-    /// The member it receives from.
+    /// The sync source.
     pub source: Option<&'a MemberConfig>,
     pub points: MemberPositions,
     pub initial_sync: Option<InitialSync>,
-    /// On a primary: how it was elected.
+    /// `electionCandidateMetrics`, present on a primary.
     pub candidate: Option<CandidateMetrics>,
-    /// On others: for whom it voted last.
+    /// `electionParticipantMetrics`: this member's last vote.
     pub participant: Option<ParticipantMetrics>,
-    /// Whose votes count now: a member that the configuration gives a vote gets it once it has
-    /// caught up.
+    /// The current Raft voters. A member with a configured vote is included only once it has caught
+    /// up.
     pub voters: Vec<MemberId>,
-    /// In the order of the configuration.
+    /// In configuration order.
     pub members: Vec<MemberStatus<'a>>,
 }
 
@@ -89,15 +86,16 @@ impl Status<'_> {
         }
         let members = self.members.iter().map(|member| Bson::Document(member.to_document(self)));
         shown.insert("members", members.collect::<Vec<Bson>>());
-        // No field of MongoDB's: there a vote in the configuration is one in elections.
+        // Quire extension: unlike in MongoDB, the actual voters can differ from the configured
+        // ones.
         shown.insert("quire", doc! { "voters": &self.voters });
         shown
     }
 }
 
 impl MemberPositions {
-    /// What is received is on disk at once, so what is written and what is durable are the same; and
-    /// reads of the majority see all that is committed and applied.
+    /// Entries are synced on receipt, so the written and durable optimes are equal. Majority reads
+    /// see everything that is committed and applied.
     fn to_document(self) -> Document {
         doc! {
             "lastCommittedOpTime": self.committed.op_time,
@@ -122,17 +120,17 @@ fn append_source(shown: &mut Document, source: Option<&MemberConfig>) {
     shown.insert("syncSourceId", source.map_or(-1, |m| m.id));
 }
 
-/// The refusal of a server that was not started as a member of a set.
+/// Returns the error for a server started without `--replSet`.
 pub fn not_replicated() -> CommandError {
     CommandError::new(Code::NoReplicationEnabled, "not running with --replSet")
 }
 
-/// The refusal of a member that has no configuration yet.
+/// Returns the error for a member that has no configuration yet.
 pub fn not_initialized() -> CommandError {
     CommandError::new(Code::NotYetInitialized, "no replset config has been received")
 }
 
-/// The refusal of a member that its configuration does not name any more.
+/// Returns the error for a node that was removed from the configuration.
 pub fn not_a_member() -> CommandError {
     CommandError::new(Code::InvalidReplicaSetConfig, NO_LONGER_MEMBER)
 }

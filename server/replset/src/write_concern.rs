@@ -1,50 +1,50 @@
-//! Write concerns: what a client may ask for, and when a set has given it.
+//! Write concern: parsing, satisfiability, and checking replication progress.
 //!
-//! Every acknowledged write is on the disks of a quorum and applied on the primary before anything
-//! here is asked. What is counted here are the further copies that MongoDB's write concerns name.
-//! `w: "majority"` counts voters with data that have the write on disk: with an arbiter in the
-//! quorum, or while a voter is still joining, that can be later than the commit. `w: N` and tags
-//! count members that have applied it, since clients go on to read there. `j` adds nothing.
+//! Every acknowledged write is already durable on a quorum and applied on the primary; this module
+//! counts the further copies that a write concern requires. `w: "majority"` counts data-bearing
+//! voters that have the write on disk, which can lag the commit if the quorum included an arbiter
+//! or a voter is still joining. `w: N` and tags count members that have applied the write, since
+//! clients may read there next. `j` has no additional effect.
 
 use crate::config::{Constraint, MemberConfig, MemberId, ReplicaSetConfig};
 use quire_bson::{Bson, Document, Number, RawDoc, RawValue, doc, fields};
 use quire_errors::{Code, CommandError, Result};
 
-/// As many copies as a set can have members.
+/// Maximum numeric `w`, equal to the maximum number of members.
 const W_MAX: i64 = 50;
 const TIMEOUT_MAX_MILLIS: i64 = i32::MAX as i64;
 
-/// How many copies, or which.
+/// The `w` option of a write concern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum W {
     Count(u32),
     Majority,
-    /// One of the configuration's `getLastErrorModes`.
+    /// The name of a mode in the configuration's `getLastErrorModes`.
     Mode(String),
     Tags(Vec<Constraint>),
 }
 
-/// What a client wants to wait for.
+/// A parsed `writeConcern` document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriteConcern {
-    /// `None` leaves it to the default.
+    /// `None` selects the default write concern.
     pub w: Option<W>,
     pub journal: Option<bool>,
-    /// Zero waits for ever.
+    /// `wtimeout`. Zero means no timeout.
     pub timeout_millis: u32,
 }
 
-/// How far one member has got, in positions of the log.
+/// One member's replication progress, as log indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicationProgress {
     pub member: MemberId,
-    /// On its disk.
+    /// The last index synced to the member's disk.
     pub durable: u64,
-    /// Visible to its readers.
+    /// The last index visible to the member's readers.
     pub applied: u64,
 }
 
-/// The error beside a write that has not reached all that was asked for in time.
+/// Returns the write concern error for an expired `wtimeout`.
 pub fn timed_out() -> CommandError {
     CommandError::new(Code::WriteConcernFailed, "waiting for replication timed out")
 }
@@ -61,7 +61,7 @@ impl WriteConcern {
                 "fsync" => fsync = Some(parse_flag("fsync", value)?),
                 "wtimeout" => concern.timeout_millis = parse_timeout(value)?,
                 "provenance" => check_provenance("writeConcern", value)?,
-                // What servers of a sharded cluster put in.
+                // Internal fields added by sharded clusters; ignored.
                 "getLastError" | "wElectionId" | "wOpTime" => {}
                 other => {
                     return Err(fields::unknown(&format!("writeConcern.{other}")));
@@ -79,7 +79,7 @@ impl WriteConcern {
         Ok(concern)
     }
 
-    /// As errors show it in `errInfo`, and `getDefaultRWConcern` in its answer.
+    /// Formats the write concern for `errInfo` and `getDefaultRWConcern`.
     pub fn to_document(&self) -> Document {
         let mut shown = Document::new();
         match &self.w {
@@ -107,18 +107,18 @@ impl WriteConcern {
         shown
     }
 
-    /// Whether the client wants no answer about its write.
+    /// Returns whether this is an unacknowledged write: `w: 0` without `j`.
     pub fn is_unacknowledged(&self) -> bool {
         self.w == Some(W::Count(0)) && self.journal != Some(true)
     }
 
-    /// Whether it asks for nothing beyond what every acknowledged write has: then nobody needs to
-    /// wait, whatever the progress of others.
+    /// Returns whether a commit alone satisfies the write concern, so that no further waiting is
+    /// needed.
     pub fn is_met_by_commit(&self) -> bool {
         matches!(self.w, None | Some(W::Count(0 | 1)))
     }
 
-    /// Refuses what the set could not give even if every member were up.
+    /// Rejects a write concern that the configuration could not satisfy even with all members up.
     pub fn check_satisfiable(&self, config: &ReplicaSetConfig) -> Result<()> {
         let data_bearing = || config.members.iter().filter(|member| member.is_data_bearing());
         match &self.w {
@@ -148,8 +148,8 @@ impl WriteConcern {
         }
     }
 
-    /// Whether the entry at `index`, which is committed and applied on this node, has reached all
-    /// that are asked for. A member without progress has nothing.
+    /// Returns whether the locally applied entry at `index` satisfies the write concern. Members
+    /// missing from `progress` do not count.
     pub fn is_satisfied(
         &self,
         config: &ReplicaSetConfig,
@@ -172,7 +172,7 @@ impl WriteConcern {
     }
 }
 
-/// The newest entry that `w: "majority"` is satisfied for.
+/// Returns the highest log index that satisfies `w: "majority"`.
 pub fn majority_index(config: &ReplicaSetConfig, progress: &[ReplicationProgress]) -> u64 {
     let voters = config.voters().filter(|member| member.is_data_bearing());
     let mut durable: Vec<u64> =
@@ -221,7 +221,7 @@ fn parse_w(value: RawValue<'_>) -> Result<W> {
         RawValue::String("majority") => Ok(W::Majority),
         RawValue::String(mode) => Ok(W::Mode(mode.to_owned())),
         RawValue::Document(tags) => parse_tags(tags).map(W::Tags),
-        // MongoDB takes it for a mode without a name, which no set has.
+        // MongoDB treats null as a mode with an empty name, which no configuration defines.
         RawValue::Null | RawValue::Undefined => Ok(W::Mode(String::new())),
         other => Err(CommandError::failed_to_parse(format!(
             "w has to be a number, string, or object; found: {}",
@@ -262,7 +262,7 @@ fn parse_flag(name: &str, value: RawValue<'_>) -> Result<bool> {
     }
 }
 
-/// What is no number counts for nothing, and so does less than nothing: both wait for ever.
+/// Parses `wtimeout`. Non-numeric and negative values become zero, meaning no timeout.
 fn parse_timeout(value: RawValue<'_>) -> Result<u32> {
     let millis = Number::from_raw(value).map_or(0, Number::to_i64_clamped).max(0);
     if millis > TIMEOUT_MAX_MILLIS {
@@ -271,8 +271,8 @@ fn parse_timeout(value: RawValue<'_>) -> Result<u32> {
     Ok(u32::try_from(millis).unwrap_or(u32::MAX))
 }
 
-/// Checks who set a concern, be it one for reads or writes: told by servers of a sharded cluster, and
-/// shown in `errInfo`.
+/// Validates the `provenance` field of a read or write concern, which sharded clusters send and
+/// `errInfo` reports.
 pub fn check_provenance(concern: &str, value: RawValue<'_>) -> Result<()> {
     const KNOWN: [&str; 6] = [
         "clientSupplied",
@@ -292,7 +292,7 @@ pub fn check_provenance(concern: &str, value: RawValue<'_>) -> Result<()> {
     }
 }
 
-/// The counts that `replSetGetStatus` shows.
+/// Returns the vote and majority counts for `replSetGetStatus`.
 pub fn count_fields(config: &ReplicaSetConfig) -> Document {
     let shown = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     doc! {

@@ -10,12 +10,12 @@ pub fn read_arguments<'a>(command: &'static str, body: RawDoc<'a>) -> Result<Fie
     FieldReader::arguments(command, own)
 }
 
-/// A number as a double.
 pub fn number(value: RawValue<'_>) -> Option<f64> {
     Number::from_raw(value).map(Number::to_f64)
 }
 
-/// Whether a value counts as true where any may stand for a flag.
+/// Returns the truthiness of a BSON value: everything except false, null, undefined and zero is
+/// true.
 pub fn is_true(value: RawValue<'_>) -> bool {
     match value {
         RawValue::Boolean(flag) => flag,
@@ -24,7 +24,7 @@ pub fn is_true(value: RawValue<'_>) -> bool {
     }
 }
 
-/// A number where a whole one is wanted.
+/// Converts a number to an integer, saturating at the `i64` limits.
 pub fn integer(value: RawValue<'_>) -> Option<i64> {
     Number::from_raw(value).map(Number::to_i64_clamped)
 }
@@ -35,7 +35,7 @@ mod tests {
     use quire_bson::{DocBuf, doc};
 
     #[test]
-    fn generic_arguments_are_nobodys_business() {
+    fn generic_arguments_are_ignored() {
         let buf = DocBuf::from(&doc! {"ping": 1, "$db": "admin", "lsid": {}, "comment": 1});
         assert!(read_arguments("ping", buf.as_raw()).unwrap().finish().is_ok());
     }

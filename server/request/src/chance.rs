@@ -1,15 +1,15 @@
-//! What queries leave to chance: `$sample`, `$rand`, `$sampleRate`.
+//! Randomness for `$sample`, `$rand` and `$sampleRate`.
 //!
-//! Owns where its seeds come from: random bits, unless a test gave a number. From then on each command that evaluates
-//! something gets the next one of a series, so the same commands in the same order choose the same documents again.
-//! Ids of cursors and sessions, salts and nonces have nothing to do with it: nobody may foresee those.
+//! Seeds are random unless a test sets one. Each command then draws its seed from a deterministic
+//! sequence, so the same commands in the same order select the same documents. Cursor ids, session
+//! ids, salts and nonces do not use this source and stay unpredictable.
 
 use crate::host::Host;
 use parking_lot::Mutex;
 use quire_query::RandomStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// See the module.
+/// The source of random seeds for queries; tests can make it deterministic.
 #[derive(Debug, Default)]
 pub struct QueryChance {
     is_seeded: AtomicBool,
@@ -17,16 +17,16 @@ pub struct QueryChance {
 }
 
 impl QueryChance {
-    /// What one command leaves to chance.
+    /// Returns the random number stream for one command.
     pub fn of_command(&self, host: &dyn Host) -> RandomStream {
         match self.is_seeded.load(Ordering::Acquire) {
-            // A copy is a stream of its own, and moves the series on.
+            // Cloning forks an independent stream and advances the sequence.
             true => self.series.lock().clone(),
             false => RandomStream::new(host.random()),
         }
     }
 
-    /// Begins a series; without a seed nobody can tell any more what comes.
+    /// Starts a deterministic sequence from `seed`, or returns to random seeds if it is `None`.
     pub fn seed(&self, seed: Option<u64>) {
         let mut series = self.series.lock();
         if let Some(seed) = seed {

@@ -1,7 +1,5 @@
-//! One connection as commands see it.
-//!
-//! Owns what a connection has said about itself (its `client` metadata, once) and what was agreed on
-//! it. The socket itself belongs to the daemon.
+//! Per-connection state visible to commands: client metadata, authentication, TLS and negotiated
+//! options.
 
 use crate::encryption::ClientTls;
 use crate::last_outcome::LastOutcome;
@@ -14,46 +12,45 @@ use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-/// The bytes a client may use to describe itself.
+/// Maximum size of the handshake's client metadata document.
 const METADATA_BYTES_MAX: usize = 512;
 
-/// The bytes of an application's name.
+/// Maximum length of an application name.
 const APP_NAME_BYTES_MAX: usize = 128;
 
-/// The client's end of the connection, as one can see it while a command runs.
+/// Lets a running command detect that its client has disconnected.
 pub trait RemoteEnd: fmt::Debug + Send + Sync {
-    /// Whether nobody is there any more.
     fn has_hung_up(&self) -> bool;
 }
 
-/// One connection.
+/// A client connection.
 #[derive(Debug)]
 pub struct Client {
-    /// Counts from 1 in the order of acceptance; clients read it as `connectionId`.
+    /// The `connectionId`, assigned from 1 in order of acceptance.
     pub id: i64,
     pub remote: Option<SocketAddr>,
-    /// Who it has proven to be.
+    /// The connection's authentication state.
     pub login: LoginState,
-    /// The certificate that is its own, and that an authority vouches for.
+    /// The client's verified X.509 certificate.
     pub certificate: OnceLock<PresentedCertificate>,
-    /// The address of this server at which it came in; a socket file has none.
+    /// The local address that the client connected to; `None` for a Unix socket.
     pub reached: Option<SocketAddr>,
     metadata: OnceLock<DocBuf>,
     compressors: Mutex<Vec<&'static str>>,
-    /// The version of the topology that a stream of hellos on this connection told last.
+    /// The topology version last sent by a streaming `hello` on this connection.
     streamed: Mutex<Option<i64>>,
-    /// The connection is at its end.
+    /// Whether the connection has closed.
     left: AtomicBool,
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
-    /// What its handshake told; a client that does not encrypt has none.
+    /// TLS handshake details; unset for unencrypted connections.
     tls: OnceLock<Box<ClientTls>>,
-    /// When a command last declared each version of the Stable API: none, 1 and 2.
+    /// When each Stable API version (none, 1, 2) was last recorded for this client.
     declared: [AtomicI64; 3],
-    /// It said that it is another server.
+    /// Whether the client identified itself as another server (`internalClient`).
     internal: AtomicBool,
-    /// It has written here.
+    /// Whether the client has written on this member.
     wrote: AtomicBool,
-    /// What became of the last command, where a version is shown that is asked for it.
+    /// Outcome of the last command, for emulated versions that have `getLastError`.
     outcome: Mutex<Option<Box<LastOutcome>>>,
 }
 
@@ -78,13 +75,13 @@ impl Client {
         }
     }
 
-    /// The same connection, which came in at this address of the server.
+    /// Sets the local address that the client connected to.
     #[must_use]
     pub fn reached_at(self, address: Option<SocketAddr>) -> Client {
         Client { reached: address, ..self }
     }
 
-    /// Notes that the connection is at its end.
+    /// Marks the connection as closed.
     pub fn leave(&self) {
         self.left.store(true, Ordering::SeqCst);
     }
@@ -93,12 +90,12 @@ impl Client {
         self.left.load(Ordering::SeqCst)
     }
 
-    /// Lets commands that compute for long see whether anybody still waits for them.
+    /// Installs the disconnect check used by long-running commands.
     pub fn watch_remote_end(&self, end: Box<dyn RemoteEnd>) {
         let _ = self.remote_end.set(end);
     }
 
-    /// The connection is encrypted from now on.
+    /// Records a completed TLS handshake and the client's certificate.
     pub fn note_tls(&self, tls: ClientTls) {
         if let Some(certificate) = &tls.certificate {
             let role = |(role, database): &(String, String)| RoleName {
@@ -116,7 +113,7 @@ impl Client {
         let _ = self.tls.set(Box::new(tls));
     }
 
-    /// What the handshake of an encrypted connection told.
+    /// Returns the TLS handshake details, if the connection is encrypted.
     pub fn tls(&self) -> Option<&ClientTls> {
         self.tls.get().map(AsRef::as_ref)
     }
@@ -130,12 +127,11 @@ impl Client {
         self.remote.map_or_else(|| "anonymous unix socket".to_owned(), |remote| remote.to_string())
     }
 
-    /// The peer's address without its port, the way the profiler writes it.
+    /// Returns the peer's IP address without the port, as the profiler reports it.
     pub fn address_text(&self) -> String {
         self.remote.map_or_else(String::new, |remote| remote.ip().to_string())
     }
 
-    /// The name logs and `currentOp` use.
     pub fn name(&self) -> String {
         format!("conn{}", self.id)
     }
@@ -144,12 +140,12 @@ impl Client {
         self.metadata.get().map(DocBuf::as_raw)
     }
 
-    /// `client.application.name`, when it was given.
+    /// Returns `client.application.name` from the handshake metadata.
     pub fn app_name(&self) -> Option<&str> {
         app_name_in(self.metadata()?)
     }
 
-    /// The same for one that gives its name in this very command, as the first hello does.
+    /// Returns the application name, taking it from `command` if that is the initial handshake.
     pub fn app_name_at<'a>(&'a self, command: RawDoc<'a>) -> Option<&'a str> {
         self.app_name().or_else(|| {
             let name = command.nth(0)?.key();
@@ -158,7 +154,7 @@ impl Client {
         })
     }
 
-    /// Takes the `client` document of a handshake. Says whether it was new.
+    /// Validates and stores the handshake's `client` metadata. Returns whether it was stored.
     pub fn describe(&self, value: RawValue<'_>) -> Result<bool> {
         let RawValue::Document(metadata) = value else {
             return Err(CommandError::type_mismatch(
@@ -175,18 +171,18 @@ impl Client {
         Ok(self.metadata.set(metadata.into()).is_ok())
     }
 
-    /// The version that a running stream of hellos told last.
+    /// Returns the topology version last sent by a streaming `hello`.
     pub fn streamed(&self) -> Option<i64> {
         *self.streamed.lock()
     }
 
-    /// A stream of hellos told this version; `None` when it has ended.
+    /// Records the topology version sent by a streaming `hello`; `None` ends the stream.
     pub fn note_streamed(&self, version: Option<i64>) {
         *self.streamed.lock() = version;
     }
 
-    /// Whether it is time to note again that this client declares a version of the Stable API, by
-    /// its number; if so, it counts as noted.
+    /// Rate-limits recording this client's use of a Stable API version: returns true at most once
+    /// per `every_millis`.
     pub fn is_due(&self, version: usize, now: i64, every_millis: i64) -> bool {
         let Some(noted) = self.declared.get(version) else { return false };
         let last = noted.load(Ordering::Relaxed);
@@ -197,7 +193,7 @@ impl Client {
         is_due
     }
 
-    /// The client said in a hello that it is another server.
+    /// Marks the client as another server (`internalClient`).
     pub fn note_internal(&self) {
         self.internal.store(true, Ordering::Relaxed);
     }
@@ -206,7 +202,6 @@ impl Client {
         self.internal.load(Ordering::Relaxed)
     }
 
-    /// The client has written something.
     pub fn note_written(&self) {
         self.wrote.store(true, Ordering::Relaxed);
     }
@@ -215,12 +210,12 @@ impl Client {
         self.wrote.load(Ordering::Relaxed)
     }
 
-    /// Remembers what became of a command.
+    /// Stores a command's outcome for `getLastError`.
     pub fn note_outcome(&self, outcome: LastOutcome) {
         *self.outcome.lock() = Some(Box::new(outcome));
     }
 
-    /// Shows what became of the last command.
+    /// Passes the outcome of the last command to `visit`.
     pub fn with_outcome<T>(&self, show: impl FnOnce(&LastOutcome) -> T) -> T {
         match self.outcome.lock().as_deref() {
             Some(outcome) => show(outcome),
@@ -228,13 +223,13 @@ impl Client {
         }
     }
 
-    /// Remembers which compressors were agreed on.
+    /// Records the negotiated wire compressors.
     pub fn agree_on(&self, compressors: Vec<&'static str>) {
         *self.compressors.lock() = compressors;
     }
 }
 
-/// The application's name in a `client` document.
+/// Returns the application name in a client metadata document.
 fn app_name_in(metadata: RawDoc<'_>) -> Option<&str> {
     metadata.get("application")?.as_document()?.get("name")?.as_str()
 }
@@ -327,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_is_taken_once() {
+    fn metadata_is_accepted_once() {
         let client = Client::new(1, None);
         assert_eq!(describe(&client, metadata()), Ok(true));
         assert_eq!(client.app_name(), Some("app"));
@@ -335,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn each_flaw_of_the_metadata_has_its_code() {
+    fn invalid_metadata_returns_specific_codes() {
         let without = |key: &str| {
             let mut doc = metadata();
             doc.remove(key);

@@ -1,24 +1,24 @@
-//! How a test has set the wall clock.
+//! An adjustable wall clock for tests.
 //!
-//! Owns that all who tell the time of a process tell the same one: what documents, sessions, cursors and
-//! transactions expire by, `$$NOW`, and the time of the log. Timers, time limits and elections keep that of the
-//! machine. A clock that nobody has set costs one look at a word that nobody writes.
+//! It applies process-wide to the expiry of documents, sessions, cursors and transactions, to
+//! `$$NOW` and to log timestamps. Timers, time limits and elections use the real clock. Reading an
+//! unadjusted clock costs one atomic load.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// A wall clock as a test wants it. Times are in milliseconds since the epoch.
+/// A wall clock setting. Times are in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockSetting {
-    /// It is the machine's.
+    /// The system clock.
     Real,
-    /// It is this time now, and goes on.
+    /// Set to this time and running.
     Runs(i64),
-    /// It stands still there.
+    /// Frozen at this time.
     Stands(i64),
 }
 
-/// See the module. One word, so that nobody reads half of a setting: nothing for the machine's clock; else by how much
-/// it is ahead of that, or where it stands, with the lowest bit to tell which.
+/// A wall clock that tests can shift or freeze. Stored in one atomic word: zero for the system
+/// clock, otherwise an offset or a frozen time, distinguished by the lowest bit.
 #[derive(Debug, Default)]
 pub struct ClockDial(AtomicI64);
 
@@ -29,7 +29,7 @@ impl ClockDial {
         ClockDial(AtomicI64::new(0))
     }
 
-    /// The time, while it is that for the machine.
+    /// Returns the adjusted time for a given system time.
     pub fn read(&self, machine_millis: i64) -> i64 {
         match self.setting(|| machine_millis) {
             ClockSetting::Real => machine_millis,
@@ -37,7 +37,7 @@ impl ClockDial {
         }
     }
 
-    /// What it would have to be set to for what it shows. The machine is asked only if that matters.
+    /// Returns the current setting. Reads the system clock only if needed.
     pub fn setting(&self, machine_millis: impl FnOnce() -> i64) -> ClockSetting {
         match self.0.load(Ordering::Relaxed) {
             0 => ClockSetting::Real,
@@ -63,7 +63,7 @@ mod tests {
     use super::{ClockDial, ClockSetting};
 
     #[test]
-    fn a_clock_goes_on_from_where_it_was_set_or_stands_there() {
+    fn clock_runs_from_setting_or_stays_frozen() {
         let dial = ClockDial::new();
         for (setting, at_once, later) in [
             (ClockSetting::Real, 1_000, 1_007),

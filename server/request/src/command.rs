@@ -1,8 +1,8 @@
-//! What a command is.
+//! Command definitions and the command registry.
 //!
-//! Owns the description that each command gives of itself, from which everything around it follows:
-//! who may run it and where, how it is counted, what a client may ask of it. What others need to know
-//! of a command ([`CommandProperties`]) knows nothing of how it runs.
+//! Each command declares its [`CommandProperties`]: required privileges, where it may run, how it
+//! is counted and which options it accepts. The properties are independent of the handler that
+//! executes it.
 
 mod authorization;
 mod classes;

@@ -1,15 +1,15 @@
-//! Requests that compute for long: they leave the threads that serve connections to others.
+//! Moves CPU-intensive requests off the threads that serve connections.
 //!
-//! Owns what that takes of the process ([`ComputePool`]), and the course of a request between its
-//! threads. Everybody begins on a thread that serves connections, where a lookup ends. From there two
-//! ways lead to the pool:
+//! Every request starts on a connection thread, where short ones finish. There are two ways to move
+//! to the [`ComputePool`]:
 //!
-//! | the request | goes on |
+//! | the request | continues |
 //! |---|---|
-//! | used up its slice [`SHORT_SLICES`] times (scans, writes of many documents, index builds) | in a long slice for which it waits without a thread |
-//! | does not come to the end of a slice (one document, one expression) | where it is, and others get a new thread |
+//! | used up [`SHORT_SLICES`] time slices (scans, bulk writes, index builds) | in long slices on the pool, waiting for a permit asynchronously |
+//! | cannot yield (one large document or expression) | on its thread, whose connections move to a new thread |
 //!
-//! A thread of the pool is kept for computing alone: who waits for a commit or a cursor gives it back.
+//! Permits are held only while computing: a request releases its permit to wait for a commit or a
+//! cursor.
 
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
@@ -20,34 +20,34 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-/// Slices that a request uses up before it leaves the threads that serve connections. Most end before,
-/// and changing threads costs some tens of microseconds.
+/// Time slices a request may use before it moves to the compute pool. Most finish sooner, and
+/// switching threads costs tens of microseconds.
 const SHORT_SLICES: u32 = 3;
 
-/// A thread of the pool that is one's own until it is dropped.
+/// A permit to use one compute pool thread, released on drop.
 pub type ComputeTurn = Box<dyn Send>;
 
-/// The threads of the process, as computations know them.
+/// The thread pool for long-running computations.
 pub trait ComputePool: Send + Sync {
-    /// A computation begins on this thread. Until it ends, time passes for it.
+    /// Marks the start of a computation on this thread.
     fn begins(&self);
 
-    /// Some time has passed. Whoever computes for long leaves his thread's connections to another one,
-    /// and may have to wait for his turn; `check` fails when he has to stop. False when there is no
-    /// thread that he could keep.
+    /// Called periodically during a computation. A long one hands its thread's connections to
+    /// another thread and may wait for a permit; `check` fails if it must stop. Returns false if no
+    /// thread is available for it.
     fn goes_on(&self, check: &dyn Fn() -> Result<()>) -> Result<bool>;
 
-    /// The computation is over, or waits for something.
+    /// Marks that the computation has finished or is about to wait.
     fn ends(&self);
 
-    /// The computation is waiting for another process on this thread: releases its turn, and moves the thread's
-    /// connections to another one.
+    /// Called before blocking on another process: releases the permit and moves this thread's
+    /// connections to another thread.
     fn blocked(&self) {}
 
-    /// Waits for a turn, without a thread.
+    /// Waits asynchronously for a permit.
     fn turn(&self) -> BoxedFuture<'static, ComputeTurn>;
 
-    /// Uses a turn for computing while others serve connections.
+    /// Runs `compute` under a permit while other threads serve the connections.
     fn run(&self, turn: ComputeTurn, compute: &mut dyn FnMut());
 }
 
@@ -57,7 +57,7 @@ impl fmt::Debug for dyn ComputePool {
     }
 }
 
-/// No pool: everybody computes where he is called, and nobody waits.
+/// A compute pool that runs everything on the caller's thread without waiting.
 pub struct CallersThread;
 
 impl ComputePool for CallersThread {
@@ -78,7 +78,7 @@ impl ComputePool for CallersThread {
     }
 }
 
-/// The supervisor of work that nobody asked for, and nobody ends.
+/// Supervises background work, which has no client and cannot be interrupted.
 pub struct Unattended(pub Arc<dyn ComputePool>);
 
 impl Supervisor for Unattended {
@@ -88,7 +88,7 @@ impl Supervisor for Unattended {
     }
 
     fn goes_on(&self) -> Result<()> {
-        // It has no client whom one could ask to come back.
+        // There is no client to retry later, so continue even if no thread is available.
         self.0.goes_on(&|| Ok(())).map(|_| ())
     }
 
@@ -97,14 +97,14 @@ impl Supervisor for Unattended {
     }
 }
 
-/// The work of a request, on whatever thread it belongs.
+/// A future that runs a request in time slices and moves it to the compute pool if it runs long.
 pub struct Computing<'a, T> {
     work: BoxedFuture<'a, T>,
     pool: &'a dyn ComputePool,
-    /// Taken out while the work is at it.
+    /// Taken while the work is being polled.
     supervisor: Option<Arc<dyn Supervisor>>,
     used_up: u32,
-    /// Set while the request waits for its turn in the pool.
+    /// Set while the request waits for a compute pool permit.
     turn: Option<BoxedFuture<'static, ComputeTurn>>,
 }
 
@@ -144,7 +144,7 @@ impl<T> Future for Computing<'_, T> {
     }
 }
 
-/// Runs what a command does at once, without waiting for anything.
+/// Runs synchronous command work under a supervisor.
 pub fn compute<T>(supervisor: Arc<dyn Supervisor>, work: impl FnOnce() -> T) -> T {
     supervised(&mut Some(supervisor), work)
 }
@@ -160,7 +160,7 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
     use std::task::{Context, Poll, Waker};
 
-    /// Counts the turns that were waited for and those that were used.
+    /// Counts the permits requested and used.
     #[derive(Default)]
     struct Counting {
         given: AtomicU32,
@@ -213,12 +213,12 @@ mod tests {
     }
 
     #[test]
-    fn who_is_done_soon_stays_where_it_is() {
+    fn short_request_stays_on_its_thread() {
         assert_eq!(turns_of(SHORT_SLICES - 1), (0, 0));
     }
 
     #[test]
-    fn who_uses_up_slice_after_slice_goes_on_in_turns_of_the_pool() {
+    fn long_request_moves_to_pool() {
         assert_eq!(turns_of(SHORT_SLICES + 2), (3, 3));
     }
 }

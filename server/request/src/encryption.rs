@@ -1,63 +1,63 @@
-//! Encrypted connections, as commands see them.
-//!
-//! Owns what a handshake tells of a client, and what an operator may ask of a process that encrypts. TLS
-//! itself is the daemon's.
+//! TLS as seen by commands: client handshake details, and the interface to change the TLS mode and
+//! rotate certificates.
 
 use quire_errors::{Code, CommandError};
 
-/// What the TLS handshake of a connection told of its client.
+/// Client details from a TLS handshake.
 #[derive(Debug, Default)]
 pub struct ClientTls {
-    /// The host by which it called this server (SNI).
+    /// The host name that the client requested (SNI).
     pub server_name: Option<String>,
-    /// The certificate that it has proven to be its own, if an authority vouches for that.
+    /// The client's certificate, if it was verified against a trusted CA.
     pub certificate: Option<ClientCertificate>,
 }
 
-/// Whom a certificate names, and what its authority lets him do.
+/// The identity and roles in a client's X.509 certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientCertificate {
-    /// `CN=client,OU=Drivers,O=MDB`: the name of a user of `$external`.
+    /// The subject, such as `CN=client,OU=Drivers,O=MDB`, which is the user name in `$external`.
     pub subject: String,
-    /// Each with its database; `None` when the certificate says nothing of roles.
+    /// Role and database pairs; `None` if the certificate has no roles extension.
     pub roles: Option<Vec<(String, String)>>,
-    /// It is that of another member of the set.
+    /// Whether the certificate identifies another replica set member.
     pub is_member: bool,
 }
 
-/// A process that encrypts its connections.
+/// Runtime control of the server's TLS configuration.
 pub trait TlsHost: Send + Sync {
-    /// Who has to encrypt: `allowTLS`, `preferTLS` or `requireTLS`.
+    /// Returns the TLS mode: `allowTLS`, `preferTLS` or `requireTLS`.
     fn mode(&self) -> &'static str;
 
-    /// Moves on to another mode; whoever is connected stays.
+    /// Advances to the next TLS mode. Existing connections are unaffected.
     ///
     /// # Errors
-    /// It is not the one that follows, or none.
+    ///
+    /// Fails if `name` is not a mode, or not the next one.
     fn set_mode(&self, name: &str) -> Result<(), String>;
 
-    /// Reads all certificates anew, for the connections from now on. Waits for a disk.
+    /// Reloads all certificates for new connections. Blocks on disk I/O.
     ///
     /// # Errors
-    /// One of the files cannot be used; all stays as it was.
+    ///
+    /// Fails, keeping the old certificates, if a file is unusable.
     fn rotate(&self) -> Result<(), String>;
 
     fn status(&self) -> TlsStatus;
 }
 
-/// What `serverStatus` shows of encryption.
+/// TLS statistics for `serverStatus`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsStatus {
-    /// Connections since the start by their version of TLS: 1.2 and 1.3.
+    /// Connections since startup that used TLS 1.2 and TLS 1.3.
     pub connections: [u64; 2],
     /// The subject of the server's certificate.
     pub subject: String,
-    /// Milliseconds since 1970.
+    /// Expiry of the server's certificate, in milliseconds since the Unix epoch.
     pub expires_millis: i64,
     pub has_authorities: bool,
 }
 
-/// The error for whoever asks something of TLS where there is none.
+/// Returns the error for a TLS command on a server without TLS.
 pub fn not_encrypted() -> CommandError {
     CommandError::new(Code::IllegalOperation, "TLS is not enabled")
 }

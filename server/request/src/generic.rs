@@ -1,6 +1,7 @@
-//! The arguments that every command takes.
+//! Generic command arguments, such as `lsid`, `maxTimeMS` and `writeConcern`, which every command
+//! accepts.
 //!
-//! Owns their names and what is read from them. A command's own parser never sees them.
+//! They are parsed here and hidden from each command's own parser.
 
 use crate::arguments::{integer, is_true};
 use quire_bson::fields::is_absent;
@@ -10,13 +11,13 @@ use quire_errors::{Code, CommandError, Result};
 use quire_replset::read_preference::ReadPreference;
 use std::time::Duration;
 
-/// True when `name` belongs to every command rather than to one. Those without a meaning here are accepted and
-/// not read.
+/// Returns whether `name` is a generic argument. Those that Quire does not use are accepted and
+/// ignored.
 pub fn is_generic(name: &str) -> bool {
     is_generic_key(name.as_bytes())
 }
 
-/// The same for a name as it stands in a document.
+/// Returns whether a raw BSON field name is a generic argument.
 pub(crate) fn is_generic_key(name: &[u8]) -> bool {
     matches!(
         name,
@@ -66,25 +67,26 @@ pub(crate) fn is_generic_key(name: &[u8]) -> bool {
 pub struct GenericArguments {
     pub lsid: Option<DocBuf>,
     pub transaction_number: Option<i64>,
-    /// The client numbers its statements too; most leave that to their order.
+    /// Whether the client sent `stmtId` or `stmtIds`; otherwise statements are numbered by
+    /// position.
     pub numbers_statements: bool,
-    /// As it was given; zero is no limit.
+    /// `maxTimeMS` as sent; zero means no limit.
     pub max_time_millis: Option<u64>,
     pub comment: Option<Bson>,
-    /// The collection that is meant by its name.
+    /// `collectionUUID`: the UUID that the named collection is expected to have.
     pub collection_uuid: Option<[u8; 16]>,
-    /// The client wants to know what the command does, and not to have it done.
+    /// `help: true`: return the command's help text instead of running it.
     pub asks_for_help: bool,
     pub read_concern: Option<DocBuf>,
     pub write_concern: Option<DocBuf>,
-    /// It is a statement of a transaction, or ends one.
+    /// Whether the command belongs to a transaction, including its commit or abort.
     pub in_transaction: bool,
-    /// The transaction begins with it.
+    /// Whether the command starts a transaction.
     pub starts_transaction: bool,
     pub read_preference: ReadPreference,
-    /// The greatest time of the set that the client has heard of.
+    /// The highest cluster time that the client has seen (`$clusterTime`).
     pub cluster_time: Option<Timestamp>,
-    /// The API that the client was written for.
+    /// The Stable API parameters that the client declared.
     pub api: Declared,
 }
 
@@ -94,13 +96,13 @@ impl GenericArguments {
         let (mut autocommit, mut starts) = (None, None);
         for element in body.iter().skip(1) {
             if element.key_bytes() == b"$db" {
-                // Every request has it, and it was read with the message.
+                // `$db` was already parsed with the message.
                 continue;
             }
             let value = element.value();
             generic.numbers_statements |= matches!(element.key_bytes(), b"stmtId" | b"stmtIds");
             if is_absent(value) {
-                // But for a comment, which may be anything.
+                // Null counts as absent, except for `comment`, which can have any type.
                 if element.key_bytes() == b"comment" {
                     generic.comment = Some(Bson::Null);
                 }
@@ -170,18 +172,20 @@ impl GenericArguments {
         }
     }
 
-    /// How long the command may take.
+    /// Returns the `maxTimeMS` limit, if any.
     pub fn time_limit(&self) -> Option<Duration> {
         self.max_time_millis.filter(|millis| *millis > 0).map(Duration::from_millis)
     }
 
-    /// Whether the client may send this very command again, as its number tells.
+    /// Returns whether the command is a retryable write: it has a `txnNumber` outside a
+    /// transaction.
     pub fn is_retryable_write(&self) -> bool {
         self.transaction_number.is_some() && !self.in_transaction
     }
 }
 
-/// The time in `{clusterTime: …, signature: …}`. Signatures are not looked at: nobody signs here.
+/// Parses the timestamp in `$clusterTime`. The signature is ignored, because Quire does not sign
+/// cluster times.
 fn cluster_time(gossip: RawDoc<'_>) -> Result<Timestamp> {
     match gossip.get("clusterTime") {
         Some(RawValue::Timestamp { time, increment }) => Ok(Timestamp { time, increment }),
@@ -229,7 +233,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_transaction_number_needs_a_session() {
+    fn txn_number_requires_session() {
         let body = DocBuf::from(&doc! {"insert": "c", "txnNumber": 1_i64});
         assert_eq!(GenericArguments::read(body.as_raw()).unwrap_err().code().number(), 72);
         let body = DocBuf::from(&doc! {"insert": "c", "lsid": {"id": 1}, "txnNumber": 1_i64});
@@ -237,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_told_by_number_and_flags_that_fit() {
+    fn transaction_flags_are_validated() {
         let table = [
             (doc! {"autocommit": false, "startTransaction": true}, Ok((true, true))),
             (doc! {"autocommit": false}, Ok((true, false))),
@@ -262,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_time_is_a_timestamp() {
+    fn cluster_time_must_be_timestamp() {
         let time = quire_bson::Timestamp { time: 7, increment: 1 };
         let table = [
             (doc! {"clusterTime": time}, Ok(time)),
@@ -278,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_limit_is_a_whole_number_of_milliseconds() {
+    fn max_time_ms_must_be_integer_in_range() {
         let table: [(Bson, Result<Option<u64>, i32>); 12] = [
             (0.into(), Ok(None)),
             (Bson::Null, Ok(None)),
@@ -302,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_null_was_not_given() {
+    fn null_arguments_count_as_absent() {
         let body = doc! {
             "insert": "c", "lsid": null, "txnNumber": null, "maxTimeMS": null, "readConcern": null,
             "writeConcern": null, "$readPreference": null, "$clusterTime": null, "apiVersion": null,
@@ -311,6 +315,6 @@ mod tests {
         let generic = GenericArguments::read(DocBuf::from(&body).as_raw()).unwrap();
         assert!(generic.lsid.is_none() && !generic.is_retryable_write());
         assert!(generic.read_concern.is_none() && generic.write_concern.is_none());
-        assert_eq!(generic.comment, Some(Bson::Null), "a comment may be anything");
+        assert_eq!(generic.comment, Some(Bson::Null), "a null comment is kept");
     }
 }

@@ -1,7 +1,7 @@
-//! What commands need from the process around them.
+//! The interface between commands and the server process.
 //!
-//! Owns the one trait through which the clock, timers, log lines and the end of the process reach
-//! the handlers, so that nothing here names a runtime or the operating system.
+//! [`Host`] provides clocks, timers, logging, networking and shutdown, so that commands do not
+//! depend on an async runtime or the operating system.
 
 use crate::client::Client;
 use crate::clock_dial::ClockSetting;
@@ -12,14 +12,14 @@ use quire_execution::wait::BoxedFuture;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// How a `shutdown` command wants the process to end.
+/// The options of a `shutdown` command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShutdownRequest {
     pub force: bool,
     pub timeout: Duration,
 }
 
-/// Connections as serverStatus shows them.
+/// Connection statistics for `serverStatus`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConnectionCounts {
     pub current: u64,
@@ -29,33 +29,33 @@ pub struct ConnectionCounts {
     pub active: u64,
 }
 
-/// Bytes and requests over all sockets.
+/// Network traffic totals over all connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NetworkCounts {
-    /// As if nothing had been compressed.
+    /// Logical bytes, without wire compression.
     pub bytes_in: u64,
     pub bytes_out: u64,
-    /// As they went over the sockets.
+    /// Bytes as transferred on the sockets.
     pub physical_bytes_in: u64,
     pub physical_bytes_out: u64,
     pub requests: u64,
 }
 
-/// Bytes that were given to a codec, and that it made of them.
+/// Bytes into and out of a codec.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Recoded {
     pub given: u64,
     pub made: u64,
 }
 
-/// What one compressor did.
+/// Statistics of one wire compressor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompressionCounts {
     pub compressed: Recoded,
     pub decompressed: Recoded,
 }
 
-/// What this process has used since its start.
+/// Resource usage of this process since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HostProcessUsage {
     pub user_micros: u64,
@@ -63,7 +63,7 @@ pub struct HostProcessUsage {
     pub resident_max_kib: u64,
     pub blocks_read: u64,
     pub blocks_written: u64,
-    /// Pages that came without a read, and with one.
+    /// Minor page faults; `page_faults` counts the major ones.
     pub page_reclaims: u64,
     pub page_faults: u64,
     pub voluntary_switches: u64,
@@ -78,100 +78,98 @@ pub struct MemoryUse {
     pub virtual_size: u64,
 }
 
-/// Free and total bytes of the disk under the data.
+/// Free and total bytes of the data directory's file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpace {
     pub free: u64,
     pub total: u64,
 }
 
-/// The process around the commands.
+/// Services that the server process provides to commands.
 pub trait Host: Send + Sync {
-    /// The wall clock.
+    /// Returns the wall-clock time.
     fn now(&self) -> SystemTime;
 
-    /// How a test has set it.
+    /// Returns the wall clock's setting, which tests can change.
     fn clock(&self) -> ClockSetting;
 
-    /// Sets the wall clock of all that this process does with documents.
+    /// Sets the wall clock used for document, session and transaction times.
     fn set_clock(&self, setting: ClockSetting);
 
-    /// A timer.
     fn sleep(&self, duration: Duration) -> BoxedFuture<'static, ()>;
 
-    /// Random bits for cursor ids and seeds.
+    /// Returns random bits for cursor ids and seeds.
     fn random(&self) -> u64;
 
-    /// The last lines of the log, `global` or `startupWarnings`, oldest first, and how many were
-    /// ever written; `None` for a name that does not exist.
+    /// Returns the recent lines of the `global` or `startupWarnings` log, oldest first, and the
+    /// total number written. `None` for other names.
     fn log_lines(&self, name: &str) -> Option<(Vec<String>, u64)>;
 
-    /// Forgets the lines of the log `global` that it would give.
+    /// Clears the in-memory buffer of the `global` log.
     fn clear_log(&self);
 
     /// Renames the log file and starts a new one.
     fn rotate_log(&self) -> Result<(), String>;
 
-    /// Sets the verbosity of the log.
     fn set_log_verbosity(&self, level: u8);
 
-    /// Sets the verbosity of one component, by its path such as `storage.journal`; `None` takes
-    /// that of its parent.
+    /// Sets the log verbosity of a component such as `storage.journal`; `None` inherits the
+    /// parent's.
     fn set_component_verbosity(&self, path: &str, level: Option<u8>);
 
-    /// What encrypts connections; `None` where nothing does.
+    /// Returns the TLS controls, or `None` if TLS is disabled.
     fn tls(&self) -> Option<&dyn TlsHost>;
 
-    /// Sends a command to another member as a client would, and gives its reply, whatever it says.
+    /// Sends a command to another member as a client and returns its reply, including error
+    /// replies.
     fn ask(&self, host: String, command: DocBuf) -> BoxedFuture<'static, Result<DocBuf, String>>;
 
-    /// What stands at an address of the web. An encrypted one is that of whom an authority vouches for that the
-    /// system trusts.
+    /// Fetches a URL. HTTPS servers are verified against the system's trusted CAs.
     fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>>;
 
-    /// Begins to shut the process down and returns at once.
+    /// Starts shutting down the process and returns immediately.
     fn shut_down(&self, request: ShutdownRequest);
 
     fn connections(&self) -> ConnectionCounts;
 
-    /// The clients of all open connections. A host without sockets has none.
+    /// Returns the clients of all open connections.
     fn clients(&self) -> Vec<Arc<Client>> {
         Vec::new()
     }
 
-    /// Closes the connections of all clients; those of other members stay.
+    /// Closes all client connections, but not those of other members.
     fn close_connections(&self);
 
     fn network(&self) -> NetworkCounts;
 
-    /// What the compressor of a name did.
+    /// Returns the statistics of the named wire compressor.
     fn compression(&self, compressor: &str) -> CompressionCounts;
 
     fn memory(&self) -> MemoryUse;
 
     fn process_use(&self) -> HostProcessUsage;
 
-    /// How often a defect of the server ended a piece of its work.
+    /// Returns how many tasks have been aborted by an internal bug.
     fn defects(&self) -> u64;
 
-    /// What the machine does beside this process, as MongoDB's `systemMetrics` show it.
+    /// Returns machine-wide metrics in the format of MongoDB's `systemMetrics`.
     fn system_metrics(&self) -> Document;
 
-    /// `None` where the data is not on a disk.
+    /// Returns the disk space, or `None` for in-memory storage.
     fn disk(&self) -> Option<DiskSpace>;
 
-    /// Does what may wait for a disk where nobody else waits for it.
+    /// Runs blocking work, such as disk I/O, on a thread where it delays no other request.
     fn beside(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()>;
 
-    /// Keeps how much of the log stays, for the next start of this process; waits for a disk.
+    /// Persists the log retention setting across restarts. Blocks on disk I/O.
     fn keep_retention(&self, retention: Retention) -> Result<(), String>;
 
-    /// Static facts about the machine for `hostInfo`.
+    /// Returns static information about the machine for `hostInfo`.
     fn host_info(&self) -> Document;
 }
 
 impl dyn Host + '_ {
-    /// The wall clock in milliseconds since the epoch.
+    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     pub fn now_millis(&self) -> i64 {
         let since = self.now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         i64::try_from(since.as_millis()).unwrap_or(i64::MAX)

@@ -1,8 +1,8 @@
-//! What is let in, before any work is done for it.
+//! Ingress admission control: rate limits for new connections and requests, and a cap on requests
+//! in flight.
 //!
-//! Owns the limits on new connections and on requests, who is exempt from them, and the figures of
-//! both. Whoever is refused is told so cheaply, and in words by which drivers wait before they try
-//! again. The sockets themselves belong to the daemon.
+//! Excess load is rejected before any work is done, with error labels that make drivers back off
+//! and retry. Configured address ranges are exempt.
 
 mod bucket;
 
@@ -16,18 +16,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The doors of one server.
+/// A server's ingress rate limiters and their statistics.
 #[derive(Debug, Default)]
 pub struct Ingress {
     connections: Door,
-    /// Connections that wait to be let in.
+    /// Connections waiting for admission.
     queued: Arc<AtomicU64>,
     requests: Door,
     in_flight: Arc<AtomicU64>,
     crowded_out: AtomicU64,
 }
 
-/// A limit on how much comes in per second, and what became of those who came.
+/// A token-bucket rate limiter with admission counters.
 #[derive(Debug, Default)]
 struct Door {
     bucket: TokenBucket,
@@ -37,29 +37,29 @@ struct Door {
     queued: AtomicU64,
 }
 
-/// What becomes of a new connection.
+/// The admission decision for a new connection.
 #[derive(Debug)]
 pub enum ConnectionVerdict {
     Open,
-    /// Its turn comes after some time.
+    /// The connection is admitted after a delay.
     Queued(QueueTurn),
-    /// It is to be closed without a word.
+    /// The connection must be closed without a reply.
     Refused,
 }
 
-/// A place in the queue of connections, until it is dropped.
+/// A slot in the connection queue, released on drop, and the time to wait.
 #[derive(Debug)]
 pub struct QueueTurn {
     _place: Option<ConnectionSlot>,
     pub after: Duration,
 }
 
-/// Counts somebody for as long as it lives.
+/// A slot in a bounded counter, released on drop.
 #[derive(Debug)]
 pub struct ConnectionSlot(Arc<AtomicU64>);
 
 impl ConnectionSlot {
-    /// Unless `max` are there already.
+    /// Takes a slot, unless `max` are already taken.
     fn take(places: &Arc<AtomicU64>, max: u64) -> Option<ConnectionSlot> {
         let taken = places.fetch_add(1, Ordering::Relaxed);
         let place = ConnectionSlot(places.clone());
@@ -77,14 +77,14 @@ fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// A counter as it is shown.
+/// Reads a counter as a BSON long.
 fn shown(counter: &AtomicU64) -> i64 {
     i64::try_from(counter.load(Ordering::Relaxed)).unwrap_or(i64::MAX)
 }
 
 impl Ingress {
-    /// Whether a new connection may be served. One over the Unix socket always may: it takes the
-    /// rights of the server's own user to open it.
+    /// Decides whether to admit a new connection. Unix socket connections are exempt, since only
+    /// the server's own user can open them.
     pub fn connect(&self, parameters: &Parameters, remote: Option<IpAddr>) -> ConnectionVerdict {
         if !parameters.limits_connections() {
             return ConnectionVerdict::Open;
@@ -112,7 +112,7 @@ impl Ingress {
         }
     }
 
-    /// Lets a request in. It counts as in flight for as long as what is given lives.
+    /// Admits or rejects a request. It counts as in flight until the returned slot is dropped.
     pub fn admit(
         &self,
         parameters: &Parameters,
@@ -146,12 +146,13 @@ impl Ingress {
         let place = ConnectionSlot::take(&self.in_flight, in_flight_max);
         if place.is_none() {
             count(&self.crowded_out);
-            return Err(overloaded(format!("{in_flight_max} requests are in flight already")));
+            return Err(overloaded(format!("too many requests in flight (quireRequestsInFlightMax is {in_flight_max}); retry \
+                 later")));
         }
         Ok(place)
     }
 
-    /// A request is let in without being counted: the connection's own affairs.
+    /// Admits a request that is exempt from the limits, such as a handshake.
     pub fn exempt(&self, parameters: &Parameters) -> Option<ConnectionSlot> {
         if parameters.limits_requests() {
             count(&self.requests.exempted);
@@ -159,23 +160,23 @@ impl Ingress {
         None
     }
 
-    /// New connections that were refused because too many came at once.
+    /// Returns the number of connections rejected by the rate limit.
     pub fn connections_refused(&self) -> u64 {
         self.connections.rejected.load(Ordering::Relaxed)
     }
 
-    /// Requests that were refused because too many came at once.
+    /// Returns the number of requests rejected by the rate limit.
     pub fn requests_refused(&self) -> u64 {
         self.requests.rejected.load(Ordering::Relaxed)
     }
 
-    /// Requests that were refused because too many were in flight.
+    /// Returns the number of requests rejected by the in-flight limit.
     pub fn requests_crowded_out(&self) -> u64 {
         self.crowded_out.load(Ordering::Relaxed)
     }
 }
 
-/// The figures, as `serverStatus` shows them in several of its sections.
+/// Admission statistics for `serverStatus`.
 impl Ingress {
     pub fn append_to_connections(&self, b: &mut DocBuilder) {
         b.append_i64("queuedForEstablishment", shown(&self.queued));
@@ -217,7 +218,7 @@ impl Door {
     }
 }
 
-/// The error for a request on which nothing was done yet, so that it may be sent again.
+/// Returns the retryable overload error for a request that has not started.
 fn overloaded(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::IngressRequestRateLimitExceeded, message)
         .with_label("SystemOverloadedError")
@@ -239,7 +240,7 @@ mod tests {
         Parameters::new(Persona::default(), &given.iter().map(owned).collect()).unwrap()
     }
 
-    /// The limiter of the drivers' tests: two connections at once, one that waits.
+    /// The limiter settings of the drivers' tests: a burst of two connections and a queue of one.
     fn limited() -> Parameters {
         parameters(&[
             ("ingressConnectionEstablishmentRateLimiterEnabled", "true"),
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_beyond_the_rate_wait_and_those_beyond_the_queue_are_refused() {
+    fn excess_connections_queue_then_are_rejected() {
         let (ingress, parameters) = (Ingress::default(), limited());
         let connect = || ingress.connect(&parameters, Some(SOMEBODY));
         assert!(matches!(connect(), ConnectionVerdict::Open));
@@ -265,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn operators_connect_whatever_the_rate() {
+    fn exempt_addresses_bypass_connection_limit() {
         let (ingress, parameters) = (Ingress::default(), limited());
         let office = IpAddr::V4(Ipv4Addr::new(10, 1, 2, 3));
         for _ in 0..100 {
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_refused_a_connection_where_no_limit_is_asked_for() {
+    fn connections_are_unlimited_by_default() {
         let (ingress, parameters) = (Ingress::default(), Parameters::default());
         assert!((0..1_000).all(|_| {
             matches!(ingress.connect(&parameters, Some(SOMEBODY)), ConnectionVerdict::Open)
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_requests_run_at_one_time() {
+    fn in_flight_requests_are_limited() {
         let parameters = parameters(&[("quireRequestsInFlightMax", "2")]);
         let ingress = Ingress::default();
         let client = Client::new(1, Some(SocketAddr::new(SOMEBODY, 40_000)));

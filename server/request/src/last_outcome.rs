@@ -1,18 +1,18 @@
-//! What became of the last command on a connection, as `getLastError` tells it.
+//! The outcome of a connection's last command, for `getLastError`.
 //!
-//! Owns what is kept of a reply: nothing unless the version shown has that command.
+//! Recorded only if the emulated version has that command.
 
 use crate::arguments::integer;
 use crate::command::OperationClass;
 use quire_bson::{Bson, DocBuilder, RawDoc, RawValue};
 use quire_errors::Code;
 
-/// What became of a command.
+/// The outcome of a command, as `getLastError` reports it.
 #[derive(Debug, Default)]
 pub struct LastOutcome {
-    /// Documents that were written.
+    /// Number of documents written.
     n: i64,
-    /// Whether an update found its document.
+    /// Whether an update matched an existing document.
     updated_existing: Option<bool>,
     upserted: Option<Bson>,
     failure: Option<(Code, String)>,

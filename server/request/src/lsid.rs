@@ -1,6 +1,4 @@
-//! The identity of a session.
-//!
-//! Owns reading an `lsid` document, which holds nothing but what MongoDB's does, and showing one.
+//! Parsing and formatting of logical session ids (`lsid`).
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,18 +6,19 @@ use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, f
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 
-/// The user part of a session where nobody logs in: the SHA-256 digest of nothing.
+/// The user digest of unauthenticated sessions: the SHA-256 of the empty string.
 pub const NOBODY: [u8; 32] = [
     0xe3, 0xb0, 0xc4, 0x42, 0x98, 0xfc, 0x1c, 0x14, 0x9a, 0xfb, 0xf4, 0xc8, 0x99, 0x6f, 0xb9, 0x24,
     0x27, 0xae, 0x41, 0xe4, 0x64, 0x9b, 0x93, 0x4c, 0xa4, 0x95, 0x99, 0x1b, 0x78, 0x52, 0xb8, 0x55,
 ];
 
-/// The session that an `lsid` document names.
+/// Parses an `lsid` document.
 pub fn session_key(lsid: RawDoc<'_>) -> Result<SessionKey> {
     let (mut id, mut user) = (None, None);
     for element in lsid {
         match element.key_bytes() {
-            // Whoever looked at the first of two would take the session for another one's.
+            // Reject duplicates: code that reads only the first could attribute the session to
+            // another user.
             b"id" if id.is_some() => return Err(twice("id")),
             b"uid" if user.is_some() => return Err(twice("uid")),
             b"id" => id = Some(uuid(element.value())?),
@@ -28,7 +27,7 @@ pub fn session_key(lsid: RawDoc<'_>) -> Result<SessionKey> {
                 let name = element.key();
                 return Err(CommandError::new(
                     Code::InvalidOptions,
-                    format!("sessions of servers, with '{name}' in their lsid, are not supported"),
+                    format!("internal sessions ('{name}' in lsid) are not supported"),
                 ));
             }
             _ => {
@@ -62,7 +61,7 @@ fn uuid(value: RawValue<'_>) -> Result<[u8; 16]> {
     }
 }
 
-/// The digest of a user. Who may name which, `access` knows.
+/// Parses the `uid` user digest. Access control separately checks whether the client may use it.
 fn digest(value: RawValue<'_>) -> Result<[u8; 32]> {
     match value {
         RawValue::Binary { bytes, .. } => bytes.try_into().map_err(|_| {
@@ -91,25 +90,25 @@ fn subtype_name(subtype: u8) -> &'static str {
     }
 }
 
-/// A session as clients hold it.
+/// Returns a session id as clients send it: `{id}`.
 pub fn lsid_of(key: &SessionKey) -> Bson {
     let binary = Binary { subtype: BinarySubtype::Uuid, bytes: key.id.to_vec() };
     Bson::Document(doc! { "id": binary })
 }
 
-/// A session as members hold it.
+/// Returns a full session id: `{id, uid}`.
 pub fn whole_of(key: &SessionKey) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: key.id.to_vec() };
     let user = Binary { subtype: BinarySubtype::Generic, bytes: key.user.to_vec() };
     doc! { "id": id, "uid": user }
 }
 
-/// A session as errors show it; those of servers have two numbers more.
+/// Formats a session id as MongoDB's errors do; the two empty parts are for internal sessions.
 pub fn shown(key: &SessionKey) -> String {
     format!("{} - {} -  - ", uuid_text(&key.id), STANDARD.encode(key.user))
 }
 
-/// A UUID as people write it.
+/// Formats a UUID in its hyphenated form.
 fn uuid_text(id: &[u8; 16]) -> String {
     let mut text = String::with_capacity(36);
     for (n, byte) in id.iter().enumerate() {

@@ -3,7 +3,7 @@
 use quire_documents::{Namespace, NamespaceError};
 use quire_errors::{Code, CommandError, Result};
 
-/// A namespace from a client's words.
+/// Validates a client-supplied namespace.
 pub fn namespace(database: &str, collection: &str) -> Result<Namespace> {
     Namespace::new(database, collection).map_err(invalid_namespace)
 }

@@ -1,8 +1,7 @@
-//! What is running right now, and stopping it.
+//! The registry of running operations, used by `currentOp` and `killOp`.
 //!
-//! Owns the registry behind `currentOp` and `killOp`, and the [`Operation`] through which a running
-//! command learns that it should stop: its time is up, somebody killed it, its client went away, or
-//! the server is going down.
+//! Through its [`Operation`], a command detects interruption: a timeout, a kill, a client
+//! disconnect, a step-down or shutdown.
 
 use crate::client::Client;
 use crate::command::{Admission, CommandProperties};
@@ -28,7 +27,7 @@ use quire_execution::Watch;
 use quire_execution::wait::Signal;
 use quire_query::interruption::Supervisor;
 
-/// Why an operation was told to stop.
+/// The reason for interrupting an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Stop {
@@ -36,11 +35,11 @@ pub enum Stop {
     ClientGone = 2,
     ShuttingDown = 3,
     CursorKilled = 4,
-    /// This member is not primary any more.
+    /// This member is no longer the primary.
     SteppedDown = 5,
 }
 
-/// One command while it runs.
+/// A running command.
 #[derive(Debug)]
 pub struct Operation {
     pub id: i32,
@@ -48,17 +47,18 @@ pub struct Operation {
     pub command: &'static CommandProperties,
     pub is_write: bool,
     pub namespace: String,
-    /// The command, as [`kept_body`] keeps it.
+    /// The command, redacted and possibly truncated.
     pub body: DocBuf,
     pub comment: Option<Bson>,
     pub lsid: Option<DocBuf>,
-    /// The rights with which it was admitted. Unset without access control, and for commands that need no login.
+    /// The privileges that the operation was authorised with. Unset without access control, and for
+    /// commands that need no authentication.
     pub rights: OnceLock<Arc<AccessRights>>,
-    /// The privileges that it has used so far.
+    /// The privileges that the operation has used so far.
     pub demands: Mutex<Demands>,
-    /// It has opened a writer on a user database.
+    /// Whether the operation has opened a writer on a user database.
     pub writes_user_data: AtomicBool,
-    /// What is set for queries like the one that it runs or explains.
+    /// The query settings that apply to the query being run or explained.
     pub query_settings: OnceLock<Arc<QuerySettings>>,
     pub started: Instant,
     pub started_millis: i64,
@@ -67,19 +67,19 @@ pub struct Operation {
     stop_signal: Signal,
     hangs_up: AtomicBool,
     wrote: AtomicBool,
-    /// Another member carries it out, or none but this one hears of it.
+    /// Set for forwarded and local-group writes, which a step-down does not interrupt.
     outlasts_step_down: AtomicBool,
-    /// What it does here is done.
+    /// Set once local execution has finished; the operation may still wait for replication.
     is_carried_out: AtomicBool,
-    /// Where it computes when it takes long.
+    /// The pool that runs the operation if it is CPU-intensive.
     pool: Arc<dyn ComputePool>,
-    /// The budget to which its working memory is charged.
+    /// The budget that the operation's working memory is charged to.
     pub memory: Option<Arc<MemoryBudget>>,
-    /// Figures for the profiler, slow-operation lines and `currentOp`.
+    /// Statistics for the profiler, the slow query log and `currentOp`.
     pub figures: OperationStats,
 }
 
-/// What an operation has examined and done so far.
+/// Execution statistics of an operation.
 #[derive(Debug, Default)]
 pub struct OperationStats {
     pub keys_examined: AtomicU64,
@@ -91,22 +91,22 @@ pub struct OperationStats {
     pub inserted: AtomicU64,
     pub deleted: AtomicU64,
     pub cursor: AtomicI64,
-    /// Something was too much for the memory and went into files.
+    /// Whether the operation spilled to disk.
     pub used_disk: AtomicBool,
-    /// It sorts what no index gives in that order.
+    /// Whether the operation performs a blocking sort.
     pub sorts: AtomicBool,
     pub plan: Mutex<Option<Cow<'static, str>>>,
-    /// Of a `getMore`: the command that opened the cursor.
+    /// For `getMore`, the command that opened the cursor.
     pub originating: OnceLock<Arc<DocBuf>>,
-    /// Of a statement of a transaction, and of its commit: what is known of that.
+    /// For a transaction's statements and commit, the transaction's metadata.
     pub transaction: OnceLock<Arc<TransactionFacts>>,
-    /// How long it waited for news that its client wants to wait for: no part of what it took.
+    /// Time spent waiting at the client's request, as with `awaitData`. Excluded from the
+    /// operation's duration.
     waited_micros: AtomicU64,
 }
 
 impl Operation {
-    /// A command that a client sends now, of which this is kept. What else is known of it stands in its
-    /// fields; it gets its number when it is registered.
+    /// Creates an operation with default fields. It receives its id when it is registered.
     pub fn new(
         pool: Arc<dyn ComputePool>,
         client: Arc<Client>,
@@ -141,7 +141,8 @@ impl Operation {
         }
     }
 
-    /// Fails when the operation has to stop. Cheap enough to be asked for every few documents.
+    /// Fails if the operation was interrupted or has timed out. Cheap enough to call every few
+    /// documents.
     pub fn check(&self) -> Result<()> {
         if let Some(error) = self.stop_error() {
             return Err(error);
@@ -172,22 +173,22 @@ impl Operation {
         Some(CommandError::new(code, message))
     }
 
-    /// Tells the operation to stop, even if it waits; the first reason counts.
+    /// Interrupts the operation, even while it waits. The first reason is kept.
     pub fn stop(&self, reason: Stop) {
         self.stop_between_steps(reason);
         self.stop_signal.notify();
     }
 
-    /// Stops the operation, as nobody waits for its answer. The end of a transaction is carried out all the same:
-    /// others wait for what it has written.
+    /// Interrupts the operation because its client disconnected. A commit or abort still runs,
+    /// since others wait for the transaction's locks.
     fn client_left(&self) {
         if self.command.admission != Admission::Ahead {
             self.stop(Stop::ClientGone);
         }
     }
 
-    /// Tells the operation not to begin anything more. What it waits for now, such as a commit, may
-    /// still come.
+    /// Interrupts the operation at its next check, but lets a current wait, such as for a commit,
+    /// finish.
     fn stop_between_steps(&self, reason: Stop) {
         let _ =
             self.stopped.compare_exchange(0, reason as u8, Ordering::Relaxed, Ordering::Relaxed);
@@ -197,18 +198,18 @@ impl Operation {
         self.stopped.load(Ordering::Relaxed) != 0
     }
 
-    /// How long it has been at work.
+    /// Returns the elapsed time, excluding waits that the client requested.
     pub fn took(&self) -> Duration {
         let waited = Duration::from_micros(self.figures.waited_micros.load(Ordering::Relaxed));
         self.started.elapsed().saturating_sub(waited)
     }
 
-    /// Completes when the operation was told to stop.
+    /// Completes when the operation is interrupted.
     pub async fn stopped(&self) {
         self.stop_signal.changed_since(0).await;
     }
 
-    /// Closes the connection instead of answering, whatever the command comes to.
+    /// Requests that the connection be closed instead of sending a reply.
     pub fn hang_up(&self) {
         self.hangs_up.store(true, Ordering::Relaxed);
     }
@@ -217,37 +218,38 @@ impl Operation {
         self.hangs_up.load(Ordering::Relaxed)
     }
 
-    /// Whether anything of it went into the log.
+    /// Returns whether the operation has proposed any write.
     pub fn wrote(&self) -> bool {
         self.wrote.load(Ordering::Relaxed)
     }
 
-    /// Another member carries it out, or none but this one hears of it: whether this one is primary is nothing to it.
+    /// Exempts the operation from interruption on step-down, because it is forwarded or writes only
+    /// to the local group.
     pub fn outlast_step_down(&self) {
         self.outlasts_step_down.store(true, Ordering::Relaxed);
     }
 
-    /// Whether it writes what only a primary may.
+    /// Returns whether the operation is a write that requires this member to be primary.
     fn needs_primary(&self) -> bool {
         self.is_write && !self.outlasts_step_down.load(Ordering::Relaxed)
     }
 
-    /// The error for whoever computes for long when too many do. Drivers wait, and send it again where
-    /// that does no harm.
+    /// Returns the overload error for a full compute pool. It is labelled retryable unless the
+    /// operation has written or is a `getMore`.
     fn crowded_out(&self) -> CommandError {
-        let message = "too many requests compute for long";
+        let message = "too many CPU-intensive operations are running; retry later";
         let error = CommandError::new(Code::IngressRequestRateLimitExceeded, message)
             .with_label("SystemOverloadedError");
         let has_begun = self.wrote() || self.command.name == "getMore";
         if has_begun { error } else { error.with_label("RetryableError") }
     }
 
-    /// The time left, when there is a limit.
+    /// Returns the time until the deadline, if there is one.
     pub fn time_left(&self) -> Option<Duration> {
         self.deadline.get().map(|deadline| deadline.saturating_duration_since(Instant::now()))
     }
 
-    /// Sets a time limit from now on, unless there is one.
+    /// Sets the deadline to `limit` from now, unless one is already set.
     pub fn limit_to(&self, limit: Duration) {
         if let Some(deadline) = Instant::now().checked_add(limit) {
             let _ = self.deadline.set(deadline);
@@ -256,17 +258,18 @@ impl Operation {
 }
 
 impl OperationStats {
-    /// Notes in what way documents are searched for.
+    /// Records the plan summary.
     pub fn note_plan(&self, summary: impl Into<Cow<'static, str>>) {
         *self.plan.lock() = Some(summary.into());
     }
 
-    /// Notes the transaction that the command has found or begun.
+    /// Records the transaction that the command belongs to.
     pub fn belongs_to(&self, transaction: &Arc<TransactionFacts>) {
         let _ = self.transaction.set(transaction.clone());
     }
 
-    /// Waits for something that the client asked to wait for.
+    /// Awaits something that the client asked to wait for, excluding that time from the operation's
+    /// duration.
     pub async fn wait<T>(&self, news: impl Future<Output = T>) -> T {
         let began = Instant::now();
         let came = news.await;
@@ -287,7 +290,7 @@ impl Watch for Operation {
     }
 
     fn uses(&self, index: &Index) {
-        // An explanation is no use of what it explains.
+        // `explain` does not count as index usage.
         if self.command.name != "explain" {
             index.uses.add();
         }
@@ -309,7 +312,7 @@ impl Supervisor for Operation {
     }
 
     fn goes_on(&self) -> Result<()> {
-        // While it computes, its connection cannot look at the socket.
+        // The connection task cannot poll the socket while the operation computes.
         if self.client.has_hung_up() {
             self.client_left();
         }
@@ -337,10 +340,11 @@ impl Supervisor for Operation {
     }
 }
 
-/// The bytes of a command that are kept for `currentOp` while it runs, and longer by its cursor.
+/// Maximum size of a command retained for `currentOp` and for its cursor.
 pub const BODY_BYTES_KEPT: usize = 16 << 10;
 
-/// A command's body for whoever wants to see what runs: a long one without its end, and none with its secrets.
+/// Returns a copy of a command for `currentOp`, with secrets redacted and truncated to the size
+/// limit.
 pub fn kept_body(body: RawDoc<'_>) -> DocBuf {
     match body.as_bytes().len() <= BODY_BYTES_KEPT && !redaction::has_secrets(body) {
         true => body.into(),
@@ -348,18 +352,18 @@ pub fn kept_body(body: RawDoc<'_>) -> DocBuf {
     }
 }
 
-/// All running operations.
+/// The registry of running operations.
 #[derive(Debug, Default)]
 pub struct Operations {
     next: AtomicI32,
     running: Mutex<BTreeMap<i32, Arc<Operation>>>,
-    /// Those who wait for operations to end; only for them the signal rings.
+    /// Number of tasks waiting for operations to end. `ended` is notified only if it is non-zero.
     waiting: AtomicUsize,
     ended: Signal,
 }
 
 impl Operations {
-    /// Registers an operation for as long as the guard lives.
+    /// Registers an operation until the returned guard is dropped.
     pub fn begin(self: &Arc<Self>, mut operation: Operation) -> Running {
         operation.id = self.next.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let operation = Arc::new(operation);
@@ -382,7 +386,8 @@ impl Operations {
         self.running.lock().len()
     }
 
-    /// How many there are beside those of monitors, which wait for as long as there is a server.
+    /// Returns the number of running operations, excluding monitoring commands such as a streaming
+    /// `hello`.
     pub fn count_at_work(&self) -> usize {
         let running = self.running.lock();
         let is_work =
@@ -390,12 +395,12 @@ impl Operations {
         running.values().filter(is_work).count()
     }
 
-    /// Waits until an operation is over.
+    /// Waits until an operation has ended.
     pub async fn end_of(&self, id: i32) {
         self.ended_so_far(id, |_| false).await;
     }
 
-    /// Waits until an operation has done its work. It may go on waiting for other members to have that.
+    /// Waits until an operation has finished executing; it may still be waiting for replication.
     pub async fn work_of(&self, id: i32) {
         self.ended_so_far(id, |operation| operation.is_carried_out.load(Ordering::SeqCst)).await;
     }
@@ -411,7 +416,7 @@ impl Operations {
         }
     }
 
-    /// An operation has done its work, and waits for other members from here on.
+    /// Marks an operation as executed and now only waiting for replication.
     pub fn note_carried_out(&self, operation: &Operation) {
         operation.is_carried_out.store(true, Ordering::SeqCst);
         self.tell_who_waits();
@@ -423,9 +428,8 @@ impl Operations {
         }
     }
 
-    /// Ends writes, since this member takes none any more; reads and cursors go on. While it still
-    /// leads, what is in the log may be committed and is worth waiting for: a client that is told
-    /// otherwise would only send it again.
+    /// Interrupts writes on step-down; reads and cursors continue. While this member is still the
+    /// Raft leader, proposed writes may wait for their commit, which avoids needless retries.
     pub fn stop_writes(&self, still_leads: bool) {
         for operation in self.list().iter().filter(|operation| operation.needs_primary()) {
             match still_leads {
@@ -435,7 +439,7 @@ impl Operations {
         }
     }
 
-    /// Tells the operations of a client that went away to stop, those it is just beginning included.
+    /// Interrupts a disconnected client's operations, including any that are just starting.
     pub fn client_left(&self, client: &Client) {
         client.leave();
         for operation in self.list().iter().filter(|operation| operation.client.id == client.id) {
@@ -443,7 +447,7 @@ impl Operations {
         }
     }
 
-    /// Tells every operation to stop.
+    /// Interrupts all operations.
     pub fn stop_all(&self, reason: Stop) {
         for operation in self.list() {
             operation.stop(reason);
@@ -451,7 +455,7 @@ impl Operations {
     }
 }
 
-/// Keeps an operation registered.
+/// Guard that keeps an operation registered.
 pub struct Running {
     operations: Arc<Operations>,
     pub operation: Arc<Operation>,
@@ -464,7 +468,7 @@ impl Drop for Running {
     }
 }
 
-/// Counts somebody who waits for as long as he does.
+/// Guard that counts a waiting task.
 struct Waiting<'a>(&'a AtomicUsize);
 
 impl<'a> Waiting<'a> {
@@ -503,7 +507,7 @@ mod tests {
         operations.begin(operation)
     }
 
-    /// Whether what it waits for is cut off, and the code with which it stops by itself.
+    /// Returns whether the operation's waits are cancelled, and the error code of its next check.
     fn stopped(operation: &Operation) -> (bool, Option<i32>) {
         let mut cx = Context::from_waker(Waker::noop());
         let is_cut_off = pin!(operation.stopped()).as_mut().poll(&mut cx).is_ready();
@@ -511,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_waits_for_its_commit_is_cut_off_only_once_another_leads() {
+    fn commit_wait_survives_until_leadership_is_lost() {
         let operations = Arc::new(Operations::default());
         let (write, read) = (begin(&operations, true), begin(&operations, false));
         assert_eq!(stopped(&write.operation), (false, None));
@@ -523,7 +527,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_for_news_is_no_part_of_what_an_operation_took() {
+    fn requested_wait_is_excluded_from_duration() {
         const NEWS_AFTER: Duration = Duration::from_millis(20);
         let operations = Arc::new(Operations::default());
         let running = begin(&operations, false);
@@ -535,7 +539,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_the_work_of_an_operation_need_not_wait_for_its_end() {
+    fn execution_finishes_before_operation_ends() {
         let operations = Arc::new(Operations::default());
         let write = begin(&operations, true);
         let id = write.operation.id;
@@ -552,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_another_member_carries_out_goes_on_whatever_this_one_is() {
+    fn forwarded_write_survives_step_down() {
         let operations = Arc::new(Operations::default());
         let write = begin(&operations, true);
         write.operation.outlast_step_down();

@@ -11,10 +11,10 @@ const FRAMEWORK: &str = "queryFramework";
 const REJECT: &str = "reject";
 const COMMENT: &str = "comment";
 
-/// The settings of one shape.
+/// The settings for one query shape.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuerySettings {
-    /// As they are shown. The hints are an array, however they were given.
+    /// The settings document, with `indexHints` normalised to an array.
     settings: DocBuf,
 }
 
@@ -24,7 +24,7 @@ impl QuerySettings {
         QuerySettings { settings }
     }
 
-    /// Reads what a command sets.
+    /// Parses the `settings` of a `setQuerySettings` command.
     pub fn parse(given: RawDoc<'_>) -> Result<QuerySettings> {
         let mut arguments = FieldReader::arguments("setQuerySettings.settings", given)?;
         let mut settings = DocBuilder::new();
@@ -37,7 +37,7 @@ impl QuerySettings {
             settings.append(HINTS, RawValue::Array(hints?.as_raw()));
         }
         if let Some(framework) = arguments.optional_str(FRAMEWORK)? {
-            // There is one way to run a query here, whatever it is called.
+            // Validated but without effect: Quire has a single query engine.
             if !matches!(framework, "classic" | "sbe") {
                 return Err(CommandError::bad_value(format!(
                     "Enumeration value '{framework}' for field 'setQuerySettings.settings.{FRAMEWORK}' \
@@ -62,7 +62,7 @@ impl QuerySettings {
         Ok(QuerySettings { settings: settings.finish() })
     }
 
-    /// These with newer ones over them.
+    /// Returns these settings overridden by `newer`.
     #[must_use]
     pub fn changed_by(&self, newer: &QuerySettings) -> QuerySettings {
         let mut settings = DocBuilder::new();
@@ -78,7 +78,7 @@ impl QuerySettings {
         self.settings.as_raw()
     }
 
-    /// Whether all is as if nothing had been set.
+    /// Returns whether the settings are equivalent to the defaults.
     pub fn changes_nothing(&self) -> bool {
         self.as_raw().iter().all(|setting| match (setting.key(), setting.value()) {
             (REJECT, RawValue::Boolean(reject)) => !reject,
@@ -88,12 +88,13 @@ impl QuerySettings {
         })
     }
 
-    /// Whether such queries are refused.
+    /// Returns whether queries with this shape are rejected.
     pub fn rejects(&self) -> bool {
         self.as_raw().get(REJECT).and_then(RawValue::as_bool) == Some(true)
     }
 
-    /// The only indexes of a collection that such queries may use, by their names or key patterns.
+    /// Returns the indexes, by name or key pattern, that queries with this shape may use on a
+    /// collection.
     pub fn allowed_indexes(&self, namespace: &Namespace) -> Option<RawDoc<'_>> {
         let hints = self.as_raw().get(HINTS)?.as_array()?;
         let mut hints = hints.iter().filter_map(|hint| hint.value().as_document());
@@ -106,8 +107,7 @@ impl QuerySettings {
     }
 }
 
-/// Checks hints, each of which tells which indexes of a collection may be used. Those that name none
-/// are left out.
+/// Validates index hints and drops those with an empty `allowedIndexes`.
 fn read_hints<'h>(given: impl Iterator<Item = RawValue<'h>>) -> Result<DocBuf> {
     let mut hints = ArrayBuilder::detached();
     let mut places = Vec::new();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_has_a_meaning_can_be_set() {
+    fn invalid_settings_are_rejected() {
         let nowhere = doc! {"ns": {"db": "db"}, "allowedIndexes": ["a"]};
         for (given, code) in [
             (doc! {}, 8_727_502),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_settings_leave_what_they_do_not_name() {
+    fn update_keeps_unmentioned_settings() {
         let hints = [hint("c", &["a"]), hint("d", &["b"])];
         let older = parse(&doc! {"indexHints": hints.to_vec(), "reject": true}).unwrap();
         let both = older.changed_by(&parse(&doc! {"reject": false}).unwrap());

@@ -1,37 +1,36 @@
-//! Commands as logs, `currentOp` and the profiler show them: without secrets and of bounded length.
+//! Redacts and truncates commands for logs, `currentOp` and the profiler.
 //!
-//! Owns which fields are secrets, and how what is too long is cut. A cut document stays a document,
-//! so that tools can read what is left of it.
+//! A truncated command is still a valid document, so that tools can parse it.
 
 use memchr::memmem;
 use quire_bson::{Bson, Document, RawDoc, RawValue};
 
-/// Commands of which nothing but the name may be shown.
+/// Commands whose arguments are all redacted.
 const SECRET_COMMANDS: &[&str] = &["authenticate", "getnonce", "saslContinue", "saslStart"];
 
-/// Commands that can have one of the fields below.
+/// Commands that can contain a field in `SECRET_FIELDS`.
 const COMMANDS_WITH_SECRETS: &[&str] = &["createUser", "hello", "isMaster", "updateUser"];
 
-/// Fields that hold passwords or parts of a login, in whatever command.
+/// Fields that hold passwords or authentication payloads, redacted in any command.
 const SECRET_FIELDS: &[&str] = &["payload", "pwd", "speculativeAuthenticate"];
 
-/// Fields in which a user's document has what is kept of his password.
+/// The SCRAM credential fields of a user document.
 const CREDENTIALS: &[&str] = &["serverKey", "storedKey"];
 
-/// What is shown in the place of a secret; the text MongoDB uses.
+/// The placeholder for a secret, as in MongoDB.
 const REDACTED: &str = "xxx";
 
-/// What is shown in the place of any value where operators want it so; MongoDB's text again.
+/// The placeholder for every value under `redactClientLogData`, as in MongoDB.
 pub const HIDDEN: &str = "###";
 
-/// The bytes one text may take before it is cut.
+/// Maximum length of a string before it is truncated.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Levels that are shown; deeper ones are left out.
+/// Maximum nesting depth shown.
 const DEPTH_MAX: usize = 32;
 
-/// Whether a command is one of those that carry passwords or parts of a login. Asked for every request, so those
-/// that come most often are told by the length of their name.
+/// Returns whether a command can carry passwords or authentication data. Runs for every request, so
+/// it first filters by name length.
 pub fn has_secrets(body: RawDoc<'_>) -> bool {
     let Some(first) = body.nth(0) else { return false };
     if !matches!(first.key_bytes().len(), 5 | 8..=10 | 12) {
@@ -41,8 +40,8 @@ pub fn has_secrets(body: RawDoc<'_>) -> bool {
     is_secret(name) || COMMANDS_WITH_SECRETS.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
-/// Whether bytes may hold what is kept of passwords, wherever and under whatever name it stands: a question for it, an
-/// answer with it, an entry of the log.
+/// Returns whether raw bytes, such as a query, a reply or a log entry, mention a SCRAM credential
+/// field.
 pub fn has_credentials(bytes: &[u8]) -> bool {
     CREDENTIALS.iter().any(|field| memmem::find(bytes, field.as_bytes()).is_some())
 }
@@ -51,7 +50,7 @@ fn is_secret(command: &str) -> bool {
     SECRET_COMMANDS.iter().any(|known| known.eq_ignore_ascii_case(command))
 }
 
-/// A command's body without secrets, cut to about `bytes_max`.
+/// Returns a command with secrets redacted, truncated to about `bytes_max`.
 pub fn command(body: RawDoc<'_>, bytes_max: usize) -> Document {
     let name = body.nth(0).map_or("", |element| element.key());
     let secret = is_secret(name);
@@ -74,8 +73,7 @@ pub fn command(body: RawDoc<'_>, bytes_max: usize) -> Document {
     shown
 }
 
-/// A command as it may stand in a log that must not know what clients keep here: its fields without their
-/// values.
+/// Replaces every value in a command with a placeholder, for `redactClientLogData`.
 pub fn without_values(shown: &Document) -> Document {
     shown.iter().map(|(key, value)| (key.clone(), hidden(value))).collect()
 }
@@ -160,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_hidden_wherever_they_stand() {
+    fn secrets_are_redacted() {
         assert_eq!(
             shown(doc! {"saslStart": 1, "mechanism": "m", "payload": "p", "$db": "admin"}, 1000),
             doc! {"saslStart": 1, "mechanism": "xxx", "payload": "xxx", "$db": "admin"}
@@ -174,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_with_secrets_are_known_by_their_names() {
+    fn detects_commands_with_secrets() {
         let has = |name: &str| has_secrets(DocBuf::from(&doc! {name: 1}).as_raw());
         for name in SECRET_COMMANDS.iter().chain(COMMANDS_WITH_SECRETS) {
             assert!(has(name) && has(&name.to_lowercase()), "{name}");
@@ -183,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn a_command_without_values_still_tells_what_it_was() {
+    fn value_redaction_keeps_structure() {
         let body = doc! {"find": "c", "filter": {"a": {"$in": [1, "x"]}}, "limit": 1};
         let hidden = doc! {"find": "###", "filter": {"a": {"$in": ["###", "###"]}}, "limit": "###"};
         assert_eq!(without_values(&body), hidden);
     }
 
     #[test]
-    fn what_is_kept_of_passwords_is_known_wherever_it_stands() {
+    fn detects_nested_credentials() {
         let has = |document: Document| has_credentials(DocBuf::from(&document).as_bytes());
         assert!(has(doc! {"users": [{"credentials": {"SCRAM-SHA-256": {"storedKey": "k"}}}]}));
         assert!(has(
@@ -200,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_command_keeps_its_form_and_loses_its_end() {
+    fn truncated_command_stays_valid() {
         let items: Vec<Document> = (0..1000).map(|n| doc! {"n": n}).collect();
         let body = doc! {"insert": "c", "documents": items, "text": "x".repeat(5000)};
         let cut = shown(body.clone(), 500);

@@ -1,7 +1,6 @@
-//! What a command answers.
+//! Command replies and error replies.
 //!
-//! Owns the reply under construction. A command appends its fields; `ok` and what belongs to every
-//! reply is added by the dispatcher.
+//! A command appends its own fields; the dispatcher adds `ok` and the fields common to all replies.
 
 use crate::reply_memory::ReplyMemory;
 use quire_bson::{DocBuf, DocBuilder, Document, RawDoc};
@@ -10,45 +9,46 @@ use quire_errors::CommandError;
 
 pub const WRITE_CONCERN_ERROR: &str = "writeConcernError";
 
-/// What a short reply takes with all that belongs to every one.
+/// Initial buffer capacity, enough for a typical short reply.
 const USUAL_BYTES: usize = 512;
 
-/// One reply.
+/// A complete reply, ready to send.
 pub struct Answer {
     pub body: DocBuf,
-    /// Another reply to the same request follows: run it again.
+    /// Whether another reply follows (`moreToCome`), for which the request is run again.
     pub more: bool,
-    /// Given back when the client has read it.
+    /// The memory charge, released once the reply has been sent.
     pub memory: ReplyMemory,
 }
 
 impl Answer {
-    /// A short one, and the only one.
+    /// Wraps a single reply that has no memory charge.
     pub fn of(body: DocBuf) -> Answer {
         Answer { body, more: false, memory: ReplyMemory::default() }
     }
 }
 
-/// The fields of a successful reply, but for `ok`.
+/// The fields of a successful reply, excluding `ok`.
 pub struct Reply {
     builder: DocBuilder,
-    /// The reply is one of several to the same request: the next one is asked for at once.
+    /// Whether another reply to the same request follows (`moreToCome`).
     pub more: bool,
-    /// A command-level failure that comes with results: `ok` stays 1.
+    /// A write concern error, reported alongside the results with `ok: 1`.
     pub write_concern_error: Option<CommandError>,
-    /// The primary gave it when it was asked from here. It has waited as the concerns ask.
+    /// Whether this is the primary's reply to a forwarded command, which has already waited for its
+    /// concerns.
     pub is_from_primary: bool,
-    /// What it takes of the server's memory.
+    /// The reply's memory charge.
     pub memory: ReplyMemory,
 }
 
 impl Reply {
-    /// Nothing but `ok: 1`.
+    /// Returns an empty reply, which is sent as `{ok: 1}`.
     pub fn ok() -> Reply {
         Reply::begun(DocBuilder::in_buffer(Vec::with_capacity(USUAL_BYTES)))
     }
 
-    /// A reply of which some fields are there already.
+    /// Creates a reply from fields that are already built.
     pub fn begun(builder: DocBuilder) -> Reply {
         Reply {
             builder,
@@ -59,14 +59,14 @@ impl Reply {
         }
     }
 
-    /// A reply whose fields `fill` appends.
+    /// Creates a reply whose fields `fill` appends.
     pub fn with(fill: impl FnOnce(&mut DocBuilder)) -> Reply {
         let mut reply = Reply::ok();
         fill(&mut reply.builder);
         reply
     }
 
-    /// A reply assembled off the hot path.
+    /// Creates a reply from a document; for use outside the hot path.
     pub fn of(doc: &Document) -> Reply {
         Reply::with(|builder| {
             for (key, value) in doc {
@@ -75,7 +75,7 @@ impl Reply {
         })
     }
 
-    /// Its bytes so far.
+    /// Returns the current size in bytes.
     pub fn bytes(&self) -> usize {
         self.builder.len()
     }
@@ -103,7 +103,7 @@ fn append_extra(builder: &mut DocBuilder, error: &CommandError) {
     }
 }
 
-/// A failure, and beside it that the write concern was not met either.
+/// Attaches a `writeConcernError` to a command error.
 pub fn with_write_concern_error(
     error: CommandError,
     persona: Persona,
@@ -115,7 +115,8 @@ pub fn with_write_concern_error(
     error.with_extra(extra.finish().into_bytes())
 }
 
-/// The whole reply of a failed command, where nothing is known of the server that failed.
+/// Builds a complete error reply with the default emulated version, for callers without access to
+/// the server.
 pub fn error_reply(error: &CommandError) -> DocBuf {
     let mut builder = DocBuilder::new();
     append_failure(&mut builder, Persona::default(), error);
@@ -123,7 +124,7 @@ pub fn error_reply(error: &CommandError) -> DocBuf {
     builder.finish()
 }
 
-/// Appends what the reply of a failed command begins with.
+/// Appends `ok: 0` and the error's fields.
 pub fn append_failure(builder: &mut DocBuilder, persona: Persona, error: &CommandError) {
     builder.append_f64("ok", 0.0);
     builder.append_str("errmsg", &wording::message(persona, error));
@@ -132,7 +133,7 @@ pub fn append_failure(builder: &mut DocBuilder, persona: Persona, error: &Comman
     append_extra(builder, error);
 }
 
-/// The labels of an error.
+/// Appends `errorLabels`, unless there are none.
 pub fn append_labels(builder: &mut DocBuilder, labels: &[&str]) {
     if !labels.is_empty() {
         builder.append_array("errorLabels", |list| {
@@ -143,7 +144,7 @@ pub fn append_labels(builder: &mut DocBuilder, labels: &[&str]) {
     }
 }
 
-/// One entry of `writeErrors`.
+/// Appends the fields of one `writeErrors` entry.
 pub fn append_write_error(builder: &mut DocBuilder, index: usize, error: &CommandError) {
     builder.append_i32("index", i32::try_from(index).unwrap_or(i32::MAX));
     builder.append_i32("code", error.code().number());

@@ -1,24 +1,24 @@
-//! The memory that a reply takes until its client has read it.
+//! Memory accounting for replies until they have been sent.
 //!
-//! Owns what is counted: short replies are not, they are gone with one write to the socket. Others are
-//! counted as they grow, so that whoever builds one can end it early, or not begin it.
+//! Short replies are exempt. Larger ones are charged as they grow, so that a batch can end early
+//! when memory is short.
 
 use quire_errors::Result;
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryRefused, MemoryUser};
 use std::sync::Arc;
 
-/// Up to here nothing is counted.
+/// Replies up to this size are not charged.
 const SHORT_BYTES: usize = 64 << 10;
 
-/// A reply takes this part of its length ahead.
+/// A growing reply reserves an extra 1/`AHEAD_PARTS` of its size.
 const AHEAD_PARTS: usize = 4;
 
-/// What a reply has of the server's memory; it goes with the reply.
+/// A reply's charge against the server's memory limit, released on drop.
 #[derive(Debug, Default)]
 pub struct ReplyMemory(Option<MemoryCharge>);
 
 impl ReplyMemory {
-    /// Whether the reply may grow to so many bytes.
+    /// Reserves memory for the reply to grow to `bytes`. Returns false if it is unavailable.
     #[inline]
     pub fn allows(&mut self, bytes: usize, budget: &Arc<MemoryBudget>) -> bool {
         bytes <= SHORT_BYTES || self.grow(bytes, budget)
@@ -31,8 +31,8 @@ impl ReplyMemory {
             || charge.try_hold(bytes)
     }
 
-    /// Counts a reply of so many bytes that was built without asking. What was read is refused when
-    /// there is no memory to keep it; what was done has to be told.
+    /// Charges for a reply that is already built. Without enough memory a read fails, but the
+    /// result of a write is still sent.
     pub fn account(
         &mut self,
         bytes: usize,
@@ -49,7 +49,7 @@ impl ReplyMemory {
         Ok(())
     }
 
-    /// The error for a reply that cannot be given.
+    /// Returns the error for a reply that exceeds the memory limit.
     pub fn refusal(budget: &Arc<MemoryBudget>) -> MemoryRefused {
         MemoryCharge::new(budget, MemoryUser::Replies).refuse()
     }

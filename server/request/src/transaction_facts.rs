@@ -1,6 +1,6 @@
-//! What is known of a transaction beside its work.
+//! Transaction metadata: read concern, timing and created collections.
 //!
-//! Owns its times. Whoever shows what runs has it also while a command of the transaction is on its way.
+//! Shared, so that `currentOp` can read it while a command of the transaction runs.
 
 use quire_bson::{DocBuf, Timestamp};
 use quire_documents::Namespace;
@@ -8,20 +8,20 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// See the module.
+/// Metadata of an open transaction.
 #[derive(Debug)]
 pub struct TransactionFacts {
-    /// As its client gave it.
+    /// The read concern as sent by the client.
     pub read_concern: Option<DocBuf>,
-    /// The moment that it reads, or one shortly before it.
+    /// The snapshot's read timestamp, or a slightly earlier one.
     pub read_at: Timestamp,
-    /// When it began, and when it is over whatever its client does, in milliseconds since the epoch.
+    /// Start and expiry time of the transaction, in milliseconds since the Unix epoch.
     pub began_millis: i64,
     pub ends_millis: i64,
     began: Instant,
-    /// What those of its commands took that are over.
+    /// Total run time of the transaction's finished commands.
     active_micros: AtomicU64,
-    /// The collections that come with its commit, once that is on its way.
+    /// Collections created by the transaction. Set when the commit starts.
     made: OnceLock<Vec<Namespace>>,
 }
 
@@ -42,23 +42,23 @@ impl TransactionFacts {
         }
     }
 
-    /// Its commit begins, and these collections come with it.
+    /// Records the collections that the starting commit will create.
     pub fn commits(&self, made: Vec<Namespace>) {
         let _ = self.made.set(made);
     }
 
-    /// The collections that came with its commit, or may have.
+    /// Returns the collections that the commit created, or may have created.
     pub fn made_collections(&self) -> &[Namespace] {
         self.made.get().map_or(&[], Vec::as_slice)
     }
 
-    /// How long it has been open.
+    /// Returns how long the transaction has been open.
     pub fn open(&self) -> Duration {
         self.began.elapsed()
     }
 
-    /// How much longer it may stay open. Others may wait for it, so it also ends while the wall clock stands, as a test
-    /// can have it, or once that was set back.
+    /// Returns the time until the transaction expires. Also bounded by the monotonic clock, so that
+    /// its locks are released even if the wall clock is frozen or set back.
     pub fn time_left(&self, now_millis: i64) -> Duration {
         let until_end = |from: i64| {
             let left = self.ends_millis.saturating_sub(from);
@@ -67,7 +67,7 @@ impl TransactionFacts {
         until_end(now_millis).min(until_end(self.began_millis).saturating_sub(self.open()))
     }
 
-    /// For how long of that a command of it ran that is over.
+    /// Returns the total run time of the transaction's finished commands.
     pub fn active(&self) -> Duration {
         Duration::from_micros(self.active_micros.load(Ordering::Relaxed))
     }
@@ -83,7 +83,7 @@ mod tests {
     use super::{Duration, Timestamp, TransactionFacts};
 
     #[test]
-    fn a_transaction_ends_by_the_wall_clock_and_also_without_it() {
+    fn transaction_expires_by_wall_or_monotonic_clock() {
         let began = 5_000;
         let lasting = |millis: i64| {
             let read_at = Timestamp { time: 0, increment: 0 };
@@ -94,6 +94,6 @@ mod tests {
         assert_eq!(hour.time_left(began + 3_600_000), Duration::ZERO);
         assert!(hour.time_left(0) <= Duration::from_secs(3600), "the clock was set back");
         std::thread::sleep(Duration::from_millis(1));
-        assert_eq!(moment.time_left(began), Duration::ZERO, "the clock stands");
+        assert_eq!(moment.time_left(began), Duration::ZERO, "the clock is frozen");
     }
 }

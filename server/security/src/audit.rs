@@ -1,8 +1,7 @@
-//! The audit log: who came in, who was refused, and who changed what others rely on.
+//! The audit log: records authentication, authorisation failures and administrative changes.
 //!
-//! Owns the form of a record, which is MongoDB's, and which of them are wanted. The file is the daemon's. A
-//! record is written before its client hears how the command has ended, so that nothing is known to somebody
-//! and missing in the log.
+//! Records use MongoDB's format and can be filtered. A record is written before the client receives
+//! the reply, so every acknowledged change is in the log.
 
 mod by_hand;
 mod commands;
@@ -20,30 +19,30 @@ use quire_errors::{CommandError, Result};
 use quire_telemetry::profiling::ProfileFilter;
 use std::sync::Arc;
 
-/// Takes the records.
+/// The destination of audit records.
 pub trait AuditSink: Send + Sync {
-    /// Comes back when the system has the record, whether it could be written or not.
+    /// Writes a record, returning once the operating system has accepted it or the write has
+    /// failed.
     fn write(&self, record: &[u8]);
 
-    /// Begins a new file.
+    /// Starts a new audit log file.
     fn rotate(&self) -> Result<(), String>;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditFormat {
-    /// A line each.
+    /// One JSON record per line.
     Json,
-    /// One document after the other, as in a file of `mongodump`.
+    /// Concatenated BSON documents, as in a `mongodump` file.
     Bson,
 }
 
-/// Something to be told of.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AuditEvent {
-    /// By MongoDB's name for it.
+    /// MongoDB's action type (`atype`).
     pub kind: &'static str,
     pub param: Document,
-    /// 0, or the number of the error with which it was refused.
+    /// 0 on success, otherwise the error code.
     pub result: i32,
 }
 
@@ -54,7 +53,7 @@ pub struct AuditLog {
 }
 
 impl AuditLog {
-    /// With a condition in the words of the shell for the records that are wanted.
+    /// Creates an audit log. `filter` is a query in shell syntax that selects the records to write.
     pub fn new(
         sink: Arc<dyn AuditSink>,
         format: AuditFormat,
@@ -82,7 +81,8 @@ impl AuditLog {
         match self.format {
             AuditFormat::Bson => self.sink.write(bytes.as_bytes()),
             AuditFormat::Json => {
-                // The older of the two forms in which JSON has bytes; readers of these logs know no other.
+                // Use the legacy Extended JSON form for binary data; audit log consumers support no
+                // other.
                 let id = doc! { "$binary": STANDARD.encode(connection), "$type": "04" };
                 record.insert("uuid", id);
                 let mut line = json::text(&record);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_bytes_as_readers_of_audit_logs_know_them() {
+    fn json_format_uses_legacy_binary_encoding() {
         let lines = Arc::new(Lines::default());
         let log = AuditLog::new(lines.clone(), AuditFormat::Json, None).unwrap();
         log.write(doc! {"atype": "shutdown", "uuid": 1, "result": 0}, &[7; 16]);

@@ -1,4 +1,4 @@
-//! Which versions of the API each application declared within the last day.
+//! Tracks which Stable API versions each application has used in the last 24 hours.
 
 use parking_lot::Mutex;
 use quire_bson::{DocBuilder, RawValue};
@@ -6,28 +6,28 @@ use quire_compat::stable_api::{ApiVersion, Declared};
 use quire_request::client::Client;
 use std::collections::BTreeMap;
 
-/// How long a declaration is shown.
+/// How long a use is reported.
 const KEPT_MILLIS: i64 = 24 * 60 * 60 * 1000;
 
-/// The most applications that are remembered; one more waits until another is forgotten.
+/// Maximum number of tracked applications. New ones are ignored until an entry expires.
 const APPLICATIONS_MAX: usize = 1_000;
 
-/// A connection's declaration is noted again when it is this old.
+/// Minimum interval between recordings for one connection.
 const NOTED_MILLIS: i64 = 60 * 1000;
 
-/// When an application last declared each version: none, 1 and 2.
+/// When an application last used each API version: none, 1 and 2.
 type LastSeen = [Option<i64>; 3];
 
 const SHOWN: [&str; 3] = ["default", "1", "2"];
 
-/// What `serverStatus` shows as `metrics.apiVersions`.
+/// The data for `serverStatus.metrics.apiVersions`.
 #[derive(Debug, Default)]
 pub struct ApiUsage {
     applications: Mutex<BTreeMap<String, LastSeen>>,
 }
 
 impl ApiUsage {
-    /// Notes what a command of this client declared.
+    /// Records the API version of a client's command.
     pub fn note(&self, client: &Client, declared: &Declared, now: i64) {
         let version = match declared.version() {
             None => 0,
@@ -35,11 +35,12 @@ impl ApiUsage {
             Some(ApiVersion::Two) => 2,
             Some(ApiVersion::Unknown) => return,
         };
-        // The name stands in the document of its first hello, which not every command shall look through.
+        // Rate-limited, to avoid searching the client metadata for the application name on every
+        // command.
         if client.metadata().is_none() || !client.is_due(version, now, NOTED_MILLIS) {
             return;
         }
-        // The name becomes a key, which cannot hold a zero byte.
+        // The name becomes a BSON field name, which cannot contain NUL.
         let name = client.app_name().filter(|name| !name.is_empty() && !name.contains('\0'));
         let Some(name) = name else { return };
         let mut applications = self.applications.lock();
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_applications_declare_is_shown_for_a_day() {
+    fn api_usage_expires_after_one_day() {
         const HOUR: i64 = 3_600_000;
         let usage = ApiUsage::default();
         usage.note(&named("a"), &first_version(), HOUR);
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn more_applications_than_there_is_room_for_wait_until_others_are_forgotten() {
+    fn api_usage_table_is_bounded() {
         let usage = ApiUsage::default();
         for n in 0..1_001 {
             usage.note(&named(&format!("app{n}")), &first_version(), 1);

@@ -1,4 +1,4 @@
-//! Counting what is done, for serverStatus, `top` and metrics.
+//! Operation counters and latency histograms for `serverStatus`, `top` and metrics.
 
 use crate::api_usage::ApiUsage;
 use crate::top::{CollectionScan, Top};
@@ -13,10 +13,10 @@ use std::time::Duration;
 pub const LATENCY_BOUNDS_MICROS: [u64; 12] =
     [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 250_000, 1_000_000, 10_000_000];
 
-/// One for each bound, and one for what is above the last.
+/// One bucket per bound, plus an overflow bucket.
 pub const LATENCY_BUCKETS: usize = LATENCY_BOUNDS_MICROS.len() + 1;
 
-/// The bucket that a latency belongs to.
+/// Returns the index of the histogram bucket for a latency.
 pub fn latency_bucket(micros: u64) -> usize {
     LATENCY_BOUNDS_MICROS.partition_point(|&bound| bound < micros)
 }
@@ -52,19 +52,20 @@ pub struct Counters {
     pub writes: Latency,
     pub commands: Latency,
     pub asserts_user: AtomicU64,
-    /// Failures of the server itself that clients were told of.
+    /// Internal errors returned to clients.
     pub asserts_internal: AtomicU64,
     pub asserts_tripwire: AtomicU64,
-    /// Commands of which an earlier attempt had carried out something, and the statements of them.
+    /// Retried commands that an earlier attempt had partly or fully executed, and their statement
+    /// count.
     pub retried_commands: AtomicU64,
     pub retried_statements: AtomicU64,
-    /// Entries that say what a session's number has done.
+    /// Writes of session records (`transactionsCollectionWriteCount`).
     pub session_records: AtomicU64,
-    /// Transactions that failed because somebody else was quicker.
+    /// Transactions that failed with a write conflict.
     pub write_conflicts: AtomicU64,
     pub keys_examined: AtomicU64,
     pub docs_examined: AtomicU64,
-    /// Queries that looked at every document, and those of them that did not tail a collection.
+    /// Collection scans: all of them, and those that were not tailable.
     pub collection_scans: AtomicU64,
     pub scans_not_tailing: AtomicU64,
     pub docs_returned: AtomicU64,
@@ -73,7 +74,7 @@ pub struct Counters {
     pub docs_deleted: AtomicU64,
     /// Commands that took longer than `slowms`.
     pub slow: AtomicU64,
-    /// Requests that wait for a thread.
+    /// Requests waiting for a thread.
     pub queued: AtomicU64,
     pub ttl_passes: AtomicU64,
     pub ttl_deleted: AtomicU64,
@@ -83,7 +84,7 @@ pub struct Counters {
     pub by_command: Mutex<BTreeMap<&'static str, (u64, u64)>>,
 }
 
-/// A request that waits.
+/// Guard that counts a request as queued.
 pub struct QueuedRequest<'a>(&'a AtomicU64);
 
 impl Drop for QueuedRequest<'_> {
@@ -101,7 +102,7 @@ impl Counters {
         }
     }
 
-    /// All that was done, whatever its class.
+    /// Returns the total number of operations of all classes.
     pub fn operations(&self) -> u64 {
         let classes =
             [&self.insert, &self.query, &self.update, &self.delete, &self.getmore, &self.command];
@@ -112,19 +113,19 @@ impl Counters {
         self.slow.load(Ordering::Relaxed)
     }
 
-    /// Counts a command of which an earlier attempt had carried out so many statements.
+    /// Counts a retried command and the statements that an earlier attempt had executed.
     pub fn retried(&self, statements: usize) {
         self.retried_commands.fetch_add(1, Ordering::Relaxed);
         self.retried_statements.fetch_add(statements as u64, Ordering::Relaxed);
     }
 
-    /// Counts a request as waiting for a thread for as long as what is given lives.
+    /// Counts a request as waiting for a thread until the guard is dropped.
     pub fn queue(&self) -> QueuedRequest<'_> {
         self.queued.fetch_add(1, Ordering::Relaxed);
         QueuedRequest(&self.queued)
     }
 
-    /// Counts a query that looked at every document.
+    /// Counts a collection scan.
     pub fn scanned(&self, scan: CollectionScan) {
         if scan != CollectionScan::None {
             self.collection_scans.fetch_add(1, Ordering::Relaxed);
@@ -151,7 +152,7 @@ impl Counters {
         entry.1 += u64::from(error.is_some());
     }
 
-    /// Counts an error that a client is told of.
+    /// Counts an error returned to a client.
     pub fn failed(&self, error: &CommandError) {
         let counter = match error.code() == Code::InternalError {
             true => &self.asserts_internal,

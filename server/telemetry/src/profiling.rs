@@ -1,7 +1,5 @@
-//! When an operation counts as slow, and which databases are profiled.
-//!
-//! Owns the settings only; what is written about an operation is the affair of `slow` and
-//! `recording`.
+//! Profiler settings: the slow operation threshold, the sample rate and the profiling level of each
+//! database.
 
 use parking_lot::RwLock;
 use quire_bson::{DocBuf, RawDoc};
@@ -13,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Which operations of a database are recorded.
+/// The profiling level: which operations of a database are recorded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ProfilingLevel {
     #[default]
@@ -23,7 +21,8 @@ pub enum ProfilingLevel {
 }
 
 impl ProfilingLevel {
-    /// `None` for numbers that only ask.
+    /// Converts a `profile` command level. Returns `None` for other numbers, which only query the
+    /// settings.
     pub fn of_number(level: i64) -> Option<ProfilingLevel> {
         match level {
             0 => Some(ProfilingLevel::Off),
@@ -34,7 +33,7 @@ impl ProfilingLevel {
     }
 }
 
-/// A condition over the record of an operation.
+/// A query filter over profiler or audit records.
 #[derive(Debug)]
 pub struct ProfileFilter {
     filter: Filter,
@@ -50,27 +49,27 @@ impl ProfileFilter {
         self.source.as_raw()
     }
 
-    /// A record that the condition cannot be evaluated for does not meet it.
+    /// Returns whether a record matches. An evaluation error counts as no match.
     pub fn matches(&self, record: RawDoc<'_>) -> bool {
         self.filter.matches(record).unwrap_or(false)
     }
 }
 
-/// The settings of one database.
+/// The profiler settings of one database.
 #[derive(Clone, Debug, Default)]
 pub struct DatabaseSettings {
     pub level: ProfilingLevel,
     pub filter: Option<Arc<ProfileFilter>>,
 }
 
-/// Settings of the profiler and of slow-operation lines.
+/// Settings for the profiler and the slow query log.
 #[derive(Debug)]
 pub struct Profiling {
     slow_millis: AtomicI64,
     sample_rate_bits: AtomicU64,
-    /// False as long as no database was ever set, so that commands need not look.
+    /// False while profiling was never configured, so that commands can skip the lookup.
     any: AtomicBool,
-    /// For databases that were not set.
+    /// Settings for databases without their own.
     default: DatabaseSettings,
     databases: RwLock<HashMap<String, DatabaseSettings>>,
 }
@@ -84,7 +83,7 @@ impl Profiling {
         )
     }
 
-    /// With the level that every database has until it gets one of its own.
+    /// Creates the settings with a default profiling level for all databases.
     pub fn starting(slow_millis: i64, level: ProfilingLevel, sample_rate: f64) -> Profiling {
         Profiling {
             slow_millis: AtomicI64::new(slow_millis),
@@ -95,7 +94,7 @@ impl Profiling {
         }
     }
 
-    /// How long an operation may take before it is reported.
+    /// Returns the slow operation threshold (`slowms`).
     pub fn slow_after(&self) -> Duration {
         Duration::from_millis(u64::try_from(self.slow_millis()).unwrap_or(0))
     }
@@ -108,7 +107,7 @@ impl Profiling {
         self.slow_millis.store(millis, Ordering::Relaxed);
     }
 
-    /// The part of slow operations that is reported.
+    /// Returns the fraction of slow operations that are reported.
     pub fn sample_rate(&self) -> f64 {
         f64::from_bits(self.sample_rate_bits.load(Ordering::Relaxed))
     }
@@ -117,7 +116,7 @@ impl Profiling {
         self.sample_rate_bits.store(rate.to_bits(), Ordering::Relaxed);
     }
 
-    /// What holds for a database.
+    /// Returns the effective settings of a database.
     pub fn settings(&self, database: &str) -> DatabaseSettings {
         if !self.any.load(Ordering::Relaxed) {
             return DatabaseSettings::default();
@@ -125,7 +124,7 @@ impl Profiling {
         self.databases.read().get(database).unwrap_or(&self.default).clone()
     }
 
-    /// Changes what is given.
+    /// Updates a database's level and filter; `None` leaves a setting unchanged.
     pub fn set(
         &self,
         database: &str,

@@ -1,7 +1,7 @@
-//! What queries have taken, counted by their shape.
+//! Query statistics (`$queryStats`), aggregated by query shape.
 //!
-//! Owns the accounts behind `$queryStats` and their bounds. Not every query is counted, but so many of each second:
-//! on a quiet server these are all, and on a busy one they are a sample that takes no time worth speaking of.
+//! A limited number of queries per second is recorded: all of them on a quiet server, and a cheap
+//! sample on a busy one.
 
 mod disguise;
 mod figures;
@@ -20,13 +20,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// So many kinds of queries are remembered; the one that was seen longest ago makes room.
+/// Maximum number of entries; the least recently seen one is evicted.
 const ENTRIES_MAX: usize = 1000;
 
-/// The accounts of one member since it started.
+/// The query statistics collected on this member since startup.
 #[derive(Debug, Default)]
 pub struct QueryStats {
-    /// The second in the upper half, and in the lower one how many queries of it are counted.
+    /// Rate limit state: the current second in the high 32 bits, and the queries admitted during it
+    /// in the low 32 bits.
     window: AtomicU64,
     entries: Mutex<HashMap<String, QueryStatsEntry>>,
 }
@@ -38,7 +39,7 @@ struct QueryStatsEntry {
 }
 
 impl QueryStats {
-    /// Whether a query that begins now is counted, if so many are in a second.
+    /// Returns whether to record a query that starts now, given the rate limit.
     pub fn admits(&self, now_millis: i64, per_second: u32) -> bool {
         let second = u64::from(now_millis.div_euclid(1000) as u32);
         let counted = |window: u64| {
@@ -63,7 +64,7 @@ impl QueryStats {
         entry.figures.add(execution);
     }
 
-    /// The accounts as `$queryStats` tells them, on request without the names that clients have given.
+    /// Returns the output of `$queryStats`, optionally with identifiers hashed.
     pub fn documents(&self, now_millis: i64, disguise: Option<&Disguise>) -> Vec<DocBuf> {
         let entries = self.entries.lock();
         let shown = |entry: &QueryStatsEntry| {
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_queries_of_a_second_are_counted() {
+    fn recording_is_rate_limited() {
         let stats = QueryStats::default();
         let admitted = |now| (0..5).filter(|_| stats.admits(now, 3)).count();
         assert_eq!([admitted(1000), admitted(1999), admitted(2000)], [3, 0, 3]);
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_seen_for_long_makes_room() {
+    fn least_recently_seen_entry_is_evicted() {
         let stats = Arc::new(QueryStats::default());
         for n in 0..ENTRIES_MAX + 5 {
             run(&stats, &format!("f{n}"), i64::try_from(n).unwrap());

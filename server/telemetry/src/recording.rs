@@ -5,10 +5,10 @@ use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_request::client::Client;
 use quire_request::redaction;
 
-/// The bytes of a command in its record.
+/// Maximum size of a command in a profiler record.
 const COMMAND_BYTES_MAX: usize = 50_000;
 
-/// The record of what has run.
+/// Builds the profiler record of an operation.
 pub fn record(client: &Client, reported: &Reported<'_>, now_millis: i64) -> DocBuf {
     let mut b = DocBuilder::new();
     b.append_str("op", reported.operation);
@@ -34,7 +34,7 @@ pub fn record(client: &Client, reported: &Reported<'_>, now_millis: i64) -> DocB
         b.append_bool("cursorExhausted", true);
     }
     b.append_i32("numYield", 0);
-    // Nothing waits for one that it would tell of.
+    // Always empty: Quire has no lock manager.
     b.append_with("locks", |_| ());
     if let Some(error) = reported.error {
         b.append_i32("ok", 0);
@@ -58,7 +58,7 @@ pub fn record(client: &Client, reported: &Reported<'_>, now_millis: i64) -> DocB
     b.finish()
 }
 
-/// Who it was, and from where.
+/// Appends the client's address, application name and user.
 fn append_client(b: &mut DocBuilder, client: &Client) {
     b.append_str("client", &client.address_text());
     if let Some(name) = client.app_name() {

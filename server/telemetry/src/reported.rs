@@ -1,8 +1,7 @@
-//! What is told of something that has run, to the log and to the profiler alike.
+//! Reports of finished operations, for the slow query log and the profiler.
 //!
-//! Owns the two kinds of it: a command, and one of the statements that an `update` or a `delete` carries
-//! out one after the other. Statements are told of one by one, because an index may help one and not the
-//! next; their command then is a line in the log at the most.
+//! The statements of `update` and `delete` are reported individually, because each has its own
+//! plan. Their command is logged but not profiled.
 
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_documents::Namespace;
@@ -16,7 +15,7 @@ use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The names of what is counted, by which log readers and profilers know them.
+/// The counter names used in log lines and profiler records.
 const COUNTED: [&str; 8] = [
     "keysExamined",
     "docsExamined",
@@ -28,12 +27,12 @@ const COUNTED: [&str; 8] = [
     "nreturned",
 ];
 
-/// What was examined and done: a number for each of [`COUNTED`].
+/// The work done by an operation: one counter for each name in [`COUNTED`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WorkDone([u64; COUNTED.len()]);
 
 impl WorkDone {
-    /// All that an operation has done so far.
+    /// Reads an operation's current counters.
     pub fn of(figures: &OperationStats) -> WorkDone {
         let counters = [
             &figures.keys_examined,
@@ -48,7 +47,7 @@ impl WorkDone {
         WorkDone(counters.map(|counter| counter.load(Ordering::Relaxed)))
     }
 
-    /// What was done since an earlier moment.
+    /// Returns the work done since `earlier`.
     pub fn since(mut self, earlier: WorkDone) -> WorkDone {
         for (now, before) in self.0.iter_mut().zip(earlier.0) {
             *now = now.saturating_sub(before);
@@ -57,7 +56,7 @@ impl WorkDone {
     }
 }
 
-/// One command that has run.
+/// A finished command.
 pub struct FinishedCommand<'a> {
     pub command: &'static CommandProperties,
     pub took: Duration,
@@ -65,11 +64,11 @@ pub struct FinishedCommand<'a> {
     pub reply_bytes: usize,
 }
 
-/// One statement that has run.
+/// A finished `update` or `delete` statement.
 pub struct FinishedStatement<'a> {
     pub class: OperationClass,
     pub namespace: &'a Namespace,
-    /// As its client wrote it.
+    /// The statement as the client sent it.
     pub document: DocBuf,
     pub work: WorkDone,
     pub took: Duration,
@@ -77,7 +76,7 @@ pub struct FinishedStatement<'a> {
 }
 
 impl<'a> FinishedStatement<'a> {
-    /// What it did and how long it took is filled in by who has measured it.
+    /// Creates a statement with `work` and `took` zeroed; the caller fills them in.
     pub fn new(
         class: OperationClass,
         namespace: &'a Namespace,
@@ -89,29 +88,29 @@ impl<'a> FinishedStatement<'a> {
     }
 }
 
-/// Either of them as it is told.
+/// The report of a finished command or statement.
 pub struct Reported<'a> {
-    /// Its kind as `currentOp` and the profiler name it, and as the log does.
+    /// The operation type in `currentOp` and the profiler; `log_type` is the one in the log.
     pub operation: &'static str,
     pub log_type: &'static str,
     pub namespace: Cow<'a, str>,
     pub body: RawDoc<'a>,
-    /// Of a `getMore`: the command that opened the cursor.
+    /// For `getMore`, the command that opened the cursor.
     pub originating: Option<RawDoc<'a>>,
     pub cursor: Option<i64>,
     pub cursor_exhausted: bool,
     pub used_disk: bool,
-    /// It sorted what no index gives in that order.
+    /// Whether the operation performed a blocking sort.
     pub sorted: bool,
     pub plan: Option<Cow<'static, str>>,
     pub took: Duration,
     pub error: Option<&'a CommandError>,
-    /// A statement has no reply of its own.
+    /// `None` for a statement, which has no reply of its own.
     pub reply_bytes: Option<usize>,
-    /// Whether the profiler keeps an entry of it.
+    /// Whether the profiler records the operation.
     pub is_entered: bool,
     work: WorkDone,
-    /// What is told though it is nothing.
+    /// Counters that are reported even when zero.
     told_always: &'static [&'static str],
 }
 
@@ -153,7 +152,7 @@ impl<'a> Reported<'a> {
             took: finished.took,
             error: finished.error,
             reply_bytes: Some(finished.reply_bytes),
-            // What reads and writes no data says nothing about the database that is profiled.
+            // Commands that access no data are not profiled.
             is_entered: !by_statement && !matches!(command.data_use, DataUse::None),
             work: WorkDone::of(&operation.figures),
         }
@@ -194,28 +193,27 @@ impl<'a> Reported<'a> {
         i64::try_from(self.took.as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// The hash of the query's shape, by which statistics and settings know it; that of the command that opened the
-    /// cursor, where it goes on.
+    /// Returns the query shape hash. For `getMore`, it is that of the originating command.
     pub fn shape_hash(&self) -> Option<String> {
         let (database, _) = self.namespace.split_once('.')?;
         let shape = QueryShape::of(self.originating.unwrap_or(self.body), database)?;
         Some(shape.hash().to_owned())
     }
 
-    /// What was examined and done, by name, as far as there is anything to tell.
+    /// Returns the counters to report: non-zero ones and those that are always reported.
     pub fn counted(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let told = |(name, n): &(&'static str, u64)| *n > 0 || self.told_always.contains(name);
         COUNTED.into_iter().zip(self.work.0).filter(told)
     }
 
-    /// One of these.
+    /// Returns a reported counter by name.
     pub fn count(&self, name: &str) -> Option<u64> {
         self.counted().find(|(counted, _)| *counted == name).map(|(_, n)| n)
     }
 }
 
-/// The plan of a statement. A document that is named by its `_id` is found without one, and what is done
-/// with it then goes by a name of its own.
+/// Returns a statement's plan summary. An `_id` lookup also lists `EXPRESS_UPDATE` or
+/// `EXPRESS_DELETE`.
 fn plan_of(operation: &Operation, statement: &FinishedStatement<'_>) -> Option<Cow<'static, str>> {
     let plan = operation.figures.plan.lock().clone()?;
     let is_update = statement.class == OperationClass::Update;
@@ -226,7 +224,7 @@ fn plan_of(operation: &Operation, statement: &FinishedStatement<'_>) -> Option<C
     })
 }
 
-/// The kind of an operation by the names that `currentOp` and the profiler use.
+/// Returns the operation type as `currentOp` and the profiler name it.
 pub fn operation_kind(operation: &Operation) -> &'static str {
     match operation.command.class {
         OperationClass::Insert => "insert",

@@ -12,14 +12,14 @@ use quire_request::redaction;
 use quire_request::redaction::HIDDEN;
 use std::time::Duration;
 
-/// Why something that has run is looked at: it was slow, or its database is profiled.
+/// The reasons to report an operation: it was slow, or its database is profiled.
 pub struct Interest {
     slow: bool,
     settings: DatabaseSettings,
 }
 
 impl Interest {
-    /// `None` for nearly everything, and cheap.
+    /// Returns `None` if the operation need not be reported, which is the fast path.
     pub fn of(
         profiling: &Profiling,
         database: &str,

@@ -1,7 +1,6 @@
-//! How busy each collection is.
+//! Per-collection usage counters for `top` and the latency statistics of `$collStats`.
 //!
-//! Owns the counters behind `top` and behind the latencies of `$collStats`. They are bounded: once too
-//! many namespaces were seen, those that are new are not counted until others are forgotten.
+//! The number of namespaces is bounded; new ones are not counted while the table is full.
 
 use crate::counters::{LATENCY_BUCKETS, latency_bucket};
 use parking_lot::Mutex;
@@ -9,10 +8,10 @@ use quire_request::command::{CommandProperties, LatencyClass, OperationClass};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The namespaces that are counted at once.
+/// Maximum number of tracked namespaces.
 const NAMESPACES_MAX: usize = 10_000;
 
-/// Time spent and operations done.
+/// The total time and count of operations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OperationUsage {
     pub micros: u64,
@@ -26,7 +25,7 @@ impl OperationUsage {
     }
 }
 
-/// The same, and how many of the operations took about how long.
+/// Operation totals with a latency histogram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpreadUsage {
     pub all: OperationUsage,
@@ -42,27 +41,27 @@ impl SpreadUsage {
     }
 }
 
-/// What was done with one collection.
+/// The usage counters of one collection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CollectionUsage {
     pub total: OperationUsage,
-    /// By what operations do: read, write, or neither.
+    /// Usage by latency class: reads, writes and other commands.
     pub reads: SpreadUsage,
     pub writes: SpreadUsage,
     pub others: SpreadUsage,
-    /// By their commands.
+    /// Usage by operation type.
     pub queries: OperationUsage,
     pub get_more: OperationUsage,
     pub insert: OperationUsage,
     pub update: OperationUsage,
     pub remove: OperationUsage,
     pub commands: OperationUsage,
-    /// Queries that looked at every document, and those of them that did not tail the collection.
+    /// Collection scans: all of them, and those that were not tailable.
     pub collection_scans: u64,
     pub scans_not_tailing: u64,
 }
 
-/// How a command read every document of a collection, if it did.
+/// The kind of collection scan that a command performed, if any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CollectionScan {
     None,
@@ -70,7 +69,7 @@ pub enum CollectionScan {
     Tailing,
 }
 
-/// The counters of all collections.
+/// The usage counters of all collections.
 #[derive(Debug, Default)]
 pub struct Top {
     collections: Mutex<BTreeMap<String, CollectionUsage>>,
@@ -113,23 +112,23 @@ impl Top {
         usage.scans_not_tailing += u64::from(scan == CollectionScan::Once);
     }
 
-    /// A collection or view is gone: another one of its name begins anew.
+    /// Removes the counters of a dropped collection or view.
     pub fn forget(&self, namespace: &str) {
         self.collections.lock().remove(namespace);
     }
 
-    /// The same for all of a database.
+    /// Removes the counters of all collections in a database.
     pub fn forget_database(&self, database: &str) {
         let is_of = |namespace: &str| namespace.split('.').next() == Some(database);
         self.collections.lock().retain(|namespace, _| !is_of(namespace));
     }
 
-    /// The counters of one collection or view.
+    /// Returns the counters of one collection or view.
     pub fn of(&self, namespace: &str) -> CollectionUsage {
         self.collections.lock().get(namespace).copied().unwrap_or_default()
     }
 
-    /// All counters, after those were forgotten whose collection `exists` no longer.
+    /// Returns all counters, first removing those of collections that no longer exist.
     pub fn list(&self, exists: impl Fn(&str) -> bool) -> Vec<(String, CollectionUsage)> {
         let mut collections = self.collections.lock();
         collections.retain(|namespace, _| exists(namespace));

@@ -1,10 +1,9 @@
-//! Which sessions are in use by a numbered command, and what they keep between two of them.
+//! Session checkout for retryable writes and transactions.
 //!
-//! Owns that a session runs one such command at a time, and that a retry begins only once the fate of
-//! everything that was proposed under its number is known: whoever finds a record then finds all of
-//! it. A command with a newer number need not wait for that: it has no record yet, and what comes
-//! behind it in the log takes the place of what stood there. A session is checked out for as long as
-//! a guard lives, whatever ends the command. Its open transaction rests here meanwhile.
+//! A session runs one command with a `txnNumber` at a time. A retry starts only once the outcome of
+//! everything proposed under its number is known, so it sees a complete session record. A newer
+//! number need not wait, because its record supersedes the old one. A guard keeps the session
+//! checked out however the command ends. Open transactions are stored here between commands.
 
 mod session_transaction;
 
@@ -21,11 +20,11 @@ use quire_request::lsid::shown;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Sessions that are remembered while nobody uses them. What is forgotten is only that a number was
-/// used for something that changed nothing: whatever did change something is in the record.
+/// Maximum number of idle sessions kept in memory. Eviction loses only transaction numbers that
+/// wrote nothing; all others are in the stored session record.
 const IDLE_MAX: usize = 65_536;
 
-/// What a session's number is for.
+/// What a transaction number (`txnNumber`) is used for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NumberedUse {
     #[default]
@@ -33,51 +32,53 @@ pub enum NumberedUse {
     Transaction,
 }
 
-/// One session.
+/// The in-memory state of one session.
 #[derive(Default)]
 struct Slot {
     held: bool,
-    /// Rings when it is free again. There only while somebody waits for that.
+    /// Notified when the session is checked in. Allocated only while a command waits.
     freed: Option<Arc<Signal>>,
-    /// The highest number that was begun here.
+    /// The highest transaction number started on this member.
     number: Option<i64>,
-    /// What the last holder may have proposed, when it ended without knowing its fate.
+    /// Set if the last command ended without knowing the outcome of its proposals.
     unsure: Option<Unsure>,
-    /// The transaction that is open, while no command of it runs.
+    /// The open transaction, between its commands.
     transaction: Option<Box<SessionTransaction>>,
-    /// The highest numbers under which a transaction was begun, and committed.
+    /// The highest transaction numbers with which a transaction was started and committed.
     begun: Option<i64>,
     committed: Option<i64>,
 }
 
-/// Proposals under a number, and how far they may reach.
+/// Proposals of unknown outcome: their transaction number and the latest position that they may
+/// occupy.
 #[derive(Clone, Copy, Debug)]
 struct Unsure {
     number: i64,
     reach: ProposedPosition,
 }
 
-/// All sessions that numbered commands have used lately.
+/// The sessions recently used for retryable writes or transactions.
 #[derive(Default)]
 pub struct Checkouts {
     slots: Mutex<HashMap<SessionKey, Slot>>,
     pub transactions: Arc<TransactionStats>,
 }
 
-/// Keeps a session for one command.
+/// Guard that keeps a session checked out for one command.
 pub struct CheckedOutSession<'a> {
     checkouts: &'a Checkouts,
     sequencer: &'a Sequencer,
     session: SessionKey,
     number: i64,
-    /// Of a transaction that was begun under its number before: whether it was committed.
+    /// If a transaction with this number was started earlier, whether it committed.
     fate: Option<bool>,
-    /// It may have proposed something whose fate it does not know.
+    /// Whether the command may have made a proposal whose outcome is unknown.
     is_unsure: bool,
 }
 
 impl Checkouts {
-    /// Waits for the session and for the fate of what was written in it under this number.
+    /// Checks out a session. Waits until it is free and earlier writes with this transaction number
+    /// have a known outcome.
     pub async fn take<'a>(
         &'a self,
         sequencer: &'a Sequencer,
@@ -111,20 +112,20 @@ impl Checkouts {
         Ok(held)
     }
 
-    /// How many sessions are remembered.
+    /// Returns the number of cached sessions.
     pub fn count(&self) -> usize {
         self.slots.lock().len()
     }
 
-    /// Takes those open transactions away that `matches` picks, of which no command runs.
+    /// Removes and returns the idle open transactions that satisfy `matches`.
     pub fn take_transactions(
         &self,
         matches: impl Fn(&SessionKey, &SessionTransaction) -> bool,
     ) -> Vec<(SessionKey, Box<SessionTransaction>)> {
         let mut taken = Vec::new();
         let mut slots = self.slots.lock();
-        // It is asked for now and then, and by every client that leaves, and there may be many sessions. Those
-        // that have a transaction have counted it before they got the lock.
+        // Fast path: this runs periodically and on every disconnect, and there may be many
+        // sessions. A transaction is counted before it is stored under the lock.
         if self.transactions.open.load(Ordering::Relaxed) == 0 {
             return taken;
         }
@@ -136,7 +137,7 @@ impl Checkouts {
         taken
     }
 
-    /// Calls `show` with every open transaction of which no command runs.
+    /// Visits every open transaction that is not running a command.
     pub fn for_each_transaction(&self, mut show: impl FnMut(&SessionKey, &SessionTransaction)) {
         for (session, slot) in self.slots.lock().iter() {
             slot.transaction.iter().for_each(|open| show(session, open));
@@ -145,8 +146,8 @@ impl Checkouts {
 }
 
 impl CheckedOutSession<'_> {
-    /// From here on the holder may write under its number. Gives the transaction that was open until then: a
-    /// session has one thing open at a time.
+    /// Starts a write with this transaction number. Returns the previously open transaction, if
+    /// any, which the write supersedes.
     pub fn begin(&mut self) -> Option<Box<SessionTransaction>> {
         self.is_unsure = true;
         let number = Some(self.number);
@@ -156,29 +157,29 @@ impl CheckedOutSession<'_> {
         })
     }
 
-    /// A transaction begins under the holder's number.
+    /// Records that a transaction starts with this transaction number.
     pub fn begin_transaction(&self) {
         let number = Some(self.number);
         self.change(|slot| (slot.number, slot.begun) = (slot.number.max(number), number));
     }
 
-    /// The transaction of the holder's number is committed.
+    /// Records that the transaction with this number has committed.
     pub fn note_committed(&self) {
         self.change(|slot| slot.committed = Some(self.number));
     }
 
-    /// The highest number that was begun in the session, if one was.
+    /// Returns the highest transaction number started in the session.
     pub fn newest(&self) -> Option<i64> {
         self.ask(|slot| slot.number)
     }
 
-    /// What became here of an earlier transaction under the holder's number: whether it was committed; `None`
+    /// Returns whether an earlier transaction with this number committed on this member, or `None`
     /// if there was none.
     pub fn fate(&self) -> Option<bool> {
         self.fate
     }
 
-    /// The session's open transaction, which is nobody else's then.
+    /// Takes ownership of the session's open transaction.
     pub fn take_transaction(&self) -> Option<Box<SessionTransaction>> {
         self.ask(|slot| slot.transaction.take())
     }
@@ -192,7 +193,7 @@ impl CheckedOutSession<'_> {
         self.checkouts.slots.lock().get_mut(&self.session).and_then(ask)
     }
 
-    /// The fate of all that was written is known.
+    /// Checks the session in after the outcome of all its writes has become known.
     pub fn settled(mut self) {
         self.is_unsure = false;
     }
@@ -225,7 +226,7 @@ impl Drop for CheckedOutSession<'_> {
     }
 }
 
-/// The error for a number below the one that the session is at, which may be a transaction's.
+/// Returns the `TransactionTooOld` error for a transaction number below the session's current one.
 pub fn too_old(
     session: &SessionKey,
     (number, wanted): (i64, NumberedUse),

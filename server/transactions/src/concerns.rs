@@ -1,8 +1,7 @@
-//! Write and read concerns: what a client wants to be sure of.
+//! Read concern and write concern.
 //!
-//! Owns reading them, and carrying them out around a command: what a read waits for before it looks,
-//! and what a write waits for after it is done. What no standalone can give, it refuses
-//! ([`standalone`]).
+//! Parses both, and performs the waits that they require before a read and after a write. A
+//! standalone server rejects those that it cannot satisfy.
 
 mod defaults;
 mod read;
@@ -26,18 +25,20 @@ use quire_request::command::CommandProperties;
 use quire_request::generic::GenericArguments;
 use std::sync::{Arc, OnceLock};
 
-/// What one request asks for; nothing on a standalone, where every concern is met by itself.
+/// The read and write concern of one request. Empty on a standalone server, which never has to
+/// wait.
 #[derive(Default)]
 pub struct Concerns {
     write: Option<write::Chosen>,
     deadline: CommitDeadline,
     read: ReadConcern,
-    /// The moment whose state the command reads; chosen before it runs, or by its cursor.
+    /// The snapshot that the command reads; chosen before it runs, or inherited from its cursor.
     snapshot: OnceLock<Arc<ReadSnapshot>>,
 }
 
 impl Concerns {
-    /// Reads the concerns of a request, and refuses what makes no sense for its command or here.
+    /// Parses a request's concerns and rejects those that the command or the deployment does not
+    /// support.
     pub fn read(
         manager: &TransactionManager,
         command: &CommandProperties,
@@ -72,12 +73,12 @@ impl Concerns {
         Ok(Concerns { write, deadline, read, snapshot: OnceLock::new() })
     }
 
-    /// How long the command waits for what it writes.
+    /// Returns the deadline for the command's writes to commit.
     pub fn deadline(&self) -> &CommitDeadline {
         &self.deadline
     }
 
-    /// The moment that is read; `None` where the state of now is.
+    /// Returns the snapshot being read, or `None` if the command reads the latest state.
     pub fn snapshot(&self) -> Option<&Arc<ReadSnapshot>> {
         self.snapshot.get()
     }
@@ -90,14 +91,14 @@ impl Concerns {
         }
     }
 
-    /// Goes on at the moment where a cursor was opened.
+    /// Makes the command read from this snapshot, such as the one its cursor was opened with.
     pub fn stay_at(&self, snapshot: Option<Arc<ReadSnapshot>>) {
         if let Some(snapshot) = snapshot {
             let _ = self.snapshot.set(snapshot);
         }
     }
 
-    /// Whether a command has to wait for something before it runs or after.
+    /// Returns whether the command must wait for a concern before or after it runs.
     pub fn need_waiting(&self, groups: &GroupRouter) -> bool {
         let set = groups.replica_set();
         let write = set.zip(self.write.as_ref());
@@ -105,21 +106,21 @@ impl Concerns {
             || write.is_some_and(|(set, chosen)| chosen.asks_for_more_than_commit(set))
     }
 
-    /// Whether a command has to wait for something before it runs.
+    /// Returns whether the read concern requires a wait before the command runs.
     pub fn need_waiting_first(&self) -> bool {
         self.read.needs_waiting()
     }
 }
 
-/// Waits until this member may answer a read.
+/// Waits until this member can satisfy the read concern, and selects the snapshot if one is needed.
 pub async fn before(context: &SessionContext<'_>) -> Result<()> {
     let Some(set) = context.manager.groups.replica_set() else { return Ok(()) };
     let read = context.concerns.read;
     read.wait(set).await?;
     if read.is_of_snapshot() {
         if context.manager.groups.keeps_for_itself(context.request.database()) {
-            let message = "readConcern level snapshot is not supported in 'local', which each member \
-                           has for itself";
+            let message = "readConcern level snapshot is not supported on the 'local' database, which is \
+                 not replicated";
             return Err(CommandError::new(Code::InvalidOptions, message));
         }
         let snapshot = snapshot::choose(context.manager, set, read.at()).await?;
@@ -128,17 +129,17 @@ pub async fn before(context: &SessionContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// What a command leaves to be waited for.
+/// Whether a finished command may have written anything.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Left {
-    /// Something may be written.
+    /// The command may have written.
     Writes,
-    /// It failed before it wrote: its concern can only be told to be impossible.
+    /// The command failed before writing, so its write concern is only checked for satisfiability.
     Nothing,
 }
 
-/// Waits until a write has reached all that its client asks for. The error goes beside the results:
-/// the write is done and stays, unless its deadline passed before its commit.
+/// Waits for the write concern. An error is reported as `writeConcernError` and does not undo the
+/// write; if the deadline passed before the commit, the outcome is unknown.
 pub async fn after(context: &SessionContext<'_>, left: Left) -> Result<()> {
     let Concerns { write, deadline, .. } = context.concerns;
     match context.manager.groups.replica_set().zip(write.as_ref()) {

@@ -1,7 +1,8 @@
-//! The labels by which drivers decide what to do about an error.
+//! Error labels (`errorLabels`), which tell drivers whether to retry a write, restart a transaction
+//! or resume a change stream.
 //!
-//! Owns the rules: which request with which codes gets which label. Knows nothing of how errors come
-//! about. A label that an error brings along itself, or that a fail point sets, is not its business.
+//! Labels are derived from the kind of request and its error codes. Labels set by the error itself
+//! or by a fail point are handled elsewhere.
 
 use quire_compat::persona::{Behaviour, Persona};
 use quire_errors::Code;
@@ -16,13 +17,13 @@ const RETRYABLE: &str = "RetryableError";
 const RESUMABLE_CHANGE_STREAM: &str = "ResumableChangeStreamError";
 const NON_RESUMABLE_CHANGE_STREAM: &str = "NonResumableChangeStreamError";
 
-/// Whether a transaction that met this error may succeed when it is begun again. Its client has to see the
-/// error as that of the whole command.
+/// Returns whether the code is a transient transaction error, which must fail the whole command so
+/// that the client can restart the transaction.
 pub fn ends_transaction(code: Code) -> bool {
     TRANSIENT.contains(&code)
 }
 
-/// After these errors what failed may be sent again.
+/// Errors after which an operation may be retried.
 const RETRIABLE: &[Code] = &[
     Code::HostUnreachable,
     Code::HostNotFound,
@@ -48,10 +49,10 @@ const RETRIABLE: &[Code] = &[
     Code::Location(91331),
 ];
 
-/// Concerns a server's own transactions only; no client is told to begin again.
+/// Applies only to a server's internal transactions, so it is never labelled as transient.
 const INTERNAL_TRANSACTION: Code = Code::Location(358);
 
-/// A transaction with one of these has left nothing behind, and may succeed the next time.
+/// Errors that abort a transaction without effect, so that a new attempt may succeed.
 const TRANSIENT: &[Code] = &[
     Code::LockTimeout,
     Code::WriteConflict,
@@ -67,8 +68,7 @@ const TRANSIENT: &[Code] = &[
     Code::StaleConfig,
 ];
 
-/// After these errors, besides those after which anything may be sent again, a change stream goes on
-/// somewhere else or a moment later.
+/// Errors after which a change stream can be resumed, in addition to the retriable ones.
 const RESUMABLE: &[Code] = &[
     Code::StaleShardVersion,
     Code::FailedToSatisfyReadPreference,
@@ -78,10 +78,10 @@ const RESUMABLE: &[Code] = &[
     Code::StaleConfig,
 ];
 
-/// After these a change stream has no place any more from which it could go on.
+/// Errors after which a change stream cannot be resumed.
 const NON_RESUMABLE: &[Code] = &[Code::ChangeStreamFatalError, Code::ChangeStreamHistoryLost];
 
-/// The server refuses work because it has too much of it.
+/// Errors that indicate server overload.
 const OVERLOADED: &[Code] = &[
     Code::AdmissionQueueOverflow,
     Code::RateLimitExceeded,
@@ -89,16 +89,15 @@ const OVERLOADED: &[Code] = &[
     Code::IngressRequestRateLimitExceeded,
 ];
 
-/// What of a request matters for labels.
+/// A request's role in a retryable write or transaction, which determines its error labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionRole {
-    /// Its client gave it no number.
+    /// The request has no `txnNumber`.
     None,
-    /// Its client may send it again under the same number.
     RetryableWrite,
-    /// It belongs to a transaction.
+    /// A statement in a transaction.
     InTransaction,
-    /// It commits or aborts a transaction.
+    /// `commitTransaction` or `abortTransaction`.
     EndsTransaction,
 }
 
@@ -115,20 +114,20 @@ impl TransactionRole {
     }
 }
 
-/// What a reply tells of.
+/// The failures reported in a reply.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplyFailures {
-    /// The command's own failure.
+    /// The command's error code.
     pub code: Option<Code>,
-    /// That of its write concern.
+    /// The code of the `writeConcernError`.
     pub write_concern_code: Option<Code>,
-    /// The client has written before, and this command did not.
+    /// Whether the client has written before but this command wrote nothing.
     pub wrote_nothing: bool,
-    /// The command reads a change stream.
+    /// Whether the command reads a change stream.
     pub of_changes: bool,
 }
 
-/// The labels of a reply to an ordinary client.
+/// Returns the error labels for a reply to an external client.
 pub fn labels(
     persona: Persona,
     numbering: TransactionRole,
@@ -151,7 +150,7 @@ pub fn labels(
     let is_overload = told.code.is_some_and(|code| OVERLOADED.contains(&code));
     if is_overload && persona.has(Behaviour::IngressLimits) {
         labels.push(SYSTEM_OVERLOADED);
-        // It was refused before anything was done.
+        // The request was rejected before it started, so a retry is safe.
         if told.code == Some(Code::IngressRequestRateLimitExceeded) {
             labels.push(RETRYABLE);
         }
@@ -164,7 +163,7 @@ fn is_transient(numbering: TransactionRole, told: &ReplyFailures) -> bool {
     let lost = code == Code::NoSuchTransaction;
     match numbering {
         TransactionRole::None | TransactionRole::RetryableWrite => false,
-        // Whether it took place is not known where its write concern failed.
+        // After a write concern error, the outcome of the commit is unknown.
         TransactionRole::EndsTransaction => {
             TRANSIENT.contains(&code) || lost && told.write_concern_code.is_none()
         }
@@ -219,7 +218,7 @@ mod tests {
     const TRANSIENT: &[&str] = &["TransientTransactionError"];
 
     #[test]
-    fn each_request_gets_the_labels_of_its_codes() {
+    fn labels_follow_role_and_code() {
         let table: &[(TransactionRole, i32, i32, &[&str])] = &[
             (RetryableWrite, 91, 0, RETRY),
             (RetryableWrite, 0, 91, RETRY),
@@ -257,19 +256,19 @@ mod tests {
     }
 
     #[test]
-    fn every_code_that_drivers_once_took_for_retriable_is() {
+    fn legacy_retriable_codes_are_retryable() {
         for code in [6, 7, 89, 91, 189, 262, 9001, 10107, 11600, 11602, 13435, 13436, 134] {
             assert_eq!(of(RetryableWrite, code, 0), RETRY, "{code}");
         }
     }
 
     #[test]
-    fn a_transaction_that_left_nothing_behind_is_begun_again_after_each_code_that_allows_it() {
+    fn retriable_and_transient_codes_restart_transaction() {
         let retriable = [
             6, 7, 89, 91, 134, 189, 262, 9001, 10107, 11600, 11602, 13435, 13436, 384, 402, 406,
             407, 412, 50915, 91331,
         ];
-        // Conflicts, and snapshots or routes that are not those of the statement any more.
+        // Conflicts, expired snapshots and stale routing information.
         let transient = [24, 112, 150, 239, 246, 249, 250, 267, 272, 304, 343, 13388];
         let final_ones = [2, 11, 50, 72, 225, 256, 257, 263, 286, 290, 11000, 11601];
         for code in retriable {
@@ -293,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn that_nothing_was_written_is_said_only_beside_the_word_to_retry() {
+    fn no_writes_performed_requires_retryable_label() {
         let told = |code| ReplyFailures {
             code: Some(code),
             write_concern_code: None,
@@ -308,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_stream_is_told_whether_it_can_go_on() {
+    fn change_stream_errors_get_resume_labels() {
         let table: &[(bool, i32, &[&str])] = &[
             (true, 6, &["ResumableChangeStreamError"]),
             (true, 11602, &["ResumableChangeStreamError"]),
@@ -337,6 +336,6 @@ mod tests {
             of_changes: true,
         };
         let older = Persona::named("4.2").expect("a version");
-        assert!(labels(older, Unnumbered, &told).is_empty(), "its drivers go by codes");
+        assert!(labels(older, Unnumbered, &told).is_empty(), "drivers for 4.2 rely on error codes");
     }
 }

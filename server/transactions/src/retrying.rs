@@ -1,15 +1,9 @@
-//! Retryable writes: commands that a client numbers within its session, so that it may send them
-//! again without anything being carried out twice.
+//! Retryable writes: commands with a `txnNumber` that a client can resend without any statement
+//! executing twice.
 //!
-//! Owns what happens around the statements of such a command: the session is checked out, what an
-//! earlier attempt has done is read, and statements that were carried out are answered from that. What
-//! they did is recorded by the entries of their writes; see `quire_execution::writes::StatementNumbering`.
-//!
-//! | file | what it owns |
-//! |---|---|
-//! | `gate` | the fail point that its commits pass |
-//! | `request` | the fields of a numbered command |
-//! | `results` | what a statement's record is to a retry of each command |
+//! The session is checked out, its record of earlier attempts is loaded, and statements that
+//! already ran are answered from that record. Each statement's result is recorded in the same log
+//! entry as its write.
 
 mod gate;
 mod request;
@@ -27,7 +21,7 @@ use quire_execution::writes::{Numbered, Show, StatementNumbering, WriteContext};
 use quire_execution::{CommitDeadline, local_failure};
 use quire_telemetry::counters::Counters;
 
-/// A numbered command on its way, whose session nobody else uses meanwhile.
+/// A running retryable write, which has exclusive use of its session.
 pub struct Retryable<'a> {
     command: Numbered,
     session: CheckedOutSession<'a>,
@@ -36,8 +30,8 @@ pub struct Retryable<'a> {
     deadline: &'a CommitDeadline,
 }
 
-/// Checks the command's session out, if the client has numbered the command; it has this many
-/// statements.
+/// Checks out the session for a retryable write with this many statements. Returns `None` for other
+/// commands.
 pub async fn check_out<'a>(
     context: &SessionContext<'a>,
     statements: usize,
@@ -74,23 +68,23 @@ pub async fn check_out<'a>(
 }
 
 impl<'a> Retryable<'a> {
-    /// What the statement at a position is recorded under.
+    /// Returns the identity under which the statement at `position` is recorded.
     pub fn numbering(&self, position: usize) -> StatementNumbering<'_> {
         StatementNumbering { command: &self.command, position, show: None, gate: &self.gate }
     }
 
-    /// What a statement is recorded under that shows its document.
+    /// Returns the identity for a `findAndModify` statement, whose reply is recorded too.
     pub fn showing<'s>(&'s self, show: &'s Show<'s>) -> StatementNumbering<'s> {
         StatementNumbering { show: Some(show), ..self.numbering(0) }
     }
 
-    /// What the statement at a position did in an earlier attempt.
+    /// Returns the result of the statement at `position` from an earlier attempt, if it ran.
     pub fn result(&self, position: usize) -> Result<Option<&StatementResult>> {
         self.command.result(position)
     }
 
-    /// Everything that was written has been waited for: the session is free for whoever comes next.
-    /// What did not commit in time has no fate yet; a retry waits for it.
+    /// Releases the session once all writes have been awaited. If the commit timed out, the outcome
+    /// stays unknown and a retry waits for it.
     pub fn settled(self) -> SettledCommand<'a> {
         if !self.deadline.is_over() {
             self.session.settled();
@@ -99,14 +93,14 @@ impl<'a> Retryable<'a> {
     }
 }
 
-/// A numbered command that is done.
+/// A finished retryable write.
 pub struct SettledCommand<'a> {
     command: Numbered,
     counters: &'a Counters,
 }
 
 impl SettledCommand<'_> {
-    /// Tells which statements were carried out by an earlier attempt.
+    /// Appends `retriedStmtIds`: the statements that an earlier attempt executed.
     pub fn append_retried(&self, reply: &mut DocBuilder, positions: &[usize]) {
         if positions.is_empty() {
             return;
@@ -119,14 +113,14 @@ impl SettledCommand<'_> {
         });
     }
 
-    /// The same, for a command of one statement.
+    /// Appends `retriedStmtId`, for a command with a single statement.
     pub fn append_retried_one(&self, reply: &mut DocBuilder) {
         self.counters.retried(1);
         reply.append_i32("retriedStmtId", self.command.ids.at(0));
     }
 }
 
-/// Refuses a statement over many documents in a command that may be sent again.
+/// Rejects a multi-document statement in a retryable write.
 pub fn refuse_many(writer: &WriteContext<'_>, option: &str) -> Result<()> {
     if writer.numbering.is_none() {
         return Ok(());

@@ -1,9 +1,7 @@
-//! Logical sessions.
+//! The logical session cache: the sessions in use on this member.
 //!
-//! Owns which sessions are in use on this member. A session groups cursors and operations, so that
-//! they end together, and numbers writes. All members' sessions stand in `config.system.sessions`,
-//! which the primary writes now and then ([`collection`]); what is known here in between is this
-//! member's own.
+//! A session groups cursors and operations, and scopes transaction numbers. The primary
+//! periodically writes the sessions of all members to `config.system.sessions`.
 
 mod collection;
 mod listing;
@@ -29,11 +27,11 @@ use turn::SessionTurn;
 #[derive(Clone, Copy, Debug)]
 struct Session {
     last_use_millis: i64,
-    /// Used since it was last taken to be stored.
+    /// Whether the session was used since the last refresh.
     is_fresh: bool,
 }
 
-/// What the collection does not show yet.
+/// Session changes not yet written to `config.system.sessions`.
 #[derive(Debug, Default)]
 pub struct Changes {
     pub used: Vec<SessionEntry>,
@@ -48,22 +46,23 @@ impl From<SessionUses> for Changes {
     }
 }
 
-/// The sessions of this server.
+/// This server's logical session cache.
 #[derive(Default)]
 pub struct Sessions {
     sessions: Mutex<HashMap<SessionKey, Session>>,
-    /// Sessions that clients ended, and what other members told of theirs.
+    /// Sessions ended since the last refresh. `remote_uses` holds the uses that other members
+    /// reported.
     ended: Mutex<HashSet<SessionKey>>,
     told: Mutex<HashMap<SessionKey, i64>>,
-    /// Rings when another member told of its sessions.
+    /// Notified when another member reports its sessions.
     pub told_of: Signal,
-    /// Held by whoever stores sessions, so that nobody is in another's way.
+    /// Serialises refreshes.
     turn: SessionTurn,
     pub figures: SessionStats,
 }
 
 impl Sessions {
-    /// Notes that a session is in use; at most `sessions_max` are remembered.
+    /// Records a use of a session. Fails if the session is new and `sessions_max` is reached.
     pub fn touch(&self, key: &SessionKey, now_millis: i64, sessions_max: usize) -> Result<()> {
         let used = Session { last_use_millis: now_millis, is_fresh: true };
         let mut sessions = self.sessions.lock();
@@ -85,7 +84,7 @@ impl Sessions {
         Ok(())
     }
 
-    /// Forgets sessions, here and wherever else they are known.
+    /// Ends sessions: removes them from the cache and queues their deletion from the collection.
     pub fn end(&self, keys: &[SessionKey], sessions_max: usize) {
         let mut sessions = self.sessions.lock();
         for key in keys {
@@ -101,14 +100,14 @@ impl Sessions {
         self.sessions.lock().contains_key(key)
     }
 
-    /// Sessions that were last used before `before_millis`.
+    /// Returns the sessions last used before `before_millis`.
     pub fn idle_since(&self, before_millis: i64) -> Vec<SessionKey> {
         let sessions = self.sessions.lock();
         let idle = sessions.iter().filter(|(_, session)| session.last_use_millis < before_millis);
         idle.map(|(key, _)| *key).collect()
     }
 
-    /// Forgets a session, unless it has been used since `before_millis`.
+    /// Evicts a session unless it has been used since `before_millis`.
     pub fn forget_idle(&self, key: &SessionKey, before_millis: i64) {
         let mut sessions = self.sessions.lock();
         if sessions.get(key).is_some_and(|session| session.last_use_millis < before_millis) {
@@ -116,21 +115,21 @@ impl Sessions {
         }
     }
 
-    /// A command of the session still runs.
+    /// Refreshes a session that has a running command.
     fn still_used(&self, key: &SessionKey, now_millis: i64) {
         if let Some(session) = self.sessions.lock().get_mut(key) {
             *session = Session { last_use_millis: now_millis, is_fresh: true };
         }
     }
 
-    /// Another member has used the session at that time.
+    /// Records that another member used the session at `at_millis`.
     pub fn used_elsewhere(&self, key: &SessionKey, at_millis: i64) {
         if let Some(session) = self.sessions.lock().get_mut(key) {
             session.last_use_millis = session.last_use_millis.max(at_millis);
         }
     }
 
-    /// What other members told of their sessions, for the collection.
+    /// Queues the session changes reported by another member for the next refresh.
     pub fn hear(&self, changes: &Changes, sessions_max: usize) {
         let mut told = self.told.lock();
         let room = sessions_max.saturating_sub(told.len());
@@ -140,9 +139,9 @@ impl Sessions {
         self.told_of.notify();
     }
 
-    /// What is to be stored. Should that fail, it is to be given back.
+    /// Takes the pending changes. If storing them fails, the caller must put them back.
     pub fn take_changes(&self) -> Changes {
-        // One batch may not write a session twice.
+        // Deduplicate: one batch must not write a session twice.
         let mut used = std::mem::take(&mut *self.told.lock());
         for (key, session) in self.sessions.lock().iter_mut().filter(|(_, s)| s.is_fresh) {
             session.is_fresh = false;
@@ -155,7 +154,7 @@ impl Sessions {
         Changes { used: used.collect(), ended }
     }
 
-    /// Takes back what could not be stored.
+    /// Requeues changes that could not be stored.
     pub fn put_back(&self, changes: Changes, sessions_max: usize) {
         let mut elsewhere = Vec::new();
         {
@@ -176,7 +175,7 @@ impl Sessions {
         ended.extend(changes.ended.into_iter().take(room));
     }
 
-    /// Forgets what the collection knows as well and nobody has used since, but for `kept`.
+    /// Evicts sessions that have been stored and not used since, except those in `kept`.
     fn forget_stored(&self, kept: &HashSet<SessionKey>) {
         self.sessions.lock().retain(|key, session| session.is_fresh || kept.contains(key));
     }
@@ -185,7 +184,7 @@ impl Sessions {
         self.sessions.lock().len()
     }
 
-    /// All sessions in the order of their ids.
+    /// Returns all cached sessions, sorted by id.
     pub fn list(&self) -> Vec<SessionEntry> {
         let entry = |(key, session): (&SessionKey, &Session)| SessionEntry {
             key: *key,

@@ -47,8 +47,8 @@ impl TransactionManager {
         &self.checkouts
     }
 
-    /// Ends those open transactions that `matches` picks, of which no command runs. Gives how many. Not for those
-    /// who hear of the set's changes: the sequencer may be waiting for them.
+    /// Aborts the idle transactions that satisfy `matches` and returns their number. Must not be
+    /// called from a replica set listener, which the sequencer may be waiting for.
     pub fn end_transactions(
         &self,
         matches: impl Fn(&SessionKey, &SessionTransaction) -> bool,
@@ -56,8 +56,8 @@ impl TransactionManager {
         self.checkouts.take_transactions(matches).len()
     }
 
-    /// Ends transactions whose time is up, for others may be waiting for what they have written; all of them
-    /// where no writes are taken any more.
+    /// Aborts expired transactions to release their locks, or all transactions if this member no
+    /// longer accepts writes.
     pub fn expire_transactions(&self) {
         let (now, takes_writes) = (self.host.now_millis(), self.groups.takes_writes());
         let ended =
@@ -67,8 +67,8 @@ impl TransactionManager {
                 target: "COMMAND",
                 id = 7_100_110,
                 ended,
-                "Transactions were ended: this member is primary no more, or they took longer than \
-                 transactionLifetimeLimitSeconds"
+                "Aborted transactions that exceeded transactionLifetimeLimitSeconds or were open \
+                 at step-down"
             );
         }
     }

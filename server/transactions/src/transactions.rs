@@ -1,15 +1,14 @@
-//! Transactions: commands of a session that take effect together or not at all.
+//! Multi-document transactions: starting, joining, committing and aborting them within a session.
 //!
-//! Owns how they belong together: the first begins the transaction, those behind it find it where the one
-//! before has left it, and whatever fails ends it. What its statements read and write is the affair of
-//! [`OpenTransaction`]; that of `commitTransaction` and `abortTransaction` is here.
+//! The first statement starts a transaction, later ones join it, and any failure aborts it. Reads
+//! and writes are handled by [`OpenTransaction`].
 //!
-//! | a client asks for | and the transaction | is told |
+//! | request | transaction state | result |
 //! |---|---|---|
-//! | a statement, the commit or the end | is open | what comes of it |
-//! | the commit | is committed | that it is, after as much waiting as it asks for |
-//! | anything else | is committed | 256 |
-//! | anything | has failed, took too long, was ended, is of another primary | 251, and to begin again |
+//! | statement, commit or abort | open | executed |
+//! | commit | committed | success, after waiting for the write concern |
+//! | anything else | committed | `TransactionCommitted` (256) |
+//! | anything | failed, expired, aborted, or on another primary | `NoSuchTransaction` (251); the client restarts it |
 
 use crate::SessionContext;
 use crate::checkouts::{
@@ -26,10 +25,10 @@ use quire_request::lsid::session_key;
 use quire_request::transaction_facts::TransactionFacts;
 use std::sync::atomic::Ordering;
 
-/// The transactions that may be open at once. Each keeps a state of the data, and what it has written.
+/// Maximum number of open transactions. Each pins a snapshot and buffers its writes.
 const OPEN_MAX: u64 = 10_000;
 
-/// By which a client knows a transaction.
+/// Identifies a transaction: its session and transaction number.
 type TransactionName = (SessionKey, i64);
 
 fn name_of(context: &SessionContext<'_>) -> Result<TransactionName> {
@@ -44,7 +43,7 @@ fn name_of(context: &SessionContext<'_>) -> Result<TransactionName> {
     }
 }
 
-/// Waits until no other command of the session runs.
+/// Checks out the session, waiting for any other command that uses it.
 async fn take<'a>(
     context: &SessionContext<'a>,
     (session, number): TransactionName,
@@ -55,8 +54,8 @@ async fn take<'a>(
     manager.checkouts.take(&manager.groups.replicated().sequencer, name, deadline).await
 }
 
-/// Finds the transaction that a command is a statement of, or begins it. Until what is given is dropped no
-/// other command of the session runs.
+/// Starts or joins the command's transaction. The session stays checked out until the result is
+/// dropped.
 pub async fn join<'a>(context: &SessionContext<'a>) -> Result<TransactionStatement<'a>> {
     let name = name_of(context)?;
     let session = take(context, name, &CommitDeadline::endless()).await?;
@@ -89,17 +88,17 @@ fn begin(
              number",
         ));
     }
-    // A session has one thing open at a time.
+    // Starting a transaction aborts the session's previous one.
     drop(session.take_transaction());
     let stats = &manager.checkouts.transactions;
     if stats.open.load(Ordering::Relaxed) >= OPEN_MAX {
-        let message = format!("{OPEN_MAX} transactions are open; commit or abort some");
+        let message = format!("too many open transactions (limit {OPEN_MAX}); commit or abort some and retry");
         return Err(CommandError::new(Code::IngressRequestRateLimitExceeded, message)
             .with_label("SystemOverloadedError")
             .with_label("RetryableError"));
     }
     let memory = MemoryCharge::new(&manager.memory, MemoryUser::Transactions);
-    // Looked at first, so the view has all of it, and need not be asked how far it is.
+    // Read the applied position before taking the view, so that the view is known to include it.
     let is_of_now = context.concerns.snapshot().is_none();
     let through = is_of_now.then(|| manager.groups.replicated().documents.applied());
     let view = context.concerns.view(context.group())?;
@@ -129,7 +128,7 @@ fn find(
             context.operation.figures.belongs_to(&open.facts);
             Ok(open)
         }
-        // Whoever names a number that there is not yet says nothing about the one that is open.
+        // An unknown transaction number does not affect the open transaction.
         Some(open) if open.number != name.1 => {
             let active = open.number;
             session.keep(open);
@@ -144,15 +143,17 @@ fn find(
     }
 }
 
-/// What became of a transaction that is not open.
+/// The outcome of a transaction that is not open.
 enum TransactionFate {
     Committed,
     Aborted,
-    /// There was none here, and none has committed; the number that the session is at.
+    /// The transaction never ran here and has no commit record. Holds the session's current
+    /// transaction number.
     Unknown(Option<i64>),
 }
 
-/// Looks for a commit here, and in what is recorded of the session: that tells of those on other members.
+/// Looks up a transaction's outcome in memory and in the session record, which also covers commits
+/// on other primaries.
 fn fate(
     context: &SessionContext<'_>,
     session: &CheckedOutSession<'_>,
@@ -169,8 +170,8 @@ fn fate(
     })
 }
 
-/// Commits the transaction that the command names. One that is committed already is so again. `may_write` is
-/// asked whether writes are let through now, as they were when its statements came.
+/// Commits the command's transaction; repeating a commit succeeds. If the transaction has writes,
+/// `may_write` must still allow them.
 pub async fn commit(
     context: &SessionContext<'_>,
     may_write: fn(&GroupRouter) -> Result<()>,
@@ -191,7 +192,7 @@ pub async fn commit(
     transaction.open.commit(context.operation, deadline).await?;
     manager.checkouts.transactions.committed.fetch_add(1, Ordering::Relaxed);
     manager.counters.session_records.fetch_add(u64::from(has_written), Ordering::Relaxed);
-    // What is not committed in time has no fate yet: whoever asks again waits for it, and looks it up.
+    // After a timeout the outcome is unknown; a retry waits for it and looks it up.
     if !deadline.is_over() {
         session.note_committed();
         session.settled();
@@ -199,7 +200,7 @@ pub async fn commit(
     Ok(())
 }
 
-/// Whether a transaction that is not open has committed; fails with the error that says why not.
+/// Succeeds if a transaction that is not open has committed, and otherwise returns `error`.
 async fn committed_before(
     context: &SessionContext<'_>,
     session: &CheckedOutSession<'_>,
@@ -209,8 +210,8 @@ async fn committed_before(
     if error.code() == Code::TransactionCommitted {
         return Ok(());
     }
-    // Whoever takes himself for the primary and is not may never have heard of it. A client that is told so
-    // does all of it again.
+    // A stale primary may not know of the commit, and the client would rerun the transaction.
+    // Confirm leadership first.
     if session.fate().is_none()
         && let Some(set) = context.manager.groups.replica_set()
     {
@@ -222,14 +223,14 @@ async fn committed_before(
     Err(error)
 }
 
-/// Gives a transaction up.
+/// Aborts the command's transaction.
 pub async fn abort(context: &SessionContext<'_>) -> Result<()> {
     let name = name_of(context)?;
     let session = take(context, name, context.concerns.deadline()).await?;
     find(context, &session, name).map(drop)
 }
 
-/// Refuses a database whose documents no transaction reads or writes.
+/// Rejects databases that transactions cannot access.
 pub fn check_database(database: &str) -> Result<()> {
     if !["config", "local"].contains(&database) {
         return Ok(());
@@ -238,7 +239,7 @@ pub fn check_database(database: &str) -> Result<()> {
     Err(CommandError::new(Code::OperationNotSupportedInTransaction, message))
 }
 
-/// Refuses a collection whose documents no transaction reads.
+/// Rejects collections that transactions cannot read.
 pub fn check_read(database: &str, collection: &str) -> Result<()> {
     if !["system.views", "system.profile"].contains(&collection) {
         return Ok(());
@@ -249,7 +250,7 @@ pub fn check_read(database: &str, collection: &str) -> Result<()> {
     Err(CommandError::new(Code::OperationNotSupportedInTransaction, message))
 }
 
-/// Refuses a collection to which no transaction writes.
+/// Rejects collections that transactions cannot write to.
 pub fn check_written(command: &str, database: &str, collection: &str) -> Result<()> {
     if !collection.starts_with("system.") {
         return Ok(());
@@ -260,9 +261,8 @@ pub fn check_written(command: &str, database: &str, collection: &str) -> Result<
     Err(CommandError::location(code, message))
 }
 
-/// The error of a statement, with which its transaction is over. Whoever is refused because there is too much
-/// to do is told to send the same again; a statement would not find its transaction any more, so its client is
-/// told to begin that again.
+/// Maps the error that aborts a transaction. An overload error becomes `WriteConflict`, so that the
+/// client restarts the transaction instead of resending the statement.
 pub fn ended_by(error: CommandError) -> CommandError {
     match error.code() {
         Code::IngressRequestRateLimitExceeded => {
@@ -272,11 +272,11 @@ pub fn ended_by(error: CommandError) -> CommandError {
     }
 }
 
-/// The error for a transaction whose time is up while a command of it runs.
+/// Returns the error for a transaction that expires while a command is running.
 pub fn lived_too_long() -> CommandError {
     CommandError::new(
         Code::TransactionExceededLifetimeLimitSeconds,
-        "operation was interrupted: the transaction took longer than transactionLifetimeLimitSeconds allows",
+        "operation was interrupted: the transaction exceeded transactionLifetimeLimitSeconds",
     )
 }
 

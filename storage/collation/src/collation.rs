@@ -1,8 +1,7 @@
-//! Comparing by a collation.
+//! Comparison of BSON values under a collation.
 //!
-//! Owns the one use of the collator. Values without strings compare as they do everywhere; strings
-//! compare by the collator wherever they stand, inside of documents and arrays too. Names of fields
-//! are no strings and compare by their bytes.
+//! Strings use the collator, including inside documents and arrays. Field names and other types
+//! compare as usual.
 
 use crate::locale;
 use crate::settings::{Alternate, CaseFirst, CollationSettings, MaxVariable};
@@ -15,20 +14,20 @@ use quire_bson::{Bson, DocBuf, RawDoc, RawValue, canonical_type};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Why there is no such order.
+/// Why a collation cannot be constructed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CollationError {
-    #[error("there is no locale '{0}'")]
+    #[error("unknown locale '{0}'")]
     Locale(String),
     #[error("the collation variant of locale '{0}' is not supported by this server")]
     Variant(String),
     #[error("'backwards' is not supported for locale '{0}' by this server")]
     Backwards(String),
-    #[error("a collation without its full form")]
+    #[error("incomplete collation specification")]
     Form,
 }
 
-/// An order of strings other than that of their bytes.
+/// A locale-aware string order.
 pub struct Collation {
     settings: CollationSettings,
     pub(crate) collator: CollatorBorrowed<'static>,
@@ -78,7 +77,8 @@ impl Collation {
         Ok(Collation { settings, collator })
     }
 
-    /// The collation that a catalogue kept in its full form; `None` for the simple one.
+    /// Builds a collation from the complete specification stored in the catalog. Returns `None` for
+    /// the `simple` locale.
     pub fn from_document(doc: RawDoc<'_>) -> Result<Option<Arc<Collation>>, CollationError> {
         if doc.get("locale").and_then(RawValue::as_str) == Some("simple") {
             return Ok(None);
@@ -91,7 +91,7 @@ impl Collation {
         &self.settings
     }
 
-    /// The full form.
+    /// Returns the complete specification, with all defaults filled in.
     pub fn to_document(&self) -> DocBuf {
         self.settings.to_document()
     }
@@ -100,7 +100,7 @@ impl Collation {
         self.collator.compare(a, b)
     }
 
-    /// [`quire_bson::compare`] by this collation.
+    /// Like [`quire_bson::compare`], but compares strings by this collation.
     pub fn compare(&self, a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
         use RawValue::{Array, Document, String, Symbol};
         match (a, b) {
@@ -112,7 +112,7 @@ impl Collation {
         }
     }
 
-    /// [`quire_bson::compare_bson`] by this collation.
+    /// Like [`quire_bson::compare_bson`], but compares strings by this collation.
     pub fn compare_bson(&self, a: &Bson, b: &Bson) -> Ordering {
         match (a, b) {
             (Bson::String(a) | Bson::Symbol(a), Bson::String(b) | Bson::Symbol(b)) => {
@@ -126,7 +126,7 @@ impl Collation {
         }
     }
 
-    /// Whether comparing with this value may depend on the collation.
+    /// Returns whether a collation can affect comparisons with this value.
     pub fn concerns(value: RawValue<'_>) -> bool {
         // Strings, documents and arrays.
         matches!(canonical_type(value), 15 | 20 | 25)

@@ -1,22 +1,21 @@
-//! Values that order by their bytes as the originals do by a collation.
+//! Collation sort keys, used for index entries, sorting and grouping.
 //!
-//! Owns the form that a string takes in the entries of an index, in sort keys and wherever values
-//! are gathered into groups. Each byte of the collator's key for a string becomes the character with
-//! that number, so the key is a string again: whatever orders, encodes or bounds values does the
-//! right thing with keys without knowing of collations.
+//! Each byte of an ICU sort key is stored as the character with that code point. The key is
+//! therefore an ordinary string, and code that compares, encodes or bounds values needs no
+//! knowledge of collations.
 
 use crate::Collation;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
 
-/// A value in which every string is a key.
+/// A value whose strings are replaced by collation keys.
 #[derive(Clone, Debug)]
 pub enum CollatedValue<'a> {
-    /// There is no string in it.
+    /// The value is unchanged.
     Same(RawValue<'a>),
     Text(String),
     Document(DocBuf),
-    /// The items in the form of a document.
+    /// The array's elements, encoded as a document.
     Array(DocBuf),
 }
 
@@ -33,14 +32,14 @@ impl CollatedValue<'_> {
 }
 
 impl Collation {
-    /// The key of a string.
+    /// Returns the collation key of a string.
     pub fn text_key(&self, text: &str) -> String {
         let mut bytes = Vec::with_capacity(text.len().saturating_mul(2));
         let Ok(()) = self.collator.write_sort_key_to(text, &mut bytes);
         bytes.into_iter().map(char::from).collect()
     }
 
-    /// The value with keys in the place of its strings.
+    /// Returns the value with every string replaced by its collation key.
     pub fn key<'a>(&self, value: RawValue<'a>) -> CollatedValue<'a> {
         match value {
             RawValue::String(text) | RawValue::Symbol(text) => {
@@ -72,8 +71,8 @@ impl Collation {
         out.finish()
     }
 
-    /// Hands on the key of a nested value. Nothing validated is deeper than the bound, and what were
-    /// would be kept as it is.
+    /// Passes the collation key of a nested value to a callback. Values beyond the depth limit,
+    /// which validation excludes, are passed unchanged.
     fn with_key(&self, value: RawValue<'_>, depth: usize, hand_on: impl FnOnce(RawValue<'_>)) {
         match value {
             RawValue::String(text) | RawValue::Symbol(text) => {

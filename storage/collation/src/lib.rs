@@ -1,12 +1,8 @@
-//! Collations: strings in the order of a language.
+//! Collation: locale-aware string comparison, based on ICU.
 //!
-//! Owns what a collation says ([`CollationSettings`]), which locales there are ([`locale`]), and comparing by
-//! one ([`Collation`]). It stands below storage because the entries of an index with a collation are
-//! made of its keys, on every node alike: the tables are compiled in, and nothing here depends on the
-//! machine, its environment or the time. The keys of a string are on disk, so a newer version of the
-//! tables is a new on-disk format (`keys/tests` holds some of them).
-//!
-//! Knows nothing of commands, and no error code: the words for a client are found above.
+//! Indexes with a collation store its sort keys, so every member must compute the same keys. The
+//! ICU tables are compiled in and nothing depends on the host. Upgrading the tables changes the
+//! on-disk format (`keys/tests` pins some keys).
 
 mod collation;
 mod keys;

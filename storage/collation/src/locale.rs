@@ -1,12 +1,10 @@
-//! Which locales a collation may name, and the tables that stand for them.
-//!
-//! Owns reading a locale's name, strictly as ICU writes it: `en`, `en_US`, `zh_Hant`,
-//! `es@collation=traditional`. Also what a locale decides where a collation leaves it open.
+//! Parsing of ICU locale names (`en`, `en_US`, `zh_Hant`, `es@collation=traditional`) and each
+//! locale's collation defaults.
 
 use crate::settings::{Alternate, CaseFirst};
 use icu_locale_core::Locale;
 
-/// The languages that have an order, by their codes, ascending.
+/// The supported language codes, sorted for binary search.
 const LANGUAGES: &[&str] = &[
     "af", "am", "ar", "as", "az", "be", "bg", "bn", "bo", "bs", "ca", "chr", "cs", "cy", "da",
     "de", "dsb", "dz", "ee", "el", "en", "eo", "es", "et", "fa", "fi", "fil", "fo", "fr", "ga",
@@ -17,7 +15,7 @@ const LANGUAGES: &[&str] = &[
     "tr", "ug", "uk", "ur", "vi", "wae", "yi", "yo", "zh", "zu",
 ];
 
-/// The variants of a language's order: language, name, and the name of its table if there is one.
+/// Collation variants: language, variant name, and the ICU table if it is available.
 const VARIANTS: &[(&str, &str, Option<&str>)] = &[
     ("ar", "compat", Some("compat")),
     ("bn", "traditional", Some("trad")),
@@ -40,34 +38,34 @@ const VARIANTS: &[(&str, &str, Option<&str>)] = &[
     ("zh", "zhuyin", Some("zhuyin")),
 ];
 
-/// Languages whose text is normalized unless a collation says otherwise.
+/// Languages that default to `normalization: true`.
 const NORMALIZED: &[&str] = &[
     "as", "bn", "el", "fa", "gu", "he", "hi", "kn", "kok", "ml", "mr", "ne", "or", "pa", "ps",
     "si", "ta", "te", "th", "ur", "vi", "yi",
 ];
 
-/// Why a name means no order.
+/// Why a locale name was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocaleError {
-    /// There is no such locale, or its name is not written as it must be.
+    /// The locale is unknown or misspelled.
     Unknown,
-    /// There is such an order, but not here.
+    /// The collation variant is valid but not supported by Quire.
     Missing,
 }
 
-/// A locale by its parts.
+/// A parsed locale name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LocaleParts<'a> {
     language: &'a str,
     script: Option<&'a str>,
     region: Option<&'a str>,
-    /// `en_US_POSIX`: upper case before lower case, as in C.
+    /// `en_US_POSIX`, which sorts upper case before lower case, as C does.
     posix: bool,
-    /// The name of a table.
+    /// The ICU table of the collation variant.
     table: Option<&'static str>,
 }
 
-/// Reads a locale's name.
+/// Parses an ICU locale name.
 pub fn parse(name: &str) -> Result<LocaleParts<'_>, LocaleError> {
     let (base, keywords) = match name.split_once('@') {
         Some((base, keywords)) => (base, Some(keywords)),
@@ -105,7 +103,7 @@ fn table_of(language: &str, keywords: &str) -> Result<Option<&'static str>, Loca
     let variant = keywords.strip_prefix("collation=").ok_or(LocaleError::Unknown)?;
     match variant {
         "standard" => return Ok(None),
-        // Made for finding text inside of text; there is a table for every language in ICU.
+        // ICU has a `search` variant, meant for substring matching, for every language.
         "search" => return Err(LocaleError::Missing),
         _ => {}
     }
@@ -132,15 +130,14 @@ impl LocaleParts<'_> {
         tag.parse().ok()
     }
 
-    /// The locale whose order is this one's with accents compared from the end of the text; `None`
-    /// where there is none.
+    /// Returns an equivalent locale that compares accents backwards, or `None` if there is none.
     pub(crate) fn with_backward_accents(self) -> Option<Self> {
         const ROOT_ORDER: &[&str] = &["de", "en", "fr", "id", "it", "ms", "nl", "pt", "sw"];
         let fits = ROOT_ORDER.contains(&self.language) && !self.posix && self.table.is_none();
         fits.then_some(LocaleParts { language: "fr", script: None, region: Some("CA"), ..self })
     }
 
-    /// The locale whose order is this one's without what it says of accents.
+    /// Returns an equivalent locale that compares accents forwards.
     pub(crate) fn with_forward_accents(self) -> Self {
         if self.is_canadian_french() { LocaleParts { region: None, ..self } } else { self }
     }
@@ -149,22 +146,22 @@ impl LocaleParts<'_> {
         self.language == "fr" && self.region == Some("CA")
     }
 
-    /// The order of cases, where the collation leaves it open.
+    /// Returns the locale's default for `caseFirst`.
     pub fn case_first(self) -> CaseFirst {
         if matches!(self.language, "da" | "mt") { CaseFirst::Upper } else { CaseFirst::Off }
     }
 
-    /// Whether punctuation counts, where the collation leaves it open.
+    /// Returns the locale's default for `alternate`.
     pub fn alternate(self) -> Alternate {
         if self.language == "th" { Alternate::Shifted } else { Alternate::NonIgnorable }
     }
 
-    /// Whether text is normalized, where the collation leaves it open.
+    /// Returns the locale's default for `normalization`.
     pub fn normalization(self) -> bool {
         NORMALIZED.contains(&self.language)
     }
 
-    /// Whether accents are compared from the end, where the collation leaves it open.
+    /// Returns the locale's default for `backwards`.
     pub fn backwards(self) -> bool {
         self.is_canadian_french()
     }
@@ -175,12 +172,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn languages_ascend_for_the_search() {
+    fn languages_are_sorted() {
         assert!(LANGUAGES.is_sorted());
     }
 
     #[test]
-    fn a_locale_is_read_as_icu_writes_it() {
+    fn icu_locale_names_are_parsed() {
         for (name, tag) in [
             ("en", "en"),
             ("en_US", "en-US"),
@@ -198,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn other_spellings_are_refused() {
+    fn invalid_locale_names_are_rejected() {
         for name in [
             "",
             "xx",

@@ -1,16 +1,16 @@
-//! The order that a query asks for.
+//! The comparison order of a query: binary, or by a collation.
 
 use crate::{CollatedValue, Collation};
 use quire_bson::{Bson, RawValue};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// The order of values: strings by their bytes, or by a collation.
+/// BSON comparison order, with an optional collation for strings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValueOrder(Option<Arc<Collation>>);
 
 impl ValueOrder {
-    /// Strings by their bytes.
+    /// Binary string comparison (the `simple` collation).
     pub const BYTES: ValueOrder = ValueOrder(None);
 
     pub fn new(collation: Option<Arc<Collation>>) -> ValueOrder {
@@ -21,7 +21,8 @@ impl ValueOrder {
         self.0.as_ref()
     }
 
-    /// This order, or that of bytes where the two cannot differ for comparisons with `value`.
+    /// Returns this order, or the cheaper binary order if a collation cannot affect comparisons
+    /// with `value`.
     #[must_use]
     pub fn around(&self, value: RawValue<'_>) -> ValueOrder {
         if Collation::concerns(value) { self.clone() } else { ValueOrder::BYTES }
@@ -43,7 +44,7 @@ impl ValueOrder {
         }
     }
 
-    /// The value that stands for `value` where bytes are compared.
+    /// Returns a key for `value` whose binary order matches this order.
     #[inline]
     pub fn key<'a>(&self, value: RawValue<'a>) -> CollatedValue<'a> {
         match &self.0 {

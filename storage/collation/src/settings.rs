@@ -1,11 +1,11 @@
-//! What a collation says, and its one full form as a document.
+//! Collation options and their canonical document form.
 //!
-//! The full form is what catalogues keep and clients are shown: every field, in one order. Two
-//! collations are the same when their full forms are.
+//! The canonical form has every field, in a fixed order. The catalog stores it, clients see it, and
+//! two collations are equal if their canonical forms are.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 
-/// Which case comes first where only case differs.
+/// Which case sorts first among strings that differ only in case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CaseFirst {
     Upper,
@@ -13,21 +13,21 @@ pub enum CaseFirst {
     Off,
 }
 
-/// Whether spaces and punctuation count.
+/// Whether whitespace and punctuation are significant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alternate {
     NonIgnorable,
     Shifted,
 }
 
-/// What [`Alternate::Shifted`] ignores.
+/// The characters that [`Alternate::Shifted`] ignores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MaxVariable {
     Punct,
     Space,
 }
 
-/// A value with a name on the wire.
+/// An option value with a name in the collation document.
 trait Named: Copy + PartialEq + 'static {
     const NAMES: &'static [(&'static str, Self)];
 
@@ -56,30 +56,30 @@ impl Named for MaxVariable {
 }
 
 impl CaseFirst {
-    /// The setting with this name on the wire.
+    /// Parses a `caseFirst` value.
     pub fn named(name: &str) -> Option<CaseFirst> {
         Named::named(name)
     }
 }
 
 impl Alternate {
-    /// The setting with this name on the wire.
+    /// Parses an `alternate` value.
     pub fn named(name: &str) -> Option<Alternate> {
         Named::named(name)
     }
 }
 
 impl MaxVariable {
-    /// The setting with this name on the wire.
+    /// Parses a `maxVariable` value.
     pub fn named(name: &str) -> Option<MaxVariable> {
         Named::named(name)
     }
 }
 
-/// A collation other than the simple one, with everything decided.
+/// The options of a non-simple collation, with all defaults resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollationSettings {
-    /// As given: `en_US`, `de@collation=phonebook`.
+    /// The locale as the client wrote it: `en_US`, `de@collation=phonebook`.
     pub locale: String,
     pub case_level: bool,
     pub case_first: CaseFirst,
@@ -88,16 +88,16 @@ pub struct CollationSettings {
     pub numeric_ordering: bool,
     pub alternate: Alternate,
     pub max_variable: MaxVariable,
-    /// Shown again; text is always compared as if it were normalized.
+    /// Only reported back to clients: text is always compared as if normalised.
     pub normalization: bool,
     pub backwards: bool,
 }
 
-/// The version of the collation tables that clients of MongoDB 8.0 see.
+/// The ICU version that MongoDB 8.0 reports in collation documents.
 pub const VERSION: &str = "57.1";
 
 impl CollationSettings {
-    /// The full form.
+    /// Returns the canonical document form.
     pub fn to_document(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_str("locale", &self.locale);
@@ -113,7 +113,7 @@ impl CollationSettings {
         b.finish()
     }
 
-    /// Reads the full form back; `None` for anything else.
+    /// Parses the canonical document form. Returns `None` if a field is missing or invalid.
     pub fn from_document(doc: RawDoc<'_>) -> Option<CollationSettings> {
         let text = |name: &str| doc.get(name).and_then(RawValue::as_str);
         let flag = |name: &str| doc.get(name).and_then(RawValue::as_bool);
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_full_form_is_read_back_and_nothing_less_is() {
+    fn canonical_form_round_trips_and_requires_fields() {
         let settings = CollationSettings {
             locale: "fr_CA".to_owned(),
             case_level: true,

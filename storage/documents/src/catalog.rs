@@ -1,10 +1,8 @@
-//! Which databases, collections and indexes there are.
+//! The catalog of databases, collections and indexes.
 //!
-//! Owns an immutable picture of them. A change makes a new picture that shares everything it did not
-//! touch, so a reader keeps the one that belongs to its snapshot for as long as it likes. Databases
-//! exist while they hold a collection.
-//!
-//! Knows no engine: `record` turns one collection into bytes, the state machine writes them.
+//! A catalog is copy-on-write: a changed version shares everything untouched, so a reader can keep
+//! the version that matches its snapshot. A database exists while it has a collection. The state
+//! machine persists the catalog.
 
 mod arrivals;
 mod change;
@@ -35,27 +33,27 @@ use crate::{CollectionId, IndexId, Namespace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// All databases and collections at one point of the log.
+/// All databases and collections at one log position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Catalog {
     databases: BTreeMap<Arc<str>, Arc<Database>>,
-    /// The same collections: every write asks for its own by its id.
+    /// The collections by id, which is how writes look them up.
     by_id: BTreeMap<CollectionId, Arc<Collection>>,
     ids: NextIds,
     saved: BTreeMap<Arc<str>, Arc<SavedState>>,
-    /// Where collections lie, if one lies elsewhere than in its own keys.
+    /// The layer stacks, if any collection is stored outside its own key range.
     layers: Option<Arc<LayerMap>>,
-    /// Where time series lie, whose keys are packed.
+    /// The layers of time series collections, whose rows are stored in column blocks.
     packed: Arc<BTreeSet<KeyLayer>>,
 }
 
-/// The collections of one database in the order of their names, which the copy for each change shares.
+/// The collections of one database, by name. Shared between catalog versions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Database {
     collections: BTreeMap<Arc<str>, Arc<Collection>>,
 }
 
-/// The ids that have never been given out.
+/// The next unused collection and index ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NextIds {
     pub collection: CollectionId,
@@ -69,12 +67,12 @@ impl Default for NextIds {
 }
 
 impl Catalog {
-    /// The collection or view of this name.
+    /// Looks up a collection or view by namespace.
     pub fn find(&self, namespace: &Namespace) -> Option<&Arc<Collection>> {
         self.find_by_name(namespace.database(), namespace.collection())
     }
 
-    /// [`Catalog::find`] for names that were not checked.
+    /// Like [`Catalog::find`], for unvalidated names.
     pub fn find_by_name(&self, database: &str, collection: &str) -> Option<&Arc<Collection>> {
         self.databases.get(database)?.collections.get(collection)
     }
@@ -83,7 +81,7 @@ impl Catalog {
         self.by_id.get(&id)
     }
 
-    /// The names of the databases, in order.
+    /// Returns the database names in sorted order.
     pub fn databases(&self) -> impl Iterator<Item = &str> {
         self.databases.keys().map(AsRef::as_ref)
     }
@@ -92,38 +90,38 @@ impl Catalog {
         self.databases.contains_key(name)
     }
 
-    /// A database whose name differs from `name` in case only; both may not exist.
+    /// Returns a database whose name differs from `name` only in case. Two such databases must not
+    /// coexist.
     pub fn database_in_other_case(&self, name: &str) -> Option<&str> {
         self.databases().find(|other| *other != name && other.eq_ignore_ascii_case(name))
     }
 
-    /// The collections and views of a database in the order of their names.
+    /// Returns a database's collections and views, sorted by name.
     pub fn collections_of(&self, database: &str) -> impl Iterator<Item = &Arc<Collection>> {
         self.databases.get(database).into_iter().flat_map(|db| db.collections.values())
     }
 
-    /// All collections and views in the order of their ids.
+    /// Returns all collections and views, sorted by id.
     pub fn collections(&self) -> impl Iterator<Item = &Arc<Collection>> {
         self.by_id.values()
     }
 
-    /// The ids to give to the next collection and index.
     pub fn next_ids(&self) -> NextIds {
         self.ids
     }
 
-    /// Has all ids below these given out.
+    /// Marks all ids below `ids` as used.
     pub fn reserve(&mut self, ids: NextIds) {
         self.ids.collection = self.ids.collection.max(ids.collection);
         self.ids.index = self.ids.index.max(ids.index);
     }
 
-    /// The state that was saved under a name.
+    /// Looks up a named snapshot.
     pub fn saved_state(&self, name: &str) -> Option<&Arc<SavedState>> {
         self.saved.get(name)
     }
 
-    /// All that were saved, in the order of their names.
+    /// Returns all named snapshots, sorted by name.
     pub fn saved_states(&self) -> impl Iterator<Item = (&str, &Arc<SavedState>)> {
         self.saved.iter().map(|(name, state)| (name.as_ref(), state))
     }
@@ -136,7 +134,8 @@ impl Catalog {
         &self.packed
     }
 
-    /// To be called when states were saved or forgotten, and when collections change while there are layers.
+    /// Recomputes the layer map. Call after creating or dropping a named snapshot, and after
+    /// changing collections while layers exist.
     pub(crate) fn find_layers(&mut self) {
         let saved = self.saved.values().flat_map(|state| &state.collections);
         let saved = saved.map(|saved| &saved.collection);
@@ -148,8 +147,8 @@ impl Catalog {
         self.packed = Arc::new(series.flat_map(|series| series.all_layers()).collect());
     }
 
-    /// Notes where a collection lies now, if it is a time series. While several share a layer, `find_layers` has the
-    /// last word.
+    /// Updates the set of time series layers after a collection changes. If layers are shared, a
+    /// full recomputation must follow.
     fn note_packed(&mut self, before: Option<&Collection>, now: Option<&Collection>) {
         let is_series = |collection: &&Collection| collection.time_series().is_some();
         let (before, now) = (before.filter(is_series), now.filter(is_series));

@@ -1,15 +1,14 @@
-//! The bytes of everything this crate writes besides keys: effects, catalogue records, positions.
+//! Binary encoding primitives for effects, catalog records and log positions.
 //!
-//! Owns one writer and one reader of the same few shapes, so that each format is only a sequence of
-//! calls. Reading never trusts a length: it is compared with what is left before anything is
-//! allocated, because effects may come from a peer.
+//! Effects may come from a peer, so the reader checks every length against the remaining input
+//! before allocating.
 //!
-//! | shape | bytes |
+//! | type | bytes |
 //! |---|---|
 //! | `u8` | 1 |
 //! | `u32`, `u64`, `i64` | 4 or 8, little-endian |
-//! | `len` | 1 to 5, seven bits each, lowest first |
-//! | `bytes`, `text` | `len`, then as many |
+//! | `len` | LEB128 varint, 1 to 5 |
+//! | `bytes`, `text` | `len`, then the content |
 //! | `doc` | a BSON document, which starts with its own length |
 
 use crate::{CollectionId, IndexId, Namespace};
@@ -17,32 +16,32 @@ use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{DocBuf, DocumentLimits, RawDoc};
 use quire_log::Timestamp;
 
-/// Bytes that are not what their format says.
+/// Why a stored record or log entry could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    #[error("it ends in the middle")]
+    #[error("unexpected end of data")]
     Short,
-    #[error("it goes on after its end")]
+    #[error("unexpected trailing bytes")]
     Long,
-    #[error("it has format {0}, which this version does not know")]
+    #[error("unsupported format version {0}")]
     Format(u8),
-    #[error("its checksum does not hold")]
+    #[error("checksum mismatch")]
     Checksum,
-    #[error("it holds an unknown tag {0}")]
+    #[error("unknown tag {0}")]
     Tag(u8),
-    #[error("it holds a number out of range")]
+    #[error("number out of range")]
     Number,
-    #[error("it holds text that is not UTF-8")]
+    #[error("invalid UTF-8")]
     Text,
-    #[error("it holds a document that is not BSON")]
+    #[error("invalid BSON document")]
     Document,
-    #[error("it holds a name that no collection can have")]
+    #[error("invalid namespace")]
     Namespace,
-    #[error("it holds an index specification without a usable name or key")]
+    #[error("index specification has no valid name or key pattern")]
     IndexSpec,
 }
 
-/// Appends shapes to a buffer.
+/// Appends encoded values to a buffer.
 #[derive(Default)]
 pub(crate) struct ShapeWriter {
     bytes: Vec<u8>,
@@ -53,7 +52,7 @@ impl ShapeWriter {
         ShapeWriter { bytes: Vec::with_capacity(capacity) }
     }
 
-    /// Writes behind what a buffer holds.
+    /// Runs `write` with a writer that appends to `buffer`.
     pub(crate) fn append(buffer: &mut Vec<u8>, write: impl FnOnce(&mut ShapeWriter)) {
         let mut out = ShapeWriter { bytes: std::mem::take(buffer) };
         write(&mut out);
@@ -64,7 +63,7 @@ impl ShapeWriter {
         self.bytes
     }
 
-    /// Ends with the CRC-32C of everything before it.
+    /// Appends the CRC-32C of the contents and returns the buffer.
     pub(crate) fn seal(mut self) -> Vec<u8> {
         self.u32(crc32c::crc32c(&self.bytes));
         self.bytes
@@ -90,7 +89,8 @@ impl ShapeWriter {
         self.bytes.extend_from_slice(&n.to_le_bytes());
     }
 
-    /// Lengths are those of things in memory that fit into one entry, far below 4 GiB.
+    /// Writes a length as a varint. Lengths are bounded by the size of a log entry, far below 4
+    /// GiB.
     pub(crate) fn len(&mut self, n: usize) {
         let mut rest = u32::try_from(n).unwrap_or(u32::MAX);
         while rest >= 0x80 {
@@ -135,10 +135,10 @@ impl ShapeWriter {
     }
 }
 
-/// Takes shapes off the front of a slice.
+/// Decodes values from the front of a slice.
 pub(crate) struct ShapeReader<'a> {
     rest: &'a [u8],
-    /// The bytes are those that were written, so documents need not be looked through.
+    /// The checksum was verified, so documents need no validation.
     is_sealed: bool,
 }
 
@@ -147,7 +147,7 @@ impl<'a> ShapeReader<'a> {
         ShapeReader { rest: bytes, is_sealed: false }
     }
 
-    /// Of bytes that end with their checksum, as [`ShapeWriter::seal`] leaves them.
+    /// Verifies the trailing CRC-32C and returns a reader over the content.
     pub(crate) fn of_sealed(bytes: &'a [u8]) -> Result<ShapeReader<'a>, Malformed> {
         let (content, checksum) = bytes.split_last_chunk::<4>().ok_or(Malformed::Short)?;
         if u32::from_le_bytes(*checksum) != crc32c::crc32c(content) {
@@ -156,12 +156,12 @@ impl<'a> ShapeReader<'a> {
         Ok(ShapeReader { rest: content, is_sealed: true })
     }
 
-    /// Checks that nothing is left.
+    /// Fails if unread bytes remain.
     pub(crate) fn end(&self) -> Result<(), Malformed> {
         if self.rest.is_empty() { Ok(()) } else { Err(Malformed::Long) }
     }
 
-    /// Everything that is left.
+    /// Consumes and returns the remaining bytes.
     pub(crate) fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.rest)
     }
@@ -209,7 +209,7 @@ impl<'a> ShapeReader<'a> {
             let byte = self.u8()?;
             n |= u64::from(byte & 0x7F) << shift;
             if byte & 0x80 == 0 {
-                // a number has one encoding only, so that equal effects have equal bytes
+                // Reject padded varints, so that equal effects have equal bytes.
                 let padded = byte == 0 && shift > 0;
                 let n = u32::try_from(n).map_err(|_| Malformed::Number)?;
                 return if padded { Err(Malformed::Number) } else { Ok(n as usize) };
@@ -218,7 +218,8 @@ impl<'a> ShapeReader<'a> {
         Err(Malformed::Number)
     }
 
-    /// The number of things that follow, each of which takes at least `least` bytes.
+    /// Reads an item count and checks that the input can hold that many items of at least `least`
+    /// bytes.
     pub(crate) fn count(&mut self, least: usize) -> Result<usize, Malformed> {
         let n = self.len()?;
         let enough = n.checked_mul(least).is_some_and(|needed| needed <= self.rest.len());
@@ -238,7 +239,7 @@ impl<'a> ShapeReader<'a> {
         self.doc_bytes().map(|bytes| DocBuf::from_validated(bytes.to_vec()))
     }
 
-    /// The bytes of a document.
+    /// Reads a BSON document without copying it.
     pub(crate) fn doc_bytes(&mut self) -> Result<&'a [u8], Malformed> {
         let prefix = self.rest.first_chunk::<4>().ok_or(Malformed::Short)?;
         let len = usize::try_from(i32::from_le_bytes(*prefix)).map_err(|_| Malformed::Document)?;
@@ -266,11 +267,11 @@ impl<'a> ShapeReader<'a> {
     }
 }
 
-/// What a document in the log or in the store may be at most. Wider than what a client may store, so
-/// that a later version's limits cannot make an entry unreadable.
+/// Limits for documents in the log and the store. Larger than the client limit, so that raising
+/// that limit later cannot make an entry unreadable.
 const STORED: DocumentLimits = DocumentLimits { bytes_max: 64 << 20, depth_max: DEPTH_MAX };
 
-/// Whether bytes are one document. They may come from a peer or from a damaged disk.
+/// Validates a document that may come from a peer or a corrupt disk.
 pub(crate) fn is_document(bytes: &[u8]) -> bool {
     quire_bson::validate(bytes, STORED).is_ok()
 }

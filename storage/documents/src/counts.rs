@@ -1,6 +1,6 @@
-//! How many documents a collection has and how many bytes they take.
+//! Per-collection document counts and data sizes.
 //!
-//! Kept beside the rows and written in the same batch, so they are exact in every snapshot.
+//! They are written in the same batch as the rows, so they are exact in every snapshot.
 
 use crate::codec::{Malformed, ShapeReader, ShapeWriter};
 
@@ -11,9 +11,9 @@ const FORMAT_WITH_UNNOTED: u8 = 2;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CollectionCounts {
     pub documents: u64,
-    /// The bytes of the documents alone, as `collStats` shows in `size`.
+    /// The total size of the documents, reported as `size` by `collStats`.
     pub bytes: u64,
-    /// How many documents are not in the order of arrival, where that is noted.
+    /// The number of documents missing from the insertion-order index, if there is one.
     pub unnoted: u64,
 }
 
@@ -23,7 +23,7 @@ impl CollectionCounts {
         self.bytes = self.bytes.saturating_add(doc_bytes as u64);
     }
 
-    /// Returns `None` if the counts cannot have included such a document.
+    /// Removes a document from the counts. Returns `None` on underflow.
     pub(crate) fn subtract(&mut self, doc_bytes: usize) -> Option<()> {
         self.documents = self.documents.checked_sub(1)?;
         self.bytes = self.bytes.checked_sub(doc_bytes as u64)?;

@@ -1,25 +1,21 @@
-//! What an entry of the log does to the documents.
+//! Effects: the changes that a log entry makes to rows and the catalog.
 //!
-//! Owns the list of effects. The leader has evaluated the command and checked every constraint
-//! before it proposes an effect, so applying one needs no decision: it names ids, final documents
-//! and revisions, never filters or operators. Effects are only ever added at the end of the format;
-//! a node that meets one it does not know stalls instead of guessing.
+//! The leader evaluates a command and checks all constraints before proposing, so an effect holds
+//! only ids, final documents and revisions, never filters or operators. The format is append-only;
+//! a member that meets an unknown effect stops applying.
 //!
-//! A transaction is one entry: its effects in the order in which its statements made them, in as many
-//! collections as they are, each with a revision of its own, and behind them the
-//! [`Effect::RecordStatements`] of its session, whose one result is
-//! [`crate::StatementResult::Committed`]. [`Effects::commits`] tells such an entry from one that a command
-//! wrote. One that was not committed leaves nothing in the log.
+//! A transaction is one entry: its effects in statement order, each with its own revision, followed
+//! by an [`Effect::RecordStatements`] with the result [`crate::StatementResult::Committed`]. An
+//! aborted transaction leaves nothing in the log.
 //!
-//! One that is too large for an entry is cut into parts, which follow each other in the log with nothing
-//! between them. Each ends with an [`Effect::StagePart`] and waits in the state, where nobody sees it. The
-//! entry behind the last one commits: all parts take effect with its [`Effect::PublishParts`]. If anything
-//! else comes next, such as the term of another leader, the transaction was lost on its way, and its parts
-//! are dropped. Nobody has to decide that, or to remember it.
+//! A transaction too large for one entry is split into consecutive entries. Each ends with
+//! [`Effect::StagePart`] and is staged invisibly, until the next entry commits them all with
+//! [`Effect::PublishParts`]. If any other entry follows instead, such as the start of a new term,
+//! the staged parts are dropped.
 //!
 //! ```text
-//!  log    │ 7: part, rows a b │ 8: part, rows c d │ 9: commit │      │ 7: part │ 8: a term begins │
-//!  state  │ 7 waits           │ 7, 8 wait         │ a b c d   │      │ 7 waits │ as before        │
+//!  log    │ 7: part, rows a b │ 8: part, rows c d │ 9: commit │      │ 7: part  │ 8: new term │
+//!  state  │ 7 staged          │ 7, 8 staged       │ a b c d   │      │ 7 staged │ 7 dropped   │
 //! ```
 
 mod decode;
@@ -48,15 +44,15 @@ pub use updating::{LeftOutFrom, RowDifference, UpdatedRow, id_alone};
 /// The payload of an entry of kind [`quire_log::EntryKind::Effects`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effects {
-    /// The leader's clock when it planned, milliseconds since the epoch. Shown in the oplog.
+    /// The leader's wall clock time, in milliseconds since the Unix epoch. Reported in the oplog.
     pub wall_millis: i64,
-    /// For the oplog's readers.
+    /// Collection names, for oplog readers.
     pub names: EntryNames,
     pub effects: Vec<Effect>,
 }
 
 impl Effects {
-    /// The session and number of the transaction that the entry commits, if it is one's.
+    /// Returns the session and transaction number, if this entry commits a transaction.
     pub fn commits(&self) -> Option<(&SessionKey, i64)> {
         match self.effects.last()? {
             Effect::RecordStatements { session, number, statements, .. } => {
@@ -66,7 +62,7 @@ impl Effects {
         }
     }
 
-    /// Where the entry stands in a transaction that takes several, if it is a part of one.
+    /// Returns the part header, if this entry is part of a multi-entry transaction.
     pub fn part(&self) -> Option<&TransactionPart> {
         match self.effects.last()? {
             Effect::StagePart(part) => Some(part),
@@ -74,7 +70,7 @@ impl Effects {
         }
     }
 
-    /// The document of the [`Effect::KeepImage`] that precedes the effect at `position`.
+    /// Returns the pre-image logged for the effect at `position`, if any.
     pub fn image_before(&self, position: usize) -> Option<RawDoc<'_>> {
         match self.effects.get(position.checked_sub(1)?)? {
             Effect::KeepImage { doc, .. } => Some(doc.as_raw()),
@@ -82,7 +78,8 @@ impl Effects {
         }
     }
 
-    /// Whether the entry is about saved states. It writes no rows then, for what is saved is what was stored before.
+    /// Returns whether the entry creates, forks or drops a named snapshot. Such an entry writes no
+    /// rows, since a snapshot captures only data stored before it.
     pub fn changes_states(&self) -> bool {
         let writes_no_rows = |effect: &Effect| {
             effect.changes_catalog() || matches!(effect, Effect::DropDatabase { .. })
@@ -91,8 +88,8 @@ impl Effects {
             && self.effects.iter().all(writes_no_rows)
     }
 
-    /// How many entries right before this one take effect with it, if it commits a transaction that takes
-    /// several.
+    /// Returns the number of preceding entries that this entry commits, if it ends a multi-entry
+    /// transaction.
     pub fn published_parts(&self) -> Option<u32> {
         match self.effects.first()? {
             Effect::PublishParts { parts } => Some(*parts),
@@ -101,20 +98,20 @@ impl Effects {
     }
 }
 
-/// What an effect tells of the row that it takes away, so that a collection without more indexes need
-/// not look at it.
+/// Metadata of the row that an effect replaces or deletes. It saves reading that row in a
+/// collection without secondary indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PriorRow {
-    /// The length of its document.
+    /// The size of the previous document.
     pub bytes: usize,
     pub arrival: Timestamp,
 }
 
-/// One change. `partial` names the partial indexes whose filter the new document satisfies, because
-/// filters are not evaluated below the log.
+/// One change in a log entry. `partial` lists the partial indexes whose filter the new document
+/// matches, because the storage layer does not evaluate filters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// A row that was not there before.
+    /// Inserts a new row.
     InsertRow {
         collection: CollectionId,
         revision: Timestamp,
@@ -130,8 +127,7 @@ pub enum Effect {
         partial: Vec<IndexId>,
         before: Option<PriorRow>,
     },
-    /// A row that is there, changed in some places by an update. `difference` tells which, in the form of
-    /// [`quire_bson::difference`].
+    /// Updates an existing row. `difference` is the change in MongoDB's `$v: 2` oplog delta format.
     UpdateRow {
         collection: CollectionId,
         row_key: Vec<u8>,
@@ -149,24 +145,23 @@ pub enum Effect {
         id: Option<DocBuf>,
         before: Option<PriorRow>,
     },
-    /// The document that the effect behind this one changes or takes away, as it was; before a change of
-    /// options, the `collMod` request and the previous options. It changes nothing and stays in the log alone, for change streams that want to
-    /// tell of it.
+    /// The pre-image for the next effect, or for `collMod` the request and the previous options.
+    /// Changes no data; it exists in the log for change streams.
     KeepImage {
         collection: CollectionId,
         doc: SharedDoc,
     },
-    /// From here on the order of arrival is noted in a collection that is keyed by `_id`, because the
-    /// next row does not have the greatest key. Of the rows that are there those in `earlier` are noted
-    /// as well, each with its arrival; if others are left, they have keys from the first to the last of
-    /// `unnoted`. Once more, with the same `since`, it notes the last of those.
+    /// Creates the insertion-order index of a collection keyed by `_id`, before the first
+    /// out-of-order insert. `earlier` lists the existing rows to index, with their insertion
+    /// timestamps; the optional key range covers those left unindexed. Repeated with the same
+    /// `since`, it backfills the end of that range.
     NoteArrivals {
         collection: CollectionId,
         since: Timestamp,
         earlier: Vec<(Vec<u8>, Timestamp)>,
         unnoted: Option<(Vec<u8>, Vec<u8>)>,
     },
-    /// A collection or view. `id_index` is the id of its index on `_id`; views leave it unused.
+    /// Creates a collection or view. `id_index` is the id of its `_id` index, unused for views.
     CreateCollection {
         id: CollectionId,
         namespace: Namespace,
@@ -178,35 +173,36 @@ pub enum Effect {
     DropCollection {
         id: CollectionId,
     },
-    /// A database is gone, with the last of its collections before this. For the oplog's readers.
+    /// Marks that a database was dropped, after its collections. Only for oplog readers.
     DropDatabase {
         name: Arc<str>,
     },
-    /// Gives a collection another name; `drop_target` is the collection that had it.
+    /// Renames a collection. `drop_target` is the existing collection of that name, which is
+    /// dropped.
     RenameCollection {
         id: CollectionId,
         to: Namespace,
         drop_target: Option<CollectionId>,
     },
-    /// Replaces a collection's options as a whole.
+    /// Replaces all options of a collection.
     ModifyCollection {
         id: CollectionId,
         options: DocBuf,
     },
-    /// An index that writers maintain from now on and readers do not use yet.
+    /// Starts an index build: writes maintain the index, but queries do not use it yet.
     CreateIndex {
         collection: CollectionId,
         id: IndexId,
         spec: DocBuf,
     },
-    /// One chunk of a background build: indexes those rows whose revision still is the one the
-    /// builder read. Any other row was indexed by the writer that changed it.
+    /// One batch of a background index build. Indexes the rows that still have the revision the
+    /// builder read; any other row was indexed by the write that changed it.
     IndexRows {
         collection: CollectionId,
         index: IndexId,
         rows: Vec<(Vec<u8>, Timestamp)>,
     },
-    /// The build is complete.
+    /// Completes an index build.
     IndexReady {
         collection: CollectionId,
         index: IndexId,
@@ -215,54 +211,55 @@ pub enum Effect {
         collection: CollectionId,
         index: IndexId,
     },
-    /// Replaces an index's specification; its name and key stay what they were.
+    /// Replaces an index specification, except for its name and key pattern.
     ModifyIndex {
         collection: CollectionId,
         index: IndexId,
         spec: DocBuf,
     },
-    /// What statements of a numbered command did, from which its retries are answered. Stands in
-    /// the entry of the very writes it tells of. A higher number ends the record of the one before.
+    /// Records statement results for retryable writes, in the same entry as the writes. A higher
+    /// transaction number replaces the session's previous record.
     RecordStatements {
         session: SessionKey,
         number: i64,
-        /// That of the last write.
+        /// The revision of the last write.
         revision: Timestamp,
         statements: Vec<Statements>,
     },
-    /// What stands before it in the entry is a part of a transaction, and waits for its end.
+    /// Marks the preceding effects of this entry as part of a multi-entry transaction, staged until
+    /// commit.
     StagePart(TransactionPart),
-    /// The parts of a transaction take effect: so many entries, which are those right before this one. It is the
+    /// Commits a multi-entry transaction by applying the preceding `parts` entries. Must be the
     /// first effect of its entry.
     PublishParts {
         parts: u32,
     },
-    /// Forgets a session's record, unless it was written again after this revision.
+    /// Removes a session record, unless it was written after `revision`.
     ForgetSession {
         session: SessionKey,
         revision: Timestamp,
     },
-    /// Saves collections as they are, under a name that no saved state has. The layers that they are written in from
-    /// then on get ids from `free` on.
+    /// Creates a named snapshot of collections. The name must be unused. Later writes go to new
+    /// layers with ids starting at `free`.
     SaveState {
         name: Arc<str>,
         collections: Vec<CollectionId>,
         free: NextIds,
     },
-    /// A collection that begins as one was saved.
+    /// Creates a collection as a copy-on-write fork of one in a named snapshot.
     ForkCollection(ForkedCollection),
-    /// Forgets a saved state.
+    /// Drops a named snapshot.
     ForgetState {
         name: Arc<str>,
     },
-    /// Nothing but a place in the log, for waiting on and for the oplog's notes.
+    /// Changes nothing. Provides a log position to wait for, or an oplog note.
     Noop {
         note: DocBuf,
     },
 }
 
 impl Effect {
-    /// The collection the effect changes, if it is one.
+    /// Returns the collection that the effect changes, if any.
     pub fn collection(&self) -> Option<CollectionId> {
         match self {
             Effect::InsertRow { collection, .. }
@@ -292,8 +289,8 @@ impl Effect {
         }
     }
 
-    /// Whether it is about saved states. An entry that has such an effect ends with one, and is applied apart from all
-    /// others.
+    /// Returns whether the effect creates, forks or drops a named snapshot. An entry with such an
+    /// effect ends with one, and is applied in its own batch.
     pub fn changes_states(&self) -> bool {
         matches!(
             self,
@@ -301,7 +298,7 @@ impl Effect {
         )
     }
 
-    /// When a row was written, if the effect writes one.
+    /// Returns the revision, if the effect inserts, changes or deletes a row.
     pub fn row_revision(&self) -> Option<Timestamp> {
         match self {
             Effect::InsertRow { revision, .. }
@@ -312,13 +309,13 @@ impl Effect {
         }
     }
 
-    /// Whether it is an operation in the oplog, as an effect of a transaction.
+    /// Returns whether the effect appears as an operation in a transaction's oplog entry.
     pub fn is_operation(&self) -> bool {
         let makes = matches!(self, Effect::CreateCollection { .. } | Effect::CreateIndex { .. });
         makes || self.row_revision().is_some()
     }
 
-    /// The second collection of an effect that has two.
+    /// Returns the second collection that the effect touches: the dropped target of a rename.
     pub fn other_collection(&self) -> Option<CollectionId> {
         match self {
             Effect::RenameCollection { drop_target, .. } => *drop_target,
@@ -326,7 +323,7 @@ impl Effect {
         }
     }
 
-    /// Whether it belongs to giving space back: what it takes is little, and gone with what it deletes.
+    /// Returns whether the effect is part of freeing disk space, and itself needs very little.
     pub fn gives_space(&self) -> bool {
         matches!(
             self,
@@ -341,7 +338,7 @@ impl Effect {
         )
     }
 
-    /// True when the effect changes the catalogue, so that plans made before it may not hold.
+    /// Returns whether the effect changes the catalog, which may invalidate query plans.
     pub fn changes_catalog(&self) -> bool {
         match self {
             Effect::CreateCollection { .. }

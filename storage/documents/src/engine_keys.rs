@@ -1,4 +1,4 @@
-//! Key spaces and ranges of keys as the engine takes them.
+//! Converts key spaces and key ranges to the storage engine's types.
 
 use quire_engine::{KeyRange, Space};
 use quire_keys::{KeySpace, Range};

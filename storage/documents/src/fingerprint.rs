@@ -1,8 +1,7 @@
-//! Digests of what a view shows, to compare nodes with.
+//! Hashes of the replicated state, for comparing members.
 //!
-//! Owns the digest of the whole state, which simulations and tests compare, and the one of a
-//! collection's documents behind `dbHash`. They are read from one view and say nothing about how
-//! the bytes are stored.
+//! Simulations and tests use the hash of the whole state; `dbHash` uses the per-collection hash.
+//! Both are independent of the physical storage layout.
 
 use crate::catalog::{Collection, IndexPlace};
 use crate::engine_keys::{key_range, space};
@@ -12,26 +11,25 @@ use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
 use std::ops::ControlFlow;
 
-/// An MD5 digest: it tells states apart, and protects nothing.
+/// An MD5 digest, for comparing states. Not for security.
 pub type Fingerprint = [u8; 16];
 
 impl Documents {
-    /// [`ReadView::state_hash`] of the state as it is now.
+    /// Returns the [`ReadView::state_hash`] of the current state.
     pub fn state_hash(&self) -> Result<Fingerprint, EngineError> {
         self.view().state_hash()
     }
 }
 
 impl ReadView {
-    /// Covers every key and value of the state, the position in the log and the configuration
-    /// included: the same on all nodes that have applied the same entries, however they came by
-    /// them.
+    /// Hashes every key and value, including the log position and the configuration. Equal on all
+    /// members that have applied the same entries, whether from the log or a snapshot.
     pub fn state_hash(&self) -> Result<Fingerprint, EngineError> {
         let mut hash = Md5::new();
         for key_space in KeySpace::ALL {
             let all = key_range(&Range::ALL);
             self.reader().scan(space(key_space), all, Direction::Forward, &mut |key, value| {
-                // These two are about this store and not about the state in it.
+                // These two keys describe the local store, not the replicated state.
                 let own = Key::decode(key_space, key);
                 if !matches!(own, Some(Key::FormatVersion | Key::CopyMark)) {
                     hash.update([key_space.number()]);
@@ -46,8 +44,8 @@ impl ReadView {
         Ok(hash.finalize().into())
     }
 
-    /// Covers a collection's documents in `_id` order, or in insertion order if it is capped, as
-    /// MongoDB does. Returns `None` as soon as `go_on` returns false.
+    /// Hashes a collection's documents in `_id` order, or in insertion order if it is capped, as
+    /// MongoDB does. Returns `None` once `may_continue` returns false.
     pub fn documents_hash(
         &self,
         collection: &Collection,
@@ -55,7 +53,7 @@ impl ReadView {
     ) -> Result<Option<Fingerprint>, EngineError> {
         let mut hash = Md5::new();
         let mut stopped = false;
-        // Rows that lie in the order of their arrival are reached through the index on `_id`.
+        // Rows stored in insertion order must be read through the `_id` index.
         let by_id = collection.id_index().filter(|_| collection.capped().is_none());
         match by_id.filter(|index| index.place == IndexPlace::Entries) {
             None => {

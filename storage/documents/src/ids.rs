@@ -1,13 +1,12 @@
-//! The small numbers under which collections and indexes are known on disk and in the log.
+//! Numeric ids of collections and indexes, used on disk and in the log.
 //!
-//! Names change, ids never do and are never given out twice, so a key or an effect that carries an
-//! id cannot come to mean another collection.
+//! Ids survive renames and are never reused, so a key or effect always refers to the same object.
 
-/// A collection, for as long as it exists and under whatever name.
+/// The id of a collection, stable across renames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CollectionId(pub u32);
 
-/// An index; unique over all collections.
+/// The id of an index, unique across all collections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IndexId(pub u32);
 

@@ -1,15 +1,14 @@
-//! The keys that a document has in an index.
+//! Index key generation.
 //!
-//! Owns the encoded fields of index keys; where they are stored is the key space's business. Used by
-//! apply for every write, by the leader for unique constraints and by validation, so that all three
-//! agree by construction. Pure: the same document and index give the same keys on every node.
+//! Apply, the leader's unique checks and validation all use this code, so they agree by
+//! construction. It is deterministic on every member.
 //!
-//! | kind | file | a key is |
-//! |---|---|---|
-//! | plain, hashed | `expand` | the values of the fields |
-//! | wildcard | `wildcard` | the path of one field of the document, and its value |
-//! | text | `text` | one word of its texts, and what it counts |
-//! | sphere, plane | `place` | a cell in which one of its places is |
+//! | index type | a key holds |
+//! |---|---|
+//! | regular, hashed | the values of the indexed fields |
+//! | wildcard | one field's path and value |
+//! | text | one term and its score |
+//! | 2dsphere, 2d | one cell that covers a geometry |
 
 mod beside;
 mod budget;
@@ -34,15 +33,16 @@ use quire_text::TextError;
 /// The cost of generating and sorting a key, besides its bytes.
 const KEY_COST: usize = 8;
 
-/// Why a document cannot be indexed. The text is what clients read. The leader rejects the write, so
-/// a member that meets such a document while applying reports corruption.
+/// Why a document cannot be indexed. Clients see the message. The leader rejects such a write, so
+/// during apply this error means corruption.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// Two fields of the index hold arrays, whose product would have to be indexed. Code 171.
+    /// Two indexed fields hold different arrays, which would need their Cartesian product. Code
+    /// 171.
     #[error("cannot index parallel arrays [{second}] [{first}]")]
     ParallelArrays { first: String, second: String },
-    /// A numeric path component fits both a position of an array and a field of its elements.
-    /// Code 16746.
+    /// A numeric path component matches both an array position and a field of its elements. Code
+    /// 16746.
     #[error(
         "Ambiguous field name found in array (do not use numeric field names in embedded elements \
          in an array), field: '{field}'"
@@ -51,27 +51,27 @@ pub enum KeyError {
     /// Code 16766.
     #[error("hashed indexes do not currently support array values. Found array at path: {path}")]
     HashedArray { path: String },
-    /// A field beside the words of a text index holds an array. Code 201.
+    /// A non-text field of a compound text index holds an array. Code 201.
     #[error("Field '{path}' of text index contains an array in document")]
     ArrayBesideText { path: String },
     #[error(transparent)]
     Text(#[from] TextError),
-    /// A value is no place on the sphere. Code 16755.
+    /// A value is not a valid geometry for a 2dsphere index. Code 16755.
     #[error("Can't extract geo keys: {0}")]
     NoPlace(GeometryError),
-    /// A value is no place on the plane. Code 13026.
+    /// A value is not a valid coordinate pair for a 2d index. Code 13026.
     #[error("geo values must be 'legacy coordinate pairs' for 2d indexes: {0}")]
     NoPair(GeometryError),
     /// Code 16804.
     #[error("location object expected, location array not in correct format")]
     NoPairs,
-    /// A place lies beyond what the index has of the plane. Code 13027.
+    /// A point is outside the bounds of a 2d index. Code 13027.
     #[error("point not in interval of {ends}")]
     PlaceBeyond { ends: String },
     /// Code 388.
     #[error(
-        "the index entries of one document may take at most {} MiB in all indexes together; each \
-         entry contains the indexed values and the _id",
+        "the index entries of one document must not exceed {} MiB across all indexes; each entry \
+         contains the indexed values and the _id",
         KEY_COST_MAX >> 20
     )]
     TooLarge,
@@ -80,18 +80,18 @@ pub enum KeyError {
     Interrupted,
 }
 
-/// The different keys of one document in one index, in order.
+/// The sorted, distinct keys of one document in one index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IndexKeys {
     bytes: Vec<u8>,
     spans: Vec<(usize, usize)>,
     multikey: u32,
-    /// Where `bytes` have the types.
+    /// The range of `bytes` that holds the type information.
     types: (usize, usize),
 }
 
 impl IndexKeys {
-    /// The encoded fields of each key, ascending, no two alike.
+    /// Returns the encoded keys in ascending order, without duplicates.
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
         self.spans.iter().map(|&(start, end)| &self.bytes[start..end])
     }
@@ -100,7 +100,7 @@ impl IndexKeys {
         self.spans.len()
     }
 
-    /// True when the document is not in the index (sparse, or nothing to index).
+    /// Returns whether the document has no entry in the index, as can happen in a sparse index.
     pub fn is_empty(&self) -> bool {
         self.spans.is_empty()
     }
@@ -110,13 +110,13 @@ impl IndexKeys {
         self.spans.binary_search_by(|span| at(span).cmp(key)).is_ok()
     }
 
-    /// One bit for each field on whose path the document has an array.
+    /// Returns a bit mask of the fields that have an array on their path.
     pub fn multikey(&self) -> u32 {
         self.multikey
     }
 
-    /// What the only key does not say of its document: the type of each value, as [`quire_keys::value_type`] has
-    /// it, and behind them that of the `_id`. Empty where fields have arrays, and in other than plain indexes.
+    /// Returns the BSON type ([`quire_keys::value_type`]) of each key value and then of `_id`,
+    /// which covered queries need. Empty for multikey documents and special index types.
     pub fn types(&self) -> &[u8] {
         &self.bytes[self.types.0..self.types.1]
     }
@@ -127,7 +127,7 @@ impl IndexKeys {
         self.types = (start, self.bytes.len());
     }
 
-    /// Adds the key whose bytes `write` appends, unless it equals the one before.
+    /// Adds the key that `write` encodes, unless it equals the previous key.
     fn push(
         &mut self,
         budget: &mut KeyBudget,
@@ -156,8 +156,8 @@ impl IndexKeys {
     }
 }
 
-/// The keys of `doc` in `index` alone, ignoring its partial filter. Code that writes entries must use a
-/// [`KeyGenerator`], which also counts the row key and the other indexes.
+/// Returns the keys of `doc` in `index`, ignoring its partial filter. Code that writes entries must
+/// use a [`KeyGenerator`], which also charges for the row key and the other indexes.
 pub fn keys_of(index: &Index, doc: RawDoc<'_>) -> Result<IndexKeys, KeyError> {
     KeyGenerator::new(doc, 0).keys(index)
 }
@@ -182,14 +182,14 @@ fn add_keys(
     }
 }
 
-/// The values from which `doc` has this key in the index, each under its field's path: of an array the
-/// element. `None` when it has no such key.
+/// Returns the field values, named by path, that produce `key` for `doc`. For an array this is the
+/// matching element. Returns `None` if `doc` has no such key.
 pub fn values_of(index: &Index, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
     expand::values(&index.spec, doc, key)
 }
 
-/// Splits an index entry (the key without the index's id) into its encoded fields and what it says of
-/// the row; `None` for bytes that are no entry of this index.
+/// Splits an index entry (without the index id) into its encoded fields and its row reference.
+/// Returns `None` if it is malformed.
 pub(crate) fn split_entry<'a>(
     index: &Index,
     entry: &'a [u8],

@@ -1,20 +1,19 @@
-//! Where the keys of collections lie that share some with a saved state.
+//! Copy-on-write layers, which let named snapshots and forks share a collection's data.
 //!
-//! Owns layers: a layer is the range of keys of one id, among the rows or among the entries of indexes. A collection
-//! lies in its own id alone until its state is saved. From then on nobody writes that layer any more, and the
-//! collection goes on in a new one above it; so does each that begins as the saved one. Saving and forking take as
-//! long for a million documents as for one, and what nobody reads any more is deleted. Layers that no state
-//! separates any more are merged (`catalog/merging`).
+//! A layer is the key range of one id, among either rows or index entries. A collection normally
+//! uses only its own id. Creating a named snapshot freezes that layer, and the collection and each
+//! fork continue in a new layer above it. Snapshots and forks therefore take constant time.
+//! Unreferenced layers are deleted, and layers that no snapshot separates are merged.
 //!
 //! ```text
-//!  shop.users, saved     ▓▓▓▓▓▓▓▓ 3
+//!  shop.users, snapshot  ▓▓▓▓▓▓▓▓ 3
 //!  shop.users          ░░ 9 over 3
 //!  test1.users          ░ 12 over 3, a fork
 //! ```
 //!
-//! Nothing above knows of it: effects, views and transactions name collections and indexes by their own ids. Here is
-//! the one place where those become layers, for reading ([`LayeredReader`]) and for writing ([`place`]). Where no
-//! state is saved there is no [`LayerMap`], and readers and writers go to the engine as ever.
+//! Effects, read views and transactions use logical ids; only this module maps them to layers.
+//! Without named snapshots there is no [`LayerMap`], and reads and writes go directly to the
+//! engine.
 
 mod placing;
 mod reader;
@@ -30,11 +29,11 @@ use quire_engine::Space;
 use quire_keys::{Key, KeySpace, Range};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What stands in a layer at a key that was deleted, so that the layers below do not show it. It is no row, and what
-/// entries have is empty or longer.
+/// The tombstone value that hides a key in lower layers. No row or index entry has a one-byte
+/// value.
 pub(crate) const DELETED: &[u8] = &[0];
 
-/// The keys of one id.
+/// A layer: the key range of one collection id or index id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum KeyLayer {
     Rows(u32),
@@ -42,7 +41,7 @@ pub(crate) enum KeyLayer {
 }
 
 impl KeyLayer {
-    /// The one that a key belongs to, and the rest of the key; `None` in the spaces that have no layers.
+    /// Splits a key into its layer and suffix. Returns `None` for key spaces without layers.
     pub(crate) fn of(key_space: Space, key: &[u8]) -> Option<(KeyLayer, &[u8])> {
         let (id, rest) = key.split_first_chunk::<4>()?;
         let id = u32::from_be_bytes(*id);
@@ -57,7 +56,7 @@ impl KeyLayer {
         }
     }
 
-    /// The same kind of keys under another id.
+    /// Returns a layer of the same kind with another id.
     pub(crate) fn with_id(self, id: u32) -> KeyLayer {
         match self {
             KeyLayer::Rows(_) => KeyLayer::Rows(id),
@@ -79,26 +78,26 @@ impl KeyLayer {
         }
     }
 
-    /// The key in this layer that has this rest.
+    /// Returns the full key for a suffix in this layer.
     pub(crate) fn key(self, rest: &[u8]) -> Vec<u8> {
         [&self.id().to_be_bytes(), rest].concat()
     }
 }
 
-/// The layers of a collection, by the ids that the collection and its indexes have: the newest first, which alone is
-/// written. What is not listed lies in its own id.
+/// Layer stacks by logical id, newest layer first. Only the newest is written. An unlisted id uses
+/// just its own layer.
 pub(crate) type Layers = BTreeMap<KeyLayer, Vec<KeyLayer>>;
 
-/// The layers of all collections.
+/// The layer stacks of all collections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LayerMap {
     layers: Layers,
-    /// All that somebody reads, saved states included.
+    /// All layers referenced by a collection or a named snapshot.
     used: BTreeSet<KeyLayer>,
 }
 
 impl LayerMap {
-    /// `None` where every collection lies in its own id.
+    /// Builds the map, or returns `None` if no collection uses layers.
     pub(crate) fn of<'a>(
         live: impl Iterator<Item = &'a Layers>,
         saved: impl Iterator<Item = &'a Layers>,
@@ -112,8 +111,8 @@ impl LayerMap {
         (!map.used.is_empty()).then_some(map)
     }
 
-    /// The layers that a key is looked for in, and its rest; `None` for a key that lies where it says. The keys of a
-    /// collection that is gone may still be a layer of others: whoever comes with its id finds nothing.
+    /// Returns the layers to search for a key, and its suffix, or `None` if the key needs no
+    /// mapping. The id of a dropped collection whose layer is still shared maps to no layers.
     fn find<'k>(&self, space: Space, key: &'k [u8]) -> Option<(&[KeyLayer], &'k [u8])> {
         let (own, rest) = KeyLayer::of(space, key)?;
         match self.layers.get(&own) {
@@ -122,7 +121,7 @@ impl LayerMap {
         }
     }
 
-    /// The layers that keys of this id lie in.
+    /// Returns the layer stack of a logical id.
     pub(crate) fn behind(&self, own: KeyLayer) -> Vec<KeyLayer> {
         self.layers.get(&own).cloned().unwrap_or_else(|| vec![own])
     }

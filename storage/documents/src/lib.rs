@@ -1,10 +1,11 @@
-//! The replicated state: collections, rows and indexes, built from the log's effects.
+//! The replicated state machine: catalog, rows and indexes, built by applying the effects in the
+//! log.
 //!
-//! Owns the catalogue, the form of rows and index entries, the effects that a log entry carries, and
-//! [`Documents`], the state machine that applies them and hands out consistent views. The only code
-//! that changes data. Knows no query language, no Raft and no error codes of the wire; nothing that
-//! applying reaches looks at a clock, at randomness, at the environment or at the order of a hash
-//! map, so every node that has applied the same entries shows the same keys and values.
+//! [`Documents`] applies log entries and provides consistent read views. It is the only code that
+//! changes data, and it knows nothing of the query language, Raft or wire error codes.
+//!
+//! Applying is deterministic: it never uses the clock, randomness, the environment or hash map
+//! order, so members that applied the same entries hold the same keys and values.
 
 mod catalog;
 mod codec;

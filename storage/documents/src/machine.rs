@@ -1,16 +1,13 @@
-//! The state machine: applies entries and hands out views.
+//! The replicated state machine: applies log entries and provides read views.
 //!
-//! Owns what is visible when. Rows, index entries, counts, catalogue and position of an entry become
-//! durable and visible in one engine batch, with those of the entries beside it. When the catalogue changes, batch and catalogue are
-//! exchanged under a lock that views are taken under too, so no reader ever combines an old
-//! catalogue with newer keys or the other way round. A batch that takes long is written outside of it, while
-//! readers get the state before it.
+//! An entry's rows, index entries, counts, catalog changes and log position are written in one
+//! engine batch, together with neighbouring entries. A catalog change is published under the lock
+//! that views are taken under, so a reader never pairs a catalog with keys from another state. A
+//! large batch is written outside the lock, while readers see the previous snapshot.
 //!
-//! A transaction that takes several entries is one batch too, which is how it takes effect at once. That batch
-//! is as large as the transaction may be (`execution/open_transaction`), and so is the memory that every
-//! member needs for it: three times that, with the engine's own copies. It takes about a second for a few hundred
-//! megabytes. Readers do not wait for it, and heartbeats go on (`consensus/keepalive`), as long as
-//! [`StateMachine::weight`] says that it may take.
+//! A multi-entry transaction is also one batch, which makes it atomic. Every member needs about
+//! three times its size in memory, and about a second per few hundred megabytes. Reads and
+//! heartbeats continue meanwhile, for as long as [`StateMachine::weight`] allows.
 
 mod proposed;
 mod sizes;
@@ -46,36 +43,37 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use step::{EntryOrigin, Step, StepOutcome};
 
-/// What one batch writes, but for the entry that fills it. An update of a few bytes writes its whole
-/// document, so the length of entries does not tell how much they write.
+/// Soft limit on the size of one engine batch. Entry sizes cannot predict it, because a small diff
+/// rewrites a whole document.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
-/// The replicated documents.
+/// The replicated document store.
 pub struct Documents {
     engine: Arc<dyn Engine>,
     shown: RwLock<ShownState>,
     store_state: RwLock<StoreState>,
-    /// Held while applying; equal to what the engine holds.
+    /// Document counts, matching the engine's contents. Locked while applying.
     counts: Mutex<BTreeMap<CollectionId, CollectionCounts>>,
-    /// The copy that is coming in.
+    /// The progress of the Raft snapshot being installed.
     arrival: Mutex<Option<InstalledSoFar>>,
-    /// Grows with each change of what `admin` keeps for the server, and of the catalogue.
+    /// Incremented when the catalog or an `admin.system.*` collection changes.
     server_data_version: AtomicU64,
     written_bytes: AtomicU64,
-    /// Set when a write has failed: it may have taken effect all the same.
+    /// Set after a failed write, which may nevertheless have taken effect.
     doubtful: AtomicBool,
-    /// The position from which entries are tried again, while they fail.
+    /// The applied index at the start of the current attempt, retained while failed entries are
+    /// retried.
     tried_from: Mutex<Option<LogIndex>>,
     proposed: ProposedEffects,
     recent_packs: Arc<RecentPacks>,
     recent_sessions: RecentSessions,
 }
 
-/// What readers get.
+/// The state that readers see.
 struct ShownState {
     catalog: Arc<Catalog>,
-    /// The state that goes with it, while a batch is written that changes the catalogue and takes long;
-    /// otherwise the engine has it.
+    /// The snapshot that matches `catalog` while a large catalog-changing batch is being written.
+    /// Otherwise readers use the engine directly.
     before: Option<Arc<dyn Read>>,
 }
 
@@ -92,8 +90,8 @@ impl fmt::Debug for Documents {
 }
 
 impl Documents {
-    /// Opens the store in `engine`, whose spaces are those of [`KeySpace::ALL`]. An empty engine
-    /// becomes an empty store.
+    /// Opens the store in `engine`, which must have the spaces of [`KeySpace::ALL`]. Initialises an
+    /// empty engine.
     pub fn open(engine: Arc<dyn Engine>) -> Result<Documents, OpenError> {
         check_format(engine.as_ref())?;
         let stored = Stored::load(engine.as_ref())?;
@@ -117,24 +115,23 @@ impl Documents {
         }
     }
 
-    /// An entry with this time and payload is on its way into the log. When it comes back from there, its
-    /// effects need not be read.
+    /// Caches the effects of a proposed entry, so that applying it need not decode the payload.
     pub fn keep_proposed(&self, timestamp: Timestamp, payload: Bytes, effects: Effects) {
         self.proposed.keep(timestamp, payload, effects);
     }
 
-    /// The state as it is now, unchanged by what is applied later.
+    /// Returns a snapshot of the current state.
     pub fn view(&self) -> ReadView {
         let shown = self.shown.read();
-        // while the lock is held no batch that changes the catalogue can be written
+        // The lock blocks catalog-changing batches, so the snapshot matches the catalog.
         let reader = shown.before.as_ref().map_or_else(|| self.engine.snapshot(), Arc::clone);
         let reader = self.as_shown(StoredKeys::Still(reader), &shown.catalog);
         ReadView::new(reader, Arc::clone(&shown.catalog))
     }
 
-    /// The state as it is at each call: cheaper than a snapshot for a single lookup, and what a
-    /// sequencer checks constraints against. Two calls may see different states, and the catalogue
-    /// is that of now.
+    /// Returns a view that reads the latest state on each call, with the current catalog. Cheaper
+    /// than a snapshot for one lookup; the sequencer checks constraints with it. Two reads may see
+    /// different states.
     pub fn live(&self) -> ReadView {
         let catalog = self.catalog();
         ReadView::new(self.as_shown(self.live_keys(), &catalog), catalog)
@@ -144,7 +141,7 @@ impl Documents {
         StoredKeys::Live(Arc::clone(&self.engine))
     }
 
-    /// The state in the engine as collections show it.
+    /// Wraps the engine in a reader that resolves layers and column blocks.
     fn as_shown(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
         let reader = self.unpacked(stored, catalog);
         match catalog.layers() {
@@ -153,7 +150,8 @@ impl Documents {
         }
     }
 
-    /// The keys of each layer, with time series packs expanded.
+    /// Wraps the engine in a reader that expands time series column blocks, without resolving
+    /// layers.
     fn unpacked(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
         let packed = catalog.packed_layers();
         match packed.is_empty() {
@@ -169,13 +167,13 @@ impl Documents {
         Arc::clone(&self.shown.read().catalog)
     }
 
-    /// What a short look at the catalogue finds, which nobody else has to know of. It must not ask for more
-    /// here: another catalogue waits until it is over.
+    /// Runs a short closure on the catalog without cloning its `Arc`. It holds a read lock, so the
+    /// closure must not call back into this store.
     pub fn look_in_catalog<T>(&self, look: impl FnOnce(&Catalog) -> T) -> T {
         look(&self.shown.read().catalog)
     }
 
-    /// The beginning of what is recorded of a session, as it is now.
+    /// Returns the current header of a session's record.
     pub fn session_header(
         &self,
         session: &SessionKey,
@@ -186,19 +184,18 @@ impl Documents {
         }
     }
 
-    /// Grows with each change of the collections `admin.system.…`, where users and their roles are, and
-    /// of the catalogue. Whoever keeps what he made of them asks it before he reads them: while it stays,
-    /// they are as they were.
+    /// Returns a counter that increases when the catalog or an `admin.system.*` collection (users,
+    /// roles) changes. A cache reads it before loading, and stays valid while it is unchanged.
     pub fn server_data_version(&self) -> u64 {
         self.server_data_version.load(Ordering::Acquire)
     }
 
-    /// To be called when the change can be read, and not before.
+    /// Increments the server data version. Call only after the change is visible.
     fn note_server_data(&self) {
         self.server_data_version.fetch_add(1, Ordering::Release);
     }
 
-    /// Gives back the disk space that a collection and its indexes do not need any more.
+    /// Compacts a collection and its indexes, to reclaim disk space.
     pub fn compact(&self, collection: &Collection) -> Result<(), EngineError> {
         for layer in collection.all_layers() {
             self.engine.compact(layer.space(), key_range(&layer.range()))?;
@@ -206,7 +203,7 @@ impl Documents {
         Ok(())
     }
 
-    /// Where keys of an id lie.
+    /// Returns the layer stack of a logical id.
     fn layers_behind(&self, own: KeyLayer) -> Vec<KeyLayer> {
         self.look_in_catalog(|catalog| match catalog.layers() {
             Some(layers) => layers.behind(own),
@@ -214,7 +211,7 @@ impl Documents {
         })
     }
 
-    /// The bytes that applied entries have written to the engine since startup.
+    /// Returns the bytes that applied entries have written to the engine since startup.
     pub fn written_bytes(&self) -> u64 {
         self.written_bytes.load(Ordering::Relaxed)
     }
@@ -239,7 +236,7 @@ impl Documents {
         self.store_state.write().completeness = completeness;
     }
 
-    /// Writes a batch that puts another state in the place of this one, and shows that state.
+    /// Writes a batch that replaces the whole state, and publishes the new state.
     pub(crate) fn exchange(
         &self,
         stored: Stored,
@@ -255,7 +252,7 @@ impl Documents {
         Ok(())
     }
 
-    /// Shows what a write that failed has left. Should that remain unknown, nothing here counts.
+    /// Reloads the state after a failed write. If that fails too, marks the store as incomplete.
     pub(crate) fn look_again(&self) {
         let mut counts = self.counts.lock();
         self.doubtful.store(true, Ordering::Relaxed);
@@ -264,7 +261,7 @@ impl Documents {
         }
     }
 
-    /// What was loaded is what everybody sees from now on.
+    /// Publishes a freshly loaded state to readers.
     fn show(
         &self,
         stored: Stored,
@@ -303,7 +300,8 @@ impl Documents {
         Ok(())
     }
 
-    /// What it writes of sessions is known before anybody sees that it is applied.
+    /// Writes a batch and updates the session cache, before the new applied position becomes
+    /// visible.
     fn write(&self, batch: &Batch, sessions: WrittenSessions) -> Result<(), Fatal> {
         if let Err(error) = self.engine.write(batch, Durability::Unsynced) {
             self.recent_sessions.forget();
@@ -315,23 +313,25 @@ impl Documents {
         Ok(())
     }
 
-    /// Moves the position over entries, and does with their effects what is said.
+    /// Advances the applied position over `entries`, applying or skipping their effects.
     fn advance(&self, entries: &[Entry], manner: Manner) -> Result<(), Fatal> {
         let mut counts = self.counts.lock();
         let first = *self.tried_from.lock().get_or_insert(self.applied().index);
         self.settle(&mut counts)?;
         let store_state = self.store_state();
         if store_state.completeness != Completeness::Whole {
-            // Before the log begins behind a copy, a restart would drop these entries from it.
-            return Err(stopped("its state is a copy that is not in use yet".to_owned()));
+            // Until the log is reset to follow the installed snapshot, a restart would discard
+            // these entries.
+            return Err(stopped("cannot apply entries: the installed snapshot is not active yet".to_owned()));
         }
         if store_state.no_data && manner == Manner::CarryOut {
             return Err(stopped(
-                "effects were left out of its state, which needs a copy".to_owned(),
+                "cannot apply entries: earlier effects were skipped, so an initial sync is \
+                 required".to_owned(),
             ));
         }
         let position = store_state.applied.index;
-        // Entries are repeated after failures only; then those that took effect are left out.
+        // Entries are repeated only after a failure. Skip those that already took effect.
         let done = |entry: &&Entry| entry.index > first && entry.index <= position;
         let skipped = entries.iter().take_while(done).count();
         let left = &entries[skipped..];
@@ -345,7 +345,8 @@ impl Documents {
         Ok(())
     }
 
-    /// Reads entries that follow a position. Those without effects to carry out have none.
+    /// Decodes the entries that follow `position`. Entries with nothing to apply yield empty
+    /// effects.
     fn decode(
         &self,
         entries: &[Entry],
@@ -371,8 +372,7 @@ impl Documents {
         Ok(payloads)
     }
 
-    /// Carries out the first of these entries, as many as one batch takes, and shows what came of them.
-    /// Gives how many that were.
+    /// Applies and publishes as many leading entries as fit one batch. Returns their number.
     fn write_first(
         &self,
         entries: &[Entry],
@@ -389,9 +389,10 @@ impl Documents {
         let mut step = step.over(&*self.engine).knowing(&self.recent_sessions);
         let (mut written, mut is_apart) = (0, false);
         for (entry, content) in entries.iter().zip(payloads) {
-            // What waits is carried out from the store, so it has to be there.
+            // A commit reads its staged parts from the engine, so they must be written first.
             let reads_staged = content.published_parts().is_some() && written > 0;
-            // What is saved has to be there too, and whatever follows is written in other layers.
+            // A named snapshot entry needs its own batch: it captures stored data, and later writes
+            // go to other layers.
             let is_between = written > 0 && (is_apart || content.changes_states());
             if reads_staged || is_between || step.bytes() > BATCH_BYTES_MAX {
                 break;
@@ -447,7 +448,7 @@ impl Documents {
         Ok(written)
     }
 
-    /// Finds out what a failed write has left. Without this a repeated entry would be counted twice.
+    /// Reloads the state if a write failed, so that a retried entry is not counted twice.
     fn settle(&self, counts: &mut BTreeMap<CollectionId, CollectionCounts>) -> Result<(), Fatal> {
         if self.doubtful.load(Ordering::Relaxed) {
             let mut shown = self.shown.write();
@@ -462,26 +463,26 @@ impl Documents {
     }
 }
 
-/// What becomes of the effects of entries.
+/// Whether the effects of entries are applied or skipped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Manner {
     CarryOut,
     LeaveOut,
 }
 
-/// What entries weigh together.
+/// Returns the total payload size of the entries.
 fn payload_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
 }
 
 impl StoreState {
-    /// The bytes that wait for an entry with this content.
+    /// Returns the size of the staged transaction parts that this entry commits.
     fn published_by(&self, content: Option<&Effects>) -> usize {
         let publishes = content.is_some_and(|content| content.published_parts().is_some());
         self.staged.filter(|_| publishes).map_or(0, |staged| staged.bytes)
     }
 
-    /// Moves along with an entry.
+    /// Updates the applied position and the configuration for an entry.
     fn follow(&mut self, entry: &Entry, manner: Manner) {
         match entry.kind {
             EntryKind::Effects => self.no_data |= manner == Manner::LeaveOut,
@@ -522,7 +523,7 @@ impl StateMachine for Documents {
                 && Effects::decode(&entry.payload)
                     .is_ok_and(|content| content.published_parts().is_some())
         };
-        // Whatever else takes effect with an entry is among these entries itself.
+        // Any parts not staged yet are among `entries`, and so already counted.
         let more = if staged > 0 && entries.iter().any(publishes) { staged } else { 0 };
         payload_bytes(entries).saturating_add(more)
     }

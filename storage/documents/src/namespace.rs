@@ -1,26 +1,23 @@
-//! Names of databases and collections.
-//!
-//! Owns what a name may look like. Which names a command may create or write to beyond that
-//! (`system.*`, `local`, views) is decided by the command.
+//! Validation of database and collection names. Commands enforce further rules for `system.*`,
+//! `local` and views.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// The longest name of a database, in bytes.
+/// Maximum length of a database name, in bytes.
 pub const DATABASE_BYTES_MAX: usize = 63;
 
-/// The longest name of a collection with its database and the dot between them, in bytes.
+/// Maximum length of `database.collection`, in bytes.
 pub const NAMESPACE_BYTES_MAX: usize = 255;
 
-/// A database's name and a collection's name in it, both of a legal form. Shared: every entry of the log
-/// tells it.
+/// A validated database and collection name. Cheap to clone, since every log entry carries one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Namespace {
     database: Arc<str>,
     collection: Arc<str>,
 }
 
-/// Why a name is refused. The text is what clients read.
+/// Why a name is invalid. Clients see the message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NamespaceError {
     #[error("Invalid database name: '{0}'")]
@@ -40,8 +37,8 @@ impl Namespace {
         }
     }
 
-    /// The name of a collection that has to be there. It may hold a dollar sign, which those of
-    /// collections never do, and is then the name of one that is not there.
+    /// Validates a name for looking up an existing collection. Unlike [`Namespace::new`] it allows
+    /// `$`; such a name simply matches nothing.
     pub fn sought(database: &str, collection: &str) -> Result<Namespace, NamespaceError> {
         check_database(database)?;
         if !is_collection_name(collection) {
@@ -68,12 +65,13 @@ impl Namespace {
         &self.collection
     }
 
-    /// True for the collections the server keeps for itself.
+    /// Returns whether this is a `system.*` collection.
     pub fn is_system(&self) -> bool {
         self.collection.starts_with("system.")
     }
 
-    /// True for `system.` names that have a meaning; all others may not be created.
+    /// Returns whether this is a recognised system collection. Other `system.*` names cannot be
+    /// created.
     pub fn is_known_system(&self) -> bool {
         const EVERYWHERE: [&str; 4] =
             ["system.views", "system.js", "system.profile", "system.users"];
@@ -97,7 +95,7 @@ impl Namespace {
     }
 }
 
-/// Checks the name of a database alone.
+/// Validates a database name.
 pub fn check_database(name: &str) -> Result<(), NamespaceError> {
     let is_forbidden = |byte| matches!(byte, b'/' | b'\\' | b'.' | b' ' | b'"' | b'$' | b'\0');
     let is_short = (1..=DATABASE_BYTES_MAX).contains(&name.len());
@@ -126,7 +124,7 @@ mod tests {
     use super::{Namespace, NamespaceError};
 
     #[test]
-    fn legal_names_are_split_at_the_first_dot() {
+    fn valid_names_split_at_first_dot() {
         for (full, database, collection) in [
             ("a.b", "a", "b"),
             ("a.b.", "a", "b."),
@@ -140,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn illegal_names_are_refused_for_what_is_wrong_with_them() {
+    fn invalid_names_report_specific_error() {
         let long = "x".repeat(64);
         for (database, collection) in [("", "c"), ("a b", "c"), ("a$b", "c"), (long.as_str(), "c")]
         {
@@ -159,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn system_names_are_known_by_database() {
+    fn system_collections_depend_on_database() {
         for (full, system, known) in [
             ("admin.system.users", true, true),
             ("app.system.users", true, true),

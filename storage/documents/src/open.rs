@@ -1,6 +1,5 @@
-//! Opening a store: what format it has, and what is in it.
-//!
-//! Looks before it touches: a store of a newer format is left exactly as it was found.
+//! Opening a store: checks its format version and loads its metadata. A store of a newer format is
+//! left untouched.
 
 use crate::CollectionId;
 use crate::catalog::{Catalog, Collection, NextIds, SavedState};
@@ -23,19 +22,19 @@ pub(crate) const FORMAT_VERSION: u32 = 3;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OpenError {
     #[error(
-        "the store has format {found}, this version reads up to {FORMAT_VERSION}: open it with the \
-         version that wrote it"
+        "the data directory has format version {found}, but this server supports up to \
+         {FORMAT_VERSION}; open it with the Quire version that wrote it"
     )]
     Newer { found: u32 },
-    #[error("the store is damaged: {what}: {why}")]
+    #[error("the data directory is corrupt: {what}: {why}")]
     Damaged { what: String, why: Malformed },
-    #[error("the store is not empty and has no format version: is it a store of this server?")]
+    #[error("the data directory is not empty and has no format version; check that it belongs to Quire")]
     Foreign,
     #[error(transparent)]
     Engine(#[from] EngineError),
 }
 
-/// What a store holds besides rows and index entries.
+/// The metadata of a store: everything except rows, index entries and sessions.
 #[derive(Default)]
 pub(crate) struct Stored {
     pub(crate) catalog: Catalog,
@@ -43,16 +42,16 @@ pub(crate) struct Stored {
     pub(crate) store_state: StoreState,
 }
 
-/// Where the state stands.
+/// The replication status of a store.
 #[derive(Clone, Default)]
 pub(crate) struct StoreState {
     pub(crate) applied: AppliedPosition,
     pub(crate) completeness: Completeness,
-    /// Effects were left out of what is here.
+    /// Whether effects were skipped, so that the data is incomplete.
     pub(crate) no_data: bool,
     /// The payload of the last configuration entry.
     pub(crate) configuration: Option<Arc<[u8]>>,
-    /// The last entries, where their effects wait for the end of a transaction.
+    /// The staged entries of an uncommitted multi-entry transaction.
     pub(crate) staged: Option<StagedEntries>,
 }
 
@@ -64,14 +63,14 @@ impl Stored {
         }
     }
 
-    /// What is to be seen of a store while a copy arrives, whatever lies there already.
+    /// Returns the empty state that a store exposes while a Raft snapshot is being installed.
     pub(crate) fn arriving() -> Stored {
         let store_state =
             StoreState { completeness: Completeness::Partial, ..StoreState::default() };
         Stored { store_state, ..Stored::default() }
     }
 
-    /// What lies in the store, whatever its mark says.
+    /// Loads the metadata, ignoring the snapshot installation marker.
     pub(crate) fn load_as(
         reader: &dyn Read,
         completeness: Completeness,
@@ -92,16 +91,17 @@ impl Stored {
     }
 }
 
-/// Makes sure that this version can read a store; an empty one gets a format.
+/// Checks that this version can read the store. Writes the current format version to an empty or
+/// older store.
 pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
     let meta = space(KeySpace::Meta);
     let key = Key::FormatVersion.encode();
     if let Some(bytes) = engine.get(meta, &key)? {
         let mut input = ShapeReader::new(&bytes);
-        let found = input.u32().map_err(|why| damaged("the format version", why))?;
+        let found = input.u32().map_err(|why| damaged("format version", why))?;
         return match found {
             FORMAT_VERSION => Ok(()),
-            ..FORMAT_VERSION => Err(damaged("the format version", Malformed::Number)),
+            ..FORMAT_VERSION => Err(damaged("format version", Malformed::Number)),
             _ => Err(OpenError::Newer { found }),
         };
     }
@@ -119,19 +119,19 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
     out.u32(FORMAT_VERSION);
     let mut batch = Batch::new();
     batch.put(meta, &key, &out.finish());
-    // Unsynced is enough: whatever becomes durable later stands behind this in the same order.
+    // No sync is needed: writes become durable in order, so this precedes any later durable write.
     engine.write(&batch, Durability::Unsynced)?;
     Ok(())
 }
 
 fn load_catalog(reader: &dyn Read) -> Result<Catalog, OpenError> {
     let ids = match reader.get(space(KeySpace::Meta), &Key::Counters.encode())? {
-        Some(bytes) => NextIds::decode(&bytes).map_err(|why| damaged("the next ids", why))?,
+        Some(bytes) => NextIds::decode(&bytes).map_err(|why| damaged("next collection and index ids", why))?,
         None => NextIds::default(),
     };
     let mut collections = Vec::new();
     for (key, value) in scan_meta(reader, &Key::all_collections())? {
-        let what = format!("the catalogue record {key:02x?}");
+        let what = format!("catalog record {key:02x?}");
         let collection = Collection::decode(&value).map_err(|why| damaged(&what, why))?;
         if Key::decode(KeySpace::Meta, &key)
             != Some(Key::Collection { collection: collection.id.0 })
@@ -146,7 +146,7 @@ fn load_catalog(reader: &dyn Read) -> Result<Catalog, OpenError> {
 fn load_states(reader: &dyn Read) -> Result<BTreeMap<Arc<str>, Arc<SavedState>>, OpenError> {
     let mut states = BTreeMap::new();
     for (key, value) in scan_meta(reader, &Key::all_states())? {
-        let what = format!("the saved state {key:02x?}");
+        let what = format!("named snapshot {key:02x?}");
         let Some(Key::SavedState { name }) = Key::decode(KeySpace::Meta, &key) else {
             return Err(damaged(&what, Malformed::Short));
         };
@@ -161,7 +161,7 @@ fn load_counts(reader: &dyn Read) -> Result<BTreeMap<CollectionId, CollectionCou
     let mut all = BTreeMap::new();
     for (key, value) in scan_meta(reader, &Key::all_counts())? {
         let counts = CollectionCounts::decode(&value)
-            .map_err(|why| damaged("a collection's counts", why))?;
+            .map_err(|why| damaged("collection counts", why))?;
         if let Some(Key::Counts { collection }) = Key::decode(KeySpace::Meta, &key) {
             all.insert(CollectionId(collection), counts);
         }
@@ -182,7 +182,7 @@ fn scan_meta(reader: &dyn Read, range: &Range) -> Result<Vec<Pair>, EngineError>
     Ok(found)
 }
 
-/// The position that the state seen by `reader` stands at.
+/// Reads the applied log position.
 pub(crate) fn read_applied(reader: &dyn Read) -> Result<AppliedPosition, EngineError> {
     match reader.get(space(KeySpace::Meta), &Key::Applied.encode())? {
         Some(bytes) => decode_applied(&bytes),
@@ -190,7 +190,7 @@ pub(crate) fn read_applied(reader: &dyn Read) -> Result<AppliedPosition, EngineE
     }
 }
 
-/// Has a batch say which position the state stands at.
+/// Adds the applied log position to a batch.
 pub(crate) fn put_applied(batch: &mut Batch, applied: AppliedPosition) {
     let write = |out: &mut ShapeWriter| {
         out.u64(applied.index.0);
@@ -210,7 +210,7 @@ pub(crate) fn decode_applied(bytes: &[u8]) -> Result<AppliedPosition, EngineErro
         input.end()?;
         Ok(AppliedPosition { index, term, timestamp })
     };
-    read().map_err(|why: Malformed| EngineError::Corruption(format!("the applied position: {why}")))
+    read().map_err(|why: Malformed| EngineError::Corruption(format!("corrupt applied position: {why}")))
 }
 
 fn damaged(what: &str, why: Malformed) -> OpenError {

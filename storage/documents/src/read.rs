@@ -1,7 +1,7 @@
-//! Reading rows and index entries.
+//! [`ReadView`]: reads rows and index entries together with the matching catalog.
 //!
-//! Owns [`ReadView`]: a catalogue together with the keys it describes. Iteration is internal, so a
-//! view can be kept, cloned and sent between threads, and nothing borrows from the engine.
+//! Scans use callbacks, so a view borrows nothing from the engine and can be stored, cloned and
+//! sent between threads.
 
 mod sessions;
 
@@ -20,34 +20,34 @@ use quire_log::AppliedPosition;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// The state to read from: of one moment, or the live one (see [`crate::Documents`]).
+/// A readable state: either a snapshot or the live state (see [`crate::Documents`]).
 #[derive(Clone)]
 pub struct ReadView {
     reader: Arc<dyn Read>,
     catalog: Arc<Catalog>,
 }
 
-/// What a row scan calls for each row: its key and itself.
+/// A row scan callback, which receives the row key and the row.
 pub type VisitRow<'v> = dyn FnMut(&[u8], Row<'_>) -> ControlFlow<()> + 'v;
 
-/// An entry of an index, as a scan shows it.
+/// An index entry returned by a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexEntry<'a> {
-    /// All of it: the place to go on behind.
+    /// The full entry key, which a scan can resume after.
     pub key: &'a [u8],
-    /// The encoded fields, which it begins with.
+    /// The encoded index fields, a prefix of `key`.
     pub fields: &'a [u8],
-    /// The key of its row, which it ends in.
+    /// The row key, a suffix of `key`.
     pub row_key: &'a [u8],
     /// What is noted of the values besides: see [`crate::IndexKeys::types`].
     pub types: &'a [u8],
 }
 
-/// What an index scan calls for each entry.
+/// An index scan callback.
 pub type VisitEntry<'v> = dyn FnMut(IndexEntry<'_>) -> ControlFlow<()> + 'v;
 
-/// What a scan calls now and then where it passes by many deleted keys, which a saved state still has: with one of
-/// them, behind which there is nothing that was not shown. It ends the scan as well.
+/// A callback that a scan invokes periodically while skipping layer tombstones, with a key it can
+/// resume after. It can stop the scan.
 pub type VisitPassed<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
 
 impl ReadView {
@@ -59,12 +59,12 @@ impl ReadView {
         &self.catalog
     }
 
-    /// The position in the log that the view stands at, read from the view itself.
+    /// Reads the applied log position from the view.
     pub fn applied(&self) -> Result<AppliedPosition, EngineError> {
         read_applied(self.reader.as_ref())
     }
 
-    /// Calls `visit` with the row of this key; false when there is none.
+    /// Calls `visit` with the row for this key. Returns false if there is none.
     pub fn get_row(
         &self,
         collection: CollectionId,
@@ -85,7 +85,7 @@ impl ReadView {
         outcome.map(|()| found)
     }
 
-    /// Looks up many rows at once: calls `visit` once for each key, in order, with its position.
+    /// Looks up several rows, calling `visit` with each key's position and result, in order.
     pub fn get_rows(
         &self,
         collection: CollectionId,
@@ -114,7 +114,7 @@ impl ReadView {
         outcome
     }
 
-    /// Walks the rows whose keys are in `range` until the visitor breaks.
+    /// Scans the rows in `range` until the visitor breaks.
     pub fn scan_rows(
         &self,
         collection: CollectionId,
@@ -125,8 +125,8 @@ impl ReadView {
         self.scan_rows_past(collection, range, direction, visit, &mut |_| ControlFlow::Continue(()))
     }
 
-    /// The same for whoever may have to stop where there are no rows any more. What is called for each row is
-    /// compiled into the walk where its type is known: scans of a million rows call it a million times.
+    /// Scans rows, also calling `pass` while skipping tombstones so that the caller can yield.
+    /// Generic over the visitor, so that the per-row call is inlined.
     pub fn scan_rows_past(
         &self,
         collection: CollectionId,
@@ -153,7 +153,7 @@ impl ReadView {
         outcome
     }
 
-    /// [`ReadView::scan_rows`] over values as they are stored, for checking them.
+    /// Like [`ReadView::scan_rows`], but visits undecoded values, for validation.
     pub(crate) fn scan_raw_rows(
         &self,
         collection: CollectionId,
@@ -175,11 +175,11 @@ impl ReadView {
         Arc::clone(&self.reader)
     }
 
-    /// Walks the entries of an index until the visitor breaks. `range` is over their keys, which begin
-    /// with the encoded fields: all entries of one value are the range of its encoding as a prefix.
+    /// Scans index entries until the visitor breaks. Entry keys start with the encoded fields, so a
+    /// value's entries form a prefix range.
     ///
-    /// The index on `_id` of a collection laid out by `_id` is read from the rows, with the row key
-    /// as its only field. An index without entries shows none: see [`Index::is_usable`].
+    /// If rows are keyed by `_id`, the `_id` index is read from the rows. An index without stored
+    /// entries yields nothing: see [`Index::is_usable`].
     pub fn scan_index(
         &self,
         index: &Index,
@@ -191,8 +191,8 @@ impl ReadView {
         self.scan_index_past(index, ranges, direction, visit, &mut |_| ControlFlow::Continue(()))
     }
 
-    /// The same over several ranges, which lie one behind the other in this direction, and for whoever may have to
-    /// stop where there are no entries any more.
+    /// Scans several index ranges, which must be ordered in `direction`. Calls `pass` while
+    /// skipping tombstones so that the caller can yield.
     pub fn scan_index_past(
         &self,
         index: &Index,
@@ -236,7 +236,7 @@ impl ReadView {
                 }
                 None => {
                     let name = &index.spec.name;
-                    let text = format!("an entry of index {name} ({}): {key:02x?}", index.id);
+                    let text = format!("corrupt entry in index {name} ({}): {key:02x?}", index.id);
                     outcome = Err(EngineError::Corruption(text));
                     ControlFlow::Break(())
                 }
@@ -246,7 +246,7 @@ impl ReadView {
         outcome
     }
 
-    /// Walks ranges of keys as they are stored.
+    /// Scans ranges of full keys, which include the id prefix.
     fn scan_full(
         &self,
         keys: KeySpace,
@@ -259,8 +259,8 @@ impl ReadView {
         self.reader.scan_ranges(space(keys), &ranges, direction, visit, pass)
     }
 
-    /// The key of a row, other than `except`, that has this key (as [`crate::keys_of`] gives it) in
-    /// the index.
+    /// Returns the key of a row other than `except` that has the index key `key`. Used for unique
+    /// checks.
     pub fn holder_of(
         &self,
         index: &Index,
@@ -283,19 +283,19 @@ impl ReadView {
         Ok(holder)
     }
 
-    /// The number of documents of a collection and their bytes, exact for this view.
+    /// Returns a collection's document count and data size, exact for this view.
     pub fn counts(&self, collection: CollectionId) -> Result<CollectionCounts, EngineError> {
         let key = Key::Counts { collection: collection.0 }.encode();
         match self.reader.get(space(KeySpace::Meta), &key)? {
             Some(bytes) => CollectionCounts::decode(&bytes).map_err(|why| {
-                EngineError::Corruption(format!("the counts of collection {collection}: {why}"))
+                EngineError::Corruption(format!("corrupt counts for collection {collection}: {why}"))
             }),
             None => Ok(CollectionCounts::default()),
         }
     }
 }
 
-/// A range of row keys or entries as one of full keys, which start with an id.
+/// Converts a range of row or entry keys to full keys by prefixing `id`.
 pub(crate) fn within(all: Range, id: u32, range: &Range) -> Range {
     let prefixed = |bound: &Bound<Vec<u8>>, open: Bound<Vec<u8>>| match bound {
         Bound::Included(key) => Bound::Included([&id.to_be_bytes(), key.as_slice()].concat()),
@@ -305,11 +305,11 @@ pub(crate) fn within(all: Range, id: u32, range: &Range) -> Range {
     Range { lower: prefixed(&range.lower, all.lower), upper: prefixed(&range.upper, all.upper) }
 }
 
-/// What follows the id that every row and entry key starts with.
+/// Strips the id prefix from a full key.
 fn without_id(key: &[u8]) -> &[u8] {
     key.get(4..).unwrap_or_default()
 }
 
 fn damaged_row(collection: CollectionId, row_key: &[u8]) -> EngineError {
-    EngineError::Corruption(format!("a row of collection {collection}: {row_key:02x?}"))
+    EngineError::Corruption(format!("corrupt row in collection {collection}: key {row_key:02x?}"))
 }

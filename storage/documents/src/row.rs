@@ -1,14 +1,14 @@
-//! The value of a row.
+//! The stored encoding of a row.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
-//! | 1 | format: 1 of a row as it was inserted, 2 of one that was written again |
-//! | 8 | revision: the leader's time of the effect that wrote it, little-endian |
-//! | 8 | only in format 2: arrival, the revision that inserted it, little-endian |
+//! | 1 | format: 1 if unchanged since insertion, 2 if updated |
+//! | 8 | revision: the timestamp of the last write, little-endian |
+//! | 8 | format 2 only: the insertion timestamp, little-endian |
 //! | rest | the document |
 //!
-//! Stores of format 1 have rows of the first kind only. What was updated there arrived with its last
-//! update, as far as anybody can tell.
+//! Stores of format version 1 have only format 1 rows, so there the last update counts as the
+//! insertion.
 
 use quire_bson::RawDoc;
 use quire_log::Timestamp;
@@ -17,18 +17,17 @@ const AS_INSERTED: u8 = 1;
 const WRITTEN_AGAIN: u8 = 2;
 const HEADER_BYTES_MAX: usize = 17;
 
-/// A row as it is stored.
+/// A stored document with its revision and insertion timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row<'a> {
-    /// Changes with every write of the row, and is the same on every node.
+    /// The timestamp of the row's last write, identical on all members.
     pub revision: Timestamp,
-    /// The revision that inserted the row. Stays until the row is deleted.
+    /// The revision that inserted the row.
     pub arrival: Timestamp,
     pub doc: RawDoc<'a>,
 }
 
 impl<'a> Row<'a> {
-    /// Appends the row's bytes.
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
         let doc = self.doc.as_bytes();
         out.reserve(HEADER_BYTES_MAX + doc.len());
@@ -41,7 +40,7 @@ impl<'a> Row<'a> {
         out.extend_from_slice(doc);
     }
 
-    /// Reads a row; `None` for bytes that are not one.
+    /// Decodes a row. Returns `None` if the bytes are malformed.
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Row<'a>> {
         let (&format, rest) = bytes.split_first()?;
         let (revision, rest) = split_time(rest)?;
@@ -51,7 +50,8 @@ impl<'a> Row<'a> {
             _ => return None,
         };
         let parsed = RawDoc::from_validated(doc);
-        // bytes without the frame of a document are seen as the empty one, which is elsewhere
+        // `from_validated` substitutes a static empty document for bad framing, so compare the
+        // pointers.
         let whole = std::ptr::eq(parsed.as_bytes(), doc);
         whole.then_some(Row { revision, arrival, doc: parsed })
     }
@@ -77,7 +77,7 @@ mod tests {
     use quire_log::Timestamp;
 
     #[test]
-    fn a_row_comes_back_as_it_was_written() {
+    fn row_round_trips() {
         let doc = DocBuf::from(&doc! { "_id": 1, "a": "b" });
         let revision = Timestamp::new(7, 3);
         for (arrival, header) in [(revision, 9), (Timestamp::new(6, 9), 17)] {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_or_foreign_bytes_are_not_a_row() {
+    fn truncated_or_unknown_format_is_rejected() {
         let doc = DocBuf::from(&doc! { "_id": 1 });
         for arrival in [Timestamp(2), Timestamp(1)] {
             let mut bytes = Vec::new();

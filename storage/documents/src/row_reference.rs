@@ -1,13 +1,13 @@
-//! The end of an index entry: which row it is about.
+//! The row reference at the end of an index entry.
 //!
-//! | bytes | of |
+//! | bytes | used for |
 //! |---|---|
-//! | row key | a row from before arrivals were noted, or of a collection where they never are |
-//! | FF, arrival u64 big-endian, row key | any other |
+//! | row key | a row older than the insertion-order index, or a collection without one |
+//! | FF, insertion timestamp (big-endian u64), row key | any other row |
 //!
-//! No key made of an `_id` begins with FF, so rows from before come first among equals, in the order of
-//! their keys, and all others behind them as they arrived. Rows that are keyed by insertion have keys
-//! of eight bytes, with nothing in front of them.
+//! No `_id` key starts with FF, so among equal index keys the older rows sort first, by row key,
+//! and the rest follow in insertion order. Rows keyed by revision have eight-byte keys and no
+//! prefix.
 
 use quire_engine::Direction;
 use quire_log::Timestamp;
@@ -15,7 +15,7 @@ use quire_log::Timestamp;
 const NOTED: u8 = 0xFF;
 const HEAD_BYTES: usize = 9;
 
-/// A row as index entries name it.
+/// The reference from an index entry to its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RowReference<'k> {
     pub(crate) arrival: Option<Timestamp>,
@@ -31,7 +31,6 @@ impl<'k> RowReference<'k> {
         out.extend_from_slice(self.row_key);
     }
 
-    /// Reads what [`RowReference::encode_into`] wrote.
     pub(crate) fn decode(bytes: &'k [u8]) -> RowReference<'k> {
         if bytes.first() == Some(&NOTED)
             && let Some((head, row_key)) = bytes.split_first_chunk::<HEAD_BYTES>()
@@ -44,8 +43,8 @@ impl<'k> RowReference<'k> {
     }
 }
 
-/// A place in the order of arrival, from which a walk in this direction goes on with the row that comes
-/// next to the one that arrived then.
+/// Returns the position in the insertion-order index at which a scan in `direction` resumes after
+/// the row inserted at the given timestamp.
 pub fn place_beside(arrival: Timestamp, direction: Direction) -> Vec<u8> {
     let mut place = vec![NOTED];
     place.extend_from_slice(&arrival.0.to_be_bytes());
@@ -55,7 +54,7 @@ pub fn place_beside(arrival: Timestamp, direction: Direction) -> Vec<u8> {
     place
 }
 
-/// When the row arrived that a walk in the order of arrival has come to.
+/// Returns the insertion timestamp at a position in the insertion-order index.
 pub fn arrival_at(place: &[u8]) -> Option<Timestamp> {
     let ([NOTED, arrival @ ..], _) = place.split_first_chunk::<HEAD_BYTES>()? else { return None };
     Some(Timestamp(u64::from_be_bytes(*arrival)))
@@ -68,7 +67,7 @@ mod tests {
     use quire_log::Timestamp;
 
     #[test]
-    fn a_reference_comes_back_as_it_was_written() {
+    fn reference_round_trips() {
         let late = u64::MAX.to_be_bytes();
         for (arrival, row_key) in
             [(None, &b"\x13key"[..]), (None, &late), (Some(Timestamp(7)), b"\x13"), (None, b"")]
@@ -81,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_from_before_come_first_and_all_others_as_they_arrived() {
+    fn older_rows_sort_before_insertion_order() {
         let noted = |arrival, row_key| RowReference { arrival: Some(Timestamp(arrival)), row_key };
         let before = |row_key| RowReference { arrival: None, row_key };
         let order = [

@@ -1,21 +1,20 @@
-//! What is remembered of a session: which statements of its last numbered command were carried out,
-//! and what they did.
+//! Session records for retryable writes and transactions: the statements executed under a session's
+//! latest transaction number, and their results.
 //!
-//! Owns the form of that record. It is written by the entries of the very writes it tells of, so it
-//! is there exactly if they are, on every node and after every crash. A record is a header and, when
-//! a command took more than one entry, further parts, so that an entry never rewrites what the
-//! entries before it have recorded.
+//! A record is written by the same log entries as the writes it describes, so it exists exactly
+//! when they do, on every member and after any crash. It consists of a header and, for multi-entry
+//! commands, further parts, so earlier results are never rewritten.
 //!
-//! | of a header | bytes |
+//! | header field | encoding |
 //! |---|---|
-//! | format | 1, now always 1 |
-//! | number of the command | i64 |
-//! | revision of the last write, term of its entry, wall clock | u64, u64, i64 |
-//! | how many further parts there are | u32 |
-//! | statements of the first entry, unless they are a part | statements |
+//! | format | u8, currently 1 |
+//! | transaction number | i64 |
+//! | last write's revision, term and wall clock | u64, u64, i64 |
+//! | number of further parts | u32 |
+//! | statements of the first entry, unless stored as a part | statements |
 //!
-//! A part is the format and its statements. Statements are a `len`, and then of each the first id as
-//! u32, a `len` of how many ids, the tag of the result, and what the result holds.
+//! A part is a format byte and statements. Statements are a `len`, then for each run the first id
+//! (u32), the count (`len`), the result tag and the result's data.
 
 mod recent;
 #[cfg(test)]
@@ -31,12 +30,12 @@ pub(crate) use recent::{RecentSessions, WrittenSessions};
 const FORMAT: u8 = 1;
 const ID_BYTES: usize = 16;
 
-/// What names a session.
+/// The identity of a logical session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionKey {
-    /// Its UUID.
+    /// The session's UUID.
     pub id: [u8; ID_BYTES],
-    /// The digest of the user it belongs to.
+    /// The digest of the owning user's name.
     pub user: [u8; SESSION_BYTES - ID_BYTES],
 }
 
@@ -58,28 +57,28 @@ impl SessionKey {
     }
 }
 
-/// What a statement did. One that changed nothing leaves no result: its retry is evaluated anew.
+/// The recorded result of a retryable statement. A statement that changed nothing records no
+/// result, and its retry is executed again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StatementResult {
     Inserted,
-    /// One document was changed.
+    /// One document was updated.
     Updated,
-    /// None was there to change, so one was inserted; the document holds its `_id` alone.
+    /// An upsert inserted a document; holds only its `_id`.
     Upserted(DocBuf),
     Deleted,
-    /// A transaction of this number was committed, by the entry with which all its effects take place. It is
-    /// the only statement of its record.
+    /// The transaction with this number committed. This is the only statement in its record.
     Committed,
-    /// The document was changed and shown: what the reply told.
+    /// A `findAndModify` changed a document; holds the reply.
     Shown {
         change: ShownChange,
-        /// The document was shown as it was after the change.
+        /// Whether the reply holds the post-image rather than the pre-image.
         after: bool,
         reply: DocBuf,
     },
 }
 
-/// What became of a document that was shown.
+/// What a `findAndModify` did to its document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShownChange {
     Updated,
@@ -87,7 +86,7 @@ pub enum ShownChange {
     Deleted,
 }
 
-/// Statements with consecutive ids and the same result.
+/// A run of statements with consecutive ids and the same result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statements {
     pub first: i32,
@@ -95,7 +94,7 @@ pub struct Statements {
     pub result: StatementResult,
 }
 
-/// A statement takes a first id, a count and a tag at least.
+/// Minimum encoded size of a run: first id, count and tag.
 const LEAST_BYTES: usize = 6;
 
 mod tag {
@@ -121,7 +120,7 @@ impl ShownChange {
 }
 
 impl Statements {
-    /// Adds a statement to a list, to its last element if it goes on from there.
+    /// Appends a statement, extending the last run if possible.
     pub fn push(list: &mut Vec<Statements>, id: i32, result: StatementResult) {
         if let Some(last) = list.last_mut()
             && last.result == result
@@ -133,12 +132,12 @@ impl Statements {
         list.push(Statements { first: id, count: 1, result });
     }
 
-    /// What an entry tells of the transaction that it commits.
+    /// Returns the statement list that marks a transaction commit.
     pub fn of_commit() -> Vec<Statements> {
         vec![Statements { first: 0, count: 1, result: StatementResult::Committed }]
     }
 
-    /// The id behind the last one.
+    /// Returns the id that follows the run.
     fn next(&self) -> Option<i32> {
         self.first.checked_add_unsigned(self.count)
     }
@@ -147,7 +146,7 @@ impl Statements {
         id >= self.first && self.next().is_none_or(|next| id < next)
     }
 
-    /// About how many bytes they take.
+    /// Estimates the encoded size.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let more = match &self.result {
             StatementResult::Upserted(doc) | StatementResult::Shown { reply: doc, .. } => {
@@ -162,7 +161,7 @@ impl Statements {
     }
 }
 
-/// Whether these are what an entry tells of a transaction.
+/// Returns whether the statements mark a transaction commit.
 pub(crate) fn is_commit(statements: &[Statements]) -> bool {
     matches!(statements, [Statements { result: StatementResult::Committed, .. }])
 }
@@ -216,24 +215,24 @@ fn read_one(input: &mut ShapeReader<'_>) -> Result<Statements, Malformed> {
     Ok(Statements { first, count, result })
 }
 
-/// The beginning of a session's record, and all of it for most commands.
+/// The header of a session record. For most commands it is the whole record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionHeader {
-    /// The number of the command that the record is of.
+    /// The transaction number (`txnNumber`).
     pub number: i64,
     /// The revision of the last write.
     pub revision: Timestamp,
-    /// The term of its entry.
+    /// The Raft term of the last write.
     pub term: Term,
-    /// The leader's clock when it was planned, milliseconds since the epoch.
+    /// The leader's wall clock time at the last write, in milliseconds since the Unix epoch.
     pub wall_millis: i64,
-    /// How many further parts the record has.
+    /// The number of further parts.
     pub(crate) parts: u32,
     pub(crate) first: Vec<Statements>,
 }
 
 impl SessionHeader {
-    /// Whether the record is that of a transaction, which is committed then, and not of single writes.
+    /// Returns whether the record describes a committed transaction rather than retryable writes.
     pub fn is_of_transaction(&self) -> bool {
         is_commit(&self.first)
     }

@@ -1,17 +1,14 @@
-//! Copying the whole state from one store into another, chunk by chunk.
+//! Raft snapshots (initial sync): copies the whole state from one store to another in chunks.
 //!
-//! Owns what belongs to a copy, its bytes, and the mark that keeps an unfinished one from being
-//! taken for a state. The copy is one of keys and values, so it knows nothing of an engine's files
-//! and any engine can receive what any other has sent. Who sends, and when, is not decided here.
+//! A snapshot is a stream of logical keys and values, so it is independent of the storage engine. A
+//! marker keeps an incomplete one from being used. The receiver passes through these states, each
+//! durable before the next begins:
 //!
-//! A store that receives a copy goes through these states, each of them durable before the next one
-//! begins, so a crash leaves exactly one of them:
-//!
-//! | mark | position | contents |
+//! | marker | applied position | contents |
 //! |---|---|---|
-//! | none | its own | whole |
-//! | arriving | none | whatever has come so far; shown to nobody |
-//! | arrived | the copy's | whole, and the log still has to begin behind it |
+//! | none | its own | complete |
+//! | installing | none | partial, not visible |
+//! | installed | the snapshot's | complete, but the log has yet to be reset |
 
 mod chunk;
 mod export;
@@ -23,8 +20,8 @@ pub(crate) use install::InstalledSoFar;
 
 use quire_keys::{Key, KeySpace};
 
-/// True for the keys that are the same on every node with the same state. The position is too, but
-/// it travels apart, because writing it is what ends a copy.
+/// Returns whether a key is sent as snapshot data. Store-local keys are not, and the applied
+/// position is sent separately because writing it completes the installation.
 fn travels(space: KeySpace, key: &[u8]) -> bool {
     !matches!(Key::decode(space, key), Some(Key::FormatVersion | Key::Applied | Key::CopyMark))
 }

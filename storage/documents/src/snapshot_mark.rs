@@ -1,4 +1,4 @@
-//! The mark of a store whose state is not in use.
+//! The on-disk marker of a Raft snapshot that is being installed or is not yet active.
 
 use crate::codec::{Malformed, ShapeReader, ShapeWriter};
 use crate::engine_keys::space;
@@ -9,7 +9,7 @@ use quire_log::Completeness;
 const ARRIVING: u8 = 1;
 const ARRIVED: u8 = 2;
 
-/// Puts the mark of this completeness into a batch; a whole state has none.
+/// Writes the marker for `completeness` to a batch, or deletes it for a complete state.
 pub(crate) fn put_mark(batch: &mut Batch, completeness: Completeness) {
     let (meta, key) = (space(KeySpace::Meta), Key::CopyMark.encode());
     let mark = match completeness {
@@ -22,7 +22,7 @@ pub(crate) fn put_mark(batch: &mut Batch, completeness: Completeness) {
     batch.put(meta, &key, &out.finish());
 }
 
-/// What the store seen by `reader` says about itself.
+/// Reads the snapshot installation marker.
 pub(crate) fn read_mark(reader: &dyn Read) -> Result<Completeness, EngineError> {
     let Some(bytes) = reader.get(space(KeySpace::Meta), &Key::CopyMark.encode())? else {
         return Ok(Completeness::Whole);
@@ -36,5 +36,5 @@ pub(crate) fn read_mark(reader: &dyn Read) -> Result<Completeness, EngineError> 
         };
         input.end().map(|()| mark)
     };
-    read().map_err(|why| EngineError::Corruption(format!("the mark of a copy: {why}")))
+    read().map_err(|why| EngineError::Corruption(format!("corrupt snapshot installation marker: {why}")))
 }

@@ -1,9 +1,8 @@
-//! Entries whose effects wait for the end of their transaction.
+//! The staged entries of an uncommitted multi-entry transaction.
 //!
-//! Owns which of them are there. They lie in the store as they came, under keys that no reader looks at, and
-//! the position has moved over them. So they are there after a restart, go along with a copy of the state to
-//! another member, and the log may forget them. The transaction whose parts they are ends with the entry right
-//! behind them, whatever that is.
+//! They are stored verbatim under hidden keys and count as applied, so they survive restarts, are
+//! included in Raft snapshots, and can be purged from the log. The next entry that is not a part
+//! commits or aborts the transaction.
 
 use crate::engine_keys::{key_range, space};
 use quire_engine::{Direction, EngineError, Read};
@@ -11,17 +10,17 @@ use quire_keys::{Key, KeySpace};
 use quire_log::{Entry, LogIndex};
 use std::ops::ControlFlow;
 
-/// The entries that wait, which lie side by side in the log.
+/// A contiguous range of staged log entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StagedEntries {
     first: u64,
     last: u64,
-    /// Those of their payloads.
+    /// The total size of their payloads.
     pub(crate) bytes: usize,
 }
 
 impl StagedEntries {
-    /// What waits in a store.
+    /// Loads the staged range from a store.
     pub(crate) fn load(reader: &dyn Read) -> Result<Option<StagedEntries>, EngineError> {
         let mut staged: Option<StagedEntries> = None;
         let (meta, range) = (space(KeySpace::Meta), Key::all_staged());
@@ -34,7 +33,7 @@ impl StagedEntries {
         Ok(staged)
     }
 
-    /// Those that wait once an entry does too that came behind them.
+    /// Returns the staged range extended by `entry`.
     pub(crate) fn followed_by(staged: Option<StagedEntries>, entry: &Entry) -> StagedEntries {
         StagedEntries::with(staged, entry.index.0, entry.payload.len())
     }
@@ -44,13 +43,13 @@ impl StagedEntries {
         StagedEntries { first, last: index, bytes: before.saturating_add(bytes) }
     }
 
-    /// Whether they are so many, and the entry of this index comes right behind them.
+    /// Returns whether exactly `count` entries are staged and they directly precede `index`.
     pub(crate) fn are_before(&self, index: LogIndex, count: u32) -> bool {
         self.last.checked_add(1) == Some(index.0)
             && index.0.checked_sub(u64::from(count)) == Some(self.first)
     }
 
-    /// The key of each, in their order.
+    /// Returns the keys of the staged entries in log order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = Vec<u8>> + use<> {
         (self.first..=self.last).map(|index| Key::StagedEntry { index }.encode())
     }

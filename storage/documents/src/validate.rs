@@ -1,9 +1,8 @@
-//! Checking that rows, index entries and counts of a collection agree.
+//! Checks that a collection's rows, index entries and counts are consistent, for the `validate`
+//! command and crash tests.
 //!
-//! Owns the check behind the `validate` command and behind the crash tests. Reads one view and
-//! changes nothing. Memory is bounded and time is linear: each row's keys are generated once and looked
-//! up in the indexes. Only an index with more entries than were found that way is searched for the
-//! entries that belong to no row.
+//! Read-only, in bounded memory and linear time: each row's keys are generated once and looked up.
+//! An index is searched for stray entries only if it has more than were matched.
 
 mod entries;
 
@@ -20,32 +19,32 @@ use quire_keys::{KeySpace, Range};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// How many findings of a report are kept in words; all are counted.
+/// The maximum number of findings with a stored message. All findings are counted.
 const FINDINGS_MAX: usize = 100;
 
-/// How many rows or entries are looked up at once.
+/// The number of rows or entries looked up per batch.
 const CHUNK: usize = 512;
 
 /// A chunk also ends once its keys take this many bytes.
 const CHUNK_BYTES: usize = 4 << 20;
 
-/// For each index, how many of its entries belong to a row.
+/// The number of entries in each index that match a row.
 type MatchedEntries = BTreeMap<IndexId, u64>;
 
-/// Tells whether a partial index wants a document. The filter is the query language's business, so
-/// whoever has one evaluates it; without one a partial index is not searched for missing entries.
+/// Evaluates a partial index's filter on a document. Supplied by the query layer; without it,
+/// partial indexes are not checked for missing entries.
 pub type PartialIndexTest<'m> = dyn Fn(&Index, RawDoc<'_>) -> bool + 'm;
 
-/// What a check found.
+/// The result of validating a collection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValidationReport {
-    /// The documents and bytes that were walked.
+    /// The documents and bytes actually scanned.
     pub counts: CollectionCounts,
-    /// The number of entries of each index by its name.
+    /// The number of entries per index name.
     pub keys_per_index: BTreeMap<String, u64>,
     /// The number of findings.
     pub errors: u64,
-    /// The first findings in words, with the index they are about.
+    /// Messages for the first findings, each with the index concerned, if any.
     pub findings: Vec<(Option<String>, String)>,
 }
 
@@ -63,7 +62,7 @@ impl ValidationReport {
 }
 
 impl ReadView {
-    /// Checks a collection and all its indexes.
+    /// Validates a collection and all its indexes.
     pub fn validate(
         &self,
         collection: &Collection,
@@ -77,7 +76,7 @@ impl ReadView {
         let counted = self.counts(collection.id)?;
         if counted != report.counts {
             let walked = report.counts;
-            report.add(None, format!("the counts say {counted:?}, the rows are {walked:?}"));
+            report.add(None, format!("stored counts {counted:?} do not match the scanned rows {walked:?}"));
         }
         for index in &collection.indexes {
             let entries = match index.place {
@@ -95,7 +94,7 @@ impl ReadView {
         Ok(report)
     }
 
-    /// Checks the entries of an index and gives their number.
+    /// Checks the entries of an index and returns their number.
     fn check_index(
         &self,
         collection: &Collection,
@@ -111,7 +110,7 @@ impl ReadView {
             Ok(entries)
         });
         match checked {
-            // an unreadable entry or row ends the check of this index only
+            // A corrupt entry or row ends the check of this index only.
             Err(EngineError::Corruption(text)) => {
                 report.add(Some(index), text);
                 Ok(0)
@@ -120,7 +119,7 @@ impl ReadView {
         }
     }
 
-    /// Walks the rows a chunk at a time and looks up the entries they should have.
+    /// Scans the rows in batches and looks up their expected index entries.
     fn check_rows(
         &self,
         collection: &Collection,
@@ -162,8 +161,8 @@ impl ReadView {
                 let ExpectedEntry { index, key, types, is_required } = &chunk[n];
                 *matched.entry(*index).or_default() += u64::from(stored.is_some());
                 let why = match stored {
-                    None if *is_required => "a row's entry is missing",
-                    Some(stored) if *stored != **types => "an entry has other types than its row",
+                    None if *is_required => "missing index entry",
+                    Some(stored) if *stored != **types => "index entry has other types than its row",
                     _ => return,
                 };
                 let is_arrival = expected.is_arrival(&chunk[n]);
@@ -186,7 +185,7 @@ impl ReadView {
             if unique {
                 if entries > 0 && previous == entry.fields {
                     let key = abbreviated(entry.fields);
-                    report.add(Some(index), format!("a unique key is there twice: {key}"));
+                    report.add(Some(index), format!("duplicate key in unique index: {key}"));
                 }
                 entry.fields.clone_into(&mut previous);
             }
@@ -196,7 +195,7 @@ impl ReadView {
         Ok(entries)
     }
 
-    /// Walks the entries of a damaged index: each must be a key of the row it names.
+    /// Scans an inconsistent index and reports the entries that do not match their row.
     fn find_stray_entries(
         &self,
         collection: &Collection,
@@ -205,7 +204,7 @@ impl ReadView {
         report: &mut ValidationReport,
     ) -> Result<(), EngineError> {
         let mut range = Range::ALL;
-        // The keys of the row that was examined last: neighbouring entries often name the same one.
+        // Cache the last row's keys, since neighbouring entries often refer to the same row.
         let mut known: Option<(Vec<u8>, Option<IndexKeys>)> = None;
         loop {
             let (mut chunk, mut bytes) = (Vec::<Walked>::new(), 0);
@@ -225,16 +224,16 @@ impl ReadView {
                     keys.as_ref().is_some_and(|keys| keys.contains(fields))
                 };
                 let finding = match row {
-                    None => "an entry names a row that is not there",
-                    Some(row) if !has_key(row.doc) => "an entry is no key of the row it names",
+                    None => "index entry refers to a missing row",
+                    Some(row) if !has_key(row.doc) => "index entry matches no key of the row",
                     Some(row) if is_wanted(index, row.doc, member) == Some(false) => {
-                        "an entry names a row that the index's filter does not want"
+                        "index entry refers to a row that does not match the partial filter"
                     }
                     Some(row)
                         if key_of(collection, index, fields, row_key, row).as_ref()
                             != Some(key) =>
                     {
-                        "an entry tells another arrival than the row it names"
+                        "index entry has the wrong insertion timestamp"
                     }
                     Some(_) => return,
                 };
@@ -265,7 +264,7 @@ fn check_row(
     }
     let by_id = collection.layout == crate::Layout::ById;
     if by_id && collection.row_key(row.doc, row.revision) != row_key {
-        report.add(None, format!("row {} has the _id of another row", abbreviated(row_key)));
+        report.add(None, format!("row {} has an _id that does not match its key", abbreviated(row_key)));
     }
     if !expected.add_arrival(collection, row_key, row) {
         report.counts.unnoted = report.counts.unnoted.saturating_add(1);
@@ -283,7 +282,7 @@ fn check_row(
         if is_required && keys.multikey() & !index.multikey != 0 {
             report.add(
                 Some(index),
-                format!("row {} has an array, the index says no", abbreviated(row_key)),
+                format!("row {} has an array in a field that is not marked multikey", abbreviated(row_key)),
             );
         }
         for fields in keys.iter() {
@@ -294,7 +293,8 @@ fn check_row(
     }
 }
 
-/// Whether the index should hold the document; `None` when that cannot be told without its filter.
+/// Returns whether the index should contain the document, or `None` if its partial filter cannot be
+/// evaluated.
 fn is_wanted(
     index: &Index,
     doc: RawDoc<'_>,

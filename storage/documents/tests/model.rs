@@ -1,9 +1,8 @@
-//! The state machine against a plain map, with crashes and with batches cut anywhere.
+//! Model-based test of the state machine against a plain map.
 //!
-//! A generated history plays the leader: it looks at the model, so that its effects are valid.
-//! Whatever the history, three things must hold: the rows are those
-//! of the model, in the order in which they arrived, every collection validates, and the bytes of all spaces depend on the entries alone,
-//! not on how they were grouped nor on how often the process lost its unsynced batches.
+//! A simulated leader generates valid effects from the model. The rows and their insertion order
+//! must match the model, every collection must validate, and the stored bytes must not depend on
+//! batching, crashes or snapshot installation.
 
 #![allow(clippy::unwrap_used)]
 
@@ -21,7 +20,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// What the leader is asked to do. Numbers are taken modulo what there is.
+/// An action for the simulated leader. Numbers select among the existing objects, modulo their
+/// count.
 #[derive(Clone, Debug)]
 enum Action {
     Create {
@@ -53,7 +53,7 @@ enum Action {
         collection: usize,
         index: usize,
     },
-    /// Reads every row of a collection, for the chunk that a later `Build` proposes.
+    /// Scans a collection for an index build, whose batch a later `Build` proposes.
     Scan {
         collection: usize,
     },
@@ -64,7 +64,7 @@ enum Action {
         session: u8,
         record: Option<u8>,
     },
-    /// Notes the last rows of those whose arrival is not noted.
+    /// Backfills the last unindexed rows into the insertion-order index.
     Settle {
         collection: usize,
         rows: usize,
@@ -93,7 +93,7 @@ fn action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// A background build between its scan and its chunk.
+/// A background index build that has scanned rows but not yet proposed them.
 #[derive(Clone)]
 struct Build {
     collection: CollectionId,
@@ -109,12 +109,12 @@ struct Known {
 
 type Rows = BTreeMap<Vec<u8>, Known>;
 
-/// The leader: a catalogue, plain rows, and what it has proposed.
+/// The simulated leader: the model state and the effects proposed so far.
 #[derive(Default)]
 struct Leader {
     catalog: Catalog,
     rows: BTreeMap<CollectionId, Rows>,
-    /// The number of each session's last command, and the result of each of its statements.
+    /// Each session's latest transaction number and statement results.
     sessions: BTreeMap<u8, (i64, Vec<StatementResult>)>,
     builds: Vec<Build>,
     clock: u64,
@@ -136,7 +136,7 @@ impl Leader {
             Action::Insert { collection, shape, value } => {
                 if let Some(id) = self.pick(*collection) {
                     let key = i32::try_from(self.clock).unwrap_or_default();
-                    // Some do not have the greatest key.
+                    // Insert some rows out of key order.
                     let key = if value % 5 == 0 { -key } else { key };
                     self.note_arrivals(id, key, *shape);
                     self.write(id, None, document(key, *shape, *value));
@@ -201,7 +201,7 @@ impl Leader {
         self.clock.is_multiple_of(2).then_some(PriorRow { bytes, arrival })
     }
 
-    /// Has the order of arrival noted from here on, if the next row breaks that of the keys.
+    /// Creates the insertion-order index if the next row would be out of key order.
     fn note_arrivals(&mut self, id: CollectionId, next: i32, shape: u8) {
         let Some(collection) = self.catalog.collection(id) else { return };
         let rows = self.rows.get(&id).into_iter().flatten();
@@ -224,8 +224,7 @@ impl Leader {
         self.propose(Effect::NoteArrivals { collection: id, since, earlier, unnoted });
     }
 
-    /// Records the next statement of a session's command, or the first one of another command, or
-    /// forgets the session.
+    /// Records a statement under the current or a new transaction number, or removes the session.
     fn record(&mut self, n: u8, record: Option<u8>) {
         let (session, revision) = (session_key(n), Timestamp(self.clock));
         let Some(byte) = record else {
@@ -291,7 +290,7 @@ impl Leader {
         });
     }
 
-    /// A replacement, or an update of any kind.
+    /// Builds a replacement, a full-document update or a diff-only update.
     fn change(
         &self,
         collection: CollectionId,
@@ -355,7 +354,7 @@ impl Leader {
         self.propose(Effect::DropIndex { collection, index: indexes[n].0 });
     }
 
-    /// The ids of a collection's secondary indexes, and whether each is partial.
+    /// Returns the ids of a collection's secondary indexes, and whether each is partial.
     fn indexes(&self, collection: CollectionId) -> impl Iterator<Item = (IndexId, bool)> + use<> {
         let found = self.catalog.collection(collection).map(|c| c.indexes.clone());
         let plain = |index: &Arc<Index>| (index.id, index.spec.partial_filter.is_some());
@@ -363,8 +362,8 @@ impl Leader {
         secondary.map(move |index| plain(&index))
     }
 
-    /// Proposes the chunk of the oldest scan for every index. Only when it is asked to be complete
-    /// does it add what the scan has not seen, as a builder does that scans again.
+    /// Proposes the oldest scan's batch for every index. If `ready`, also adds the current rows and
+    /// completes the build.
     fn build(&mut self, ready: bool) {
         if self.builds.is_empty() {
             return;
@@ -376,7 +375,7 @@ impl Leader {
         }
         for (index, partial) in self.indexes(collection).collect::<Vec<_>>() {
             let mut rows = rows.clone();
-            // the builder evaluates the filter on the document that it read at this revision
+            // The builder evaluates the partial filter on the revision that it read.
             rows.retain(|(key, at)| {
                 let current = now.get(key).filter(|row| row.revision == *at);
                 current.is_none_or(|row| !partial || row.doc.contains_key("p"))
@@ -389,13 +388,13 @@ impl Leader {
     }
 }
 
-/// The filter of every partial index here.
+/// Evaluates the filter that all partial indexes in this test share.
 fn wants(index: &Index, doc: &Document) -> bool {
     index.spec.partial_filter.is_some() && doc.contains_key("p")
 }
 
-/// Scalars, arrays, arrays of documents and missing fields. There are no parallel arrays, because the
-/// leader rejects a document that an index cannot hold.
+/// Builds a document with scalars, arrays, arrays of documents or missing fields. Never parallel
+/// arrays, which the leader would reject.
 fn document(id: i32, shape: u8, value: i32) -> Document {
     let mut doc = match shape % 7 {
         0 => doc! { "_id": id, "a": value },
@@ -412,7 +411,7 @@ fn document(id: i32, shape: u8, value: i32) -> Document {
     doc
 }
 
-/// One entry for each of the sizes in turn.
+/// Splits the effects into entries, cycling through `sizes`.
 fn entries(effects: &[Effect], sizes: &[usize]) -> Vec<Entry> {
     let mut rest = effects;
     let mut entries = Vec::new();
@@ -443,7 +442,7 @@ fn open(engine: &Arc<MemoryEngine>) -> Documents {
     Documents::open(Arc::clone(engine) as Arc<dyn Engine>).unwrap()
 }
 
-/// Every byte of every space.
+/// Returns all keys and values of all key spaces.
 fn bytes(engine: &MemoryEngine) -> Vec<(u8, Vec<u8>, Vec<u8>)> {
     let mut all = Vec::new();
     for space in KeySpace::ALL {
@@ -497,7 +496,7 @@ fn agrees(leader: &Leader, documents: &Documents) {
     assert_eq!(found, leader.sessions.len());
 }
 
-/// The keys of a collection's rows in their natural order.
+/// Returns a collection's row keys in natural order.
 fn as_they_arrived(view: &ReadView, collection: &Collection) -> Vec<Vec<u8>> {
     let mut keys = Vec::new();
     let range = match &collection.arrivals {
@@ -531,7 +530,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_state_is_that_of_the_model_however_it_was_reached(
+    fn state_matches_model(
         actions in proptest::collection::vec(action(), 1..120),
         sizes in proptest::collection::vec(1..8_usize, 1..6),
         groups in proptest::collection::vec(1..9_usize, 1..6),
@@ -545,13 +544,13 @@ proptest! {
         }
         let entries = entries(&leader.effects, &sizes);
 
-        // all at once
+        // All entries in one batch.
         let whole = new_engine();
         let at_once = open(&whole);
         at_once.apply(&entries).unwrap();
         agrees(&leader, &at_once);
 
-        // one by one
+        // One entry at a time.
         let single = new_engine();
         let one_by_one = open(&single);
         for entry in &entries {
@@ -560,7 +559,7 @@ proptest! {
         prop_assert_eq!(bytes(&single), bytes(&whole));
         prop_assert_eq!(one_by_one.catalog(), at_once.catalog());
 
-        // in groups, losing unsynced batches and replaying from the durable position
+        // In groups, with crashes that lose unsynced batches, replaying from the durable position.
         let mut engine = new_engine();
         let mut documents = open(&engine);
         let mut crashes = crashes.into_iter();
@@ -585,7 +584,7 @@ proptest! {
         prop_assert_eq!(bytes(&engine), bytes(&whole));
         prop_assert_eq!(documents.catalog(), at_once.catalog());
 
-        // by a copy of an earlier state over another one, and the entries behind it
+        // By installing a snapshot over an older state, then applying the remaining entries.
         let middle = entries.len() / 2;
         let source = open(&new_engine());
         source.apply(&entries[..middle]).unwrap();
@@ -612,7 +611,7 @@ fn copy(export: &mut dyn SnapshotExport, to: &Documents, chunk_bytes: usize) {
 }
 
 #[test]
-fn a_row_key_depends_on_the_value_of_the_id_and_not_on_its_type() {
+fn row_key_ignores_numeric_type() {
     let key = |doc: Document| id_row_key(DocBuf::from(&doc).as_raw().get("_id").unwrap());
     assert_eq!(key(doc! { "_id": 1 }), key(doc! { "_id": 1.0 }));
     assert_ne!(key(doc! { "_id": 1 }), key(doc! { "_id": "1" }));

@@ -1,4 +1,4 @@
-//! A copy between two stores on disk, and power cuts while it arrives.
+//! Tests on RocksDB: snapshot installation under power loss, and time series compression.
 
 #![allow(clippy::unwrap_used)]
 
@@ -18,7 +18,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 fn open(path: &Path) -> Documents {
     let mut options = RocksOptions::data(path, SPACES);
     options.cache_bytes = 4 << 20;
-    // small, so that a copy is written out while it arrives
+    // Keep memtables small, so that the snapshot is flushed while it is being installed.
     options.memtable_bytes = 1 << 20;
     Documents::open(Arc::new(RocksEngine::open(options).unwrap())).unwrap()
 }
@@ -30,7 +30,7 @@ fn apply(to: &Documents, effects: Vec<Effect>) {
     to.apply(&[Entry { index, term: Term(1), timestamp, kind, payload }]).unwrap();
 }
 
-/// A collection with an index and so many rows of about a kibibyte.
+/// Creates an indexed collection with `rows` rows of about 1 KiB.
 fn fill(documents: &Documents, name: &str, rows: i32) {
     apply(
         documents,
@@ -62,7 +62,7 @@ fn fill(documents: &Documents, name: &str, rows: i32) {
     }
 }
 
-/// The store as a power cut now would leave it.
+/// Opens a copy of the store as a power loss would leave it.
 fn after_power_cut(from: &Path, to: &Path) -> Documents {
     copy_power_cut(from, to).unwrap();
     open(to)
@@ -77,7 +77,7 @@ fn is_sound(documents: &Documents) {
 }
 
 #[test]
-fn a_copy_survives_a_power_cut_whole_or_says_that_it_is_not() {
+fn installation_is_atomic_under_power_loss() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     let source = open(&path("source"));
@@ -89,7 +89,7 @@ fn a_copy_survives_a_power_cut_whole_or_says_that_it_is_not() {
     let (old, new) = (target.state_hash().unwrap(), source.state_hash().unwrap());
 
     let mut export = source.export().unwrap();
-    // the copy does not see what comes after it
+    // The export must not see later entries.
     apply(&source, vec![Effect::DropCollection { id: COLLECTION }]);
     target.begin_install().unwrap();
     let mut chunks = 0;
@@ -124,7 +124,7 @@ fn a_copy_survives_a_power_cut_whole_or_says_that_it_is_not() {
     assert_eq!(cut.applied().index, LogIndex(applied.index.0 + 1));
 }
 
-/// Makes a time series or an ordinary collection, with an index on what was measured and when.
+/// Creates a time series or an ordinary collection, with an index on the meta and time fields.
 fn create_measured(documents: &Documents, id: u32, is_series: bool) {
     let (collection, options) = (CollectionId(id), doc! { "timeField": "at", "metaField": "of" });
     let spec = doc! { "v": 2, "name": "of_1_at_1", "key": { "of": 1, "at": 1 } };
@@ -152,7 +152,7 @@ fn create_measured(documents: &Documents, id: u32, is_series: bool) {
 }
 
 #[test]
-fn the_day_of_a_sensor_takes_a_third_of_what_it_takes_elsewhere() {
+fn time_series_uses_third_of_disk_space() {
     const DAY: u32 = 24 * 60 * 60;
     let directory = tempfile::tempdir().unwrap();
     let documents = open(&directory.path().join("data"));
@@ -162,7 +162,7 @@ fn the_day_of_a_sensor_takes_a_third_of_what_it_takes_elsewhere() {
         let mut effects = Vec::new();
         for n in first..DAY.min(first + 1000) {
             let id = [&1_766_000_000_u32.to_be_bytes()[..], &[7; 4], &n.to_be_bytes()].concat();
-            // As a thermometer does: slowly up and down, and never quite still.
+            // Simulate a thermometer: slow drift plus noise.
             let noise = n.wrapping_mul(2_654_435_761) >> 26;
             let value = f64::from(2000 + (n / 1000) * 7 + noise) / 100.0;
             let doc = doc! {

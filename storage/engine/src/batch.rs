@@ -1,11 +1,11 @@
-//! A group of changes that takes effect as a whole or not at all.
+//! Atomic write batches.
 //!
-//! Owns one byte arena and the list of operations over it, so that a batch of many small changes
-//! costs few allocations and can be cleared and used again.
+//! Keys and values share one byte arena, so a batch of many small writes needs few allocations and
+//! can be reused.
 
 use crate::Space;
 
-/// One change of a batch, borrowed from it.
+/// One operation of a write batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchOperation<'a> {
     Put {
@@ -15,7 +15,7 @@ pub enum BatchOperation<'a> {
     Delete {
         key: &'a [u8],
     },
-    /// Removes every key from `from` up to, not including, `to`; nothing when they are out of order.
+    /// Deletes the keys in `from..to`. Does nothing if the bounds are out of order.
     DeleteRange {
         from: &'a [u8],
         to: &'a [u8],
@@ -37,7 +37,7 @@ struct Record {
     second_end: usize,
 }
 
-/// Changes in the order they were made; later ones win.
+/// An atomic list of writes. Later operations override earlier ones.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     arena: Vec<u8>,
@@ -49,12 +49,13 @@ impl Batch {
         Batch::default()
     }
 
-    /// An empty batch with room for so many bytes of keys and values.
+    /// Creates a batch with capacity for `bytes` bytes of keys and values.
     pub fn with_capacity(bytes: usize) -> Batch {
         Batch { arena: Vec::with_capacity(bytes), records: Vec::new() }
     }
 
-    /// [`Batch::put`] of a key and a value that are written into the batch, behind what is there.
+    /// Like [`Batch::put`], but the closures append the key and value directly to the batch's
+    /// buffer.
     pub fn put_with(
         &mut self,
         space: Space,
@@ -68,22 +69,20 @@ impl Batch {
         self.records.push(Record { kind: Kind::Put, space, first_end, second_end });
     }
 
-    /// Sets `key` to `value`, whatever it was before.
     pub fn put(&mut self, space: Space, key: &[u8], value: &[u8]) {
         self.push(Kind::Put, space, key, value);
     }
 
-    /// Removes `key`, if it is there.
     pub fn delete(&mut self, space: Space, key: &[u8]) {
         self.push(Kind::Delete, space, key, &[]);
     }
 
-    /// Removes every key from `from` up to, not including, `to`.
+    /// Deletes the keys in `from..to`.
     pub fn delete_range(&mut self, space: Space, from: &[u8], to: &[u8]) {
         self.push(Kind::DeleteRange, space, from, to);
     }
 
-    /// Adds all changes of another batch.
+    /// Appends all operations of another batch.
     pub fn append(&mut self, other: &Batch) {
         let offset = self.arena.len();
         self.arena.extend_from_slice(&other.arena);
@@ -101,12 +100,12 @@ impl Batch {
         self.records.push(Record { kind, space, first_end, second_end: self.arena.len() });
     }
 
-    /// The changes in order.
+    /// Returns the operations in order.
     pub fn iter(&self) -> impl Iterator<Item = (Space, BatchOperation<'_>)> {
         (0..self.len()).filter_map(|place| self.get(place))
     }
 
-    /// The change in a place, counted from zero.
+    /// Returns the operation at a zero-based index.
     pub fn get(&self, place: usize) -> Option<(Space, BatchOperation<'_>)> {
         let record = self.records.get(place)?;
         let before = place.checked_sub(1).and_then(|before| self.records.get(before));
@@ -121,7 +120,6 @@ impl Batch {
         Some((record.space, operation))
     }
 
-    /// How many changes it holds.
     pub fn len(&self) -> usize {
         self.records.len()
     }
@@ -130,12 +128,12 @@ impl Batch {
         self.records.is_empty()
     }
 
-    /// The bytes of all keys and values.
+    /// Returns the total size of all keys and values.
     pub fn bytes(&self) -> usize {
         self.arena.len()
     }
 
-    /// Empties the batch and keeps its memory for the next one.
+    /// Empties the batch, keeping its allocations.
     pub fn clear(&mut self) {
         self.arena.clear();
         self.records.clear();

@@ -1,14 +1,15 @@
-//! The engine's contract.
+//! The storage engine traits.
 //!
-//! Owns the traits every engine implements and nothing else. Iteration is internal (the engine calls
-//! a visitor), so no iterator borrows from a snapshot and an idle reader pins nothing.
+//! Scans use internal iteration (the engine calls a visitor), so no iterator borrows from a
+//! snapshot and an idle reader pins no iterator resources.
 
 use crate::{Batch, EngineResult};
 use std::cell::Cell;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// One of the few key spaces of a store, by its place in the list given when the store was opened.
+/// Identifies a key space (column family) by its index in the list passed when the store was
+/// opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Space(pub u8);
 
@@ -18,7 +19,6 @@ pub enum Direction {
     Backward,
 }
 
-/// A range of keys.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyRange<'a> {
     pub lower: Bound<&'a [u8]>,
@@ -29,12 +29,12 @@ impl<'a> KeyRange<'a> {
     pub const ALL: KeyRange<'static> =
         KeyRange { lower: Bound::Unbounded, upper: Bound::Unbounded };
 
-    /// From `lower` up to, not including, `upper`.
+    /// Returns the half-open range `[lower, upper)`.
     pub fn between(lower: &'a [u8], upper: &'a [u8]) -> KeyRange<'a> {
         KeyRange { lower: Bound::Included(lower), upper: Bound::Excluded(upper) }
     }
 
-    /// True when no key can lie inside, which holds for ends out of order too.
+    /// Returns true if the range can contain no key, including when its bounds are reversed.
     pub fn is_empty(&self) -> bool {
         match (self.lower, self.upper) {
             (_, Bound::Excluded([])) => true,
@@ -42,7 +42,7 @@ impl<'a> KeyRange<'a> {
             (Bound::Included(lower), Bound::Included(upper)) => lower > upper,
             (Bound::Included(lower), Bound::Excluded(upper))
             | (Bound::Excluded(lower), Bound::Included(upper)) => lower >= upper,
-            // The first key after `lower` is `lower` with a zero byte behind it.
+            // The immediate successor of `lower` is `lower` followed by a zero byte.
             (Bound::Excluded(lower), Bound::Excluded(upper)) => {
                 lower >= upper || upper.strip_prefix(lower) == Some(&[0])
             }
@@ -50,25 +50,27 @@ impl<'a> KeyRange<'a> {
     }
 }
 
-/// How durable a write is when the call returns. A crash never leaves a batch without all batches
-/// that were written before it.
+/// The durability of a write when the call returns. After a crash, the surviving batches are always
+/// a prefix of those written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// Survives a power cut, and so does every batch written before.
+    /// The batch and all earlier batches survive a power failure.
     Synced,
-    /// In memory only; becomes durable with the next flush, whole batches at a time and in order.
+    /// The batch is in memory only and becomes durable with the next flush, atomically and in write
+    /// order.
     Unsynced,
 }
 
-/// Is shown one key and its value after the other, until it breaks.
+/// Scan callback that receives each key and value. Returning `Break` stops the scan.
 pub type EntryVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
-/// Is shown a key now and then while a walk passes by many that it shows to nobody, until it breaks.
+/// Progress callback that periodically receives the current key while a scan skips hidden entries.
+/// Returning `Break` stops the scan.
 pub type PassingVisitor<'a> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'a;
 
-/// Reading at one point in time: the live engine or a snapshot of it.
+/// Read access to the live engine or to a snapshot of it.
 pub trait Read: Send + Sync {
-    /// Calls `visit` with the value of `key`; false when there is none.
+    /// Calls `visit` with the value of `key`. Returns false if the key does not exist.
     fn get_with(
         &self,
         space: Space,
@@ -76,7 +78,7 @@ pub trait Read: Send + Sync {
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool>;
 
-    /// Looks up many keys at once. Calls `visit` once for each, in order, with its position.
+    /// Batched point lookup. Calls `visit` once per key, in order, with the key's index in `keys`.
     fn get_many(
         &self,
         space: Space,
@@ -84,8 +86,8 @@ pub trait Read: Send + Sync {
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()>;
 
-    /// Walks the keys of `range` until the visitor breaks. The walk sees one point in time, whatever
-    /// is written meanwhile, also by the visitor.
+    /// Scans `range` until the visitor breaks. The scan sees a consistent state, unaffected by
+    /// concurrent writes, including the visitor's own.
     fn scan(
         &self,
         space: Space,
@@ -94,8 +96,9 @@ pub trait Read: Send + Sync {
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()>;
 
-    /// The same for whoever may have to stop where nothing is shown for long: a reader that leaves out much of
-    /// what is stored shows `pass` where it is. Everything up to there has been shown then.
+    /// Like [`Read::scan`], but interruptible while entries are being skipped. A reader that hides
+    /// many stored entries reports its position to the progress callback; all visible entries up to
+    /// that position have been visited.
     fn scan_past(
         &self,
         space: Space,
@@ -107,8 +110,8 @@ pub trait Read: Send + Sync {
         self.scan(space, range, direction, visit)
     }
 
-    /// [`Read::scan_past`] over several ranges, which lie one behind the other in this direction. Each is seen as of
-    /// one point in time.
+    /// Scans several ranges, which must be disjoint and ordered in `direction`. Each range is read
+    /// from a consistent state.
     fn scan_ranges(
         &self,
         space: Space,
@@ -132,7 +135,6 @@ pub trait Read: Send + Sync {
         Ok(())
     }
 
-    /// The value of `key`, copied.
     fn get(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {
         let mut found = None;
         self.get_with(space, key, &mut |value| found = Some(value.to_vec()))?;
@@ -140,40 +142,40 @@ pub trait Read: Send + Sync {
     }
 }
 
-/// An ordered, transactional-by-batch store.
+/// An ordered key-value store with atomic write batches.
 pub trait Engine: Read {
-    /// The state as it is now, unchanged by later writes for as long as it is held.
+    /// Returns a snapshot of the current state, unaffected by later writes.
     fn snapshot(&self) -> Arc<dyn Read>;
 
-    /// Applies the batch as a whole.
+    /// Applies the batch atomically.
     fn write(&self, batch: &Batch, durability: Durability) -> EngineResult<()>;
 
-    /// Makes everything written so far durable.
+    /// Makes all earlier writes durable.
     fn flush(&self) -> EngineResult<()>;
 
-    /// The value of `key` that would be found after a power cut now. An engine that cannot tell makes
-    /// everything durable first.
+    /// Returns the value of `key` that would survive a power failure now. An engine that cannot
+    /// distinguish durable from unsynced data flushes first.
     fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>>;
 
-    /// About how many bytes the keys of `range` take on disk and in memory tables.
+    /// Estimates the size of `range` on disk and in memtables.
     fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64;
 
-    /// Gives back the room that deleted and replaced values of `range` still take on disk. Takes long;
-    /// reads and writes go on.
+    /// Reclaims the disk space of deleted and overwritten values in `range`. Slow, but does not
+    /// block reads or writes.
     fn compact(&self, space: Space, range: KeyRange<'_>) -> EngineResult<()>;
 
-    /// Reads every block that holds live data from disk, past all caches, and verifies its checksum;
-    /// the error names the damaged file.
+    /// Reads every live block from disk, bypassing caches, and verifies its checksum. The error
+    /// names the corrupt file.
     fn verify_checksums(&self) -> EngineResult<()>;
 
     fn stats(&self) -> EngineStats;
 }
 
-/// What an engine tells about itself, for serverStatus and metrics.
+/// Engine statistics for `serverStatus` and metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {
     pub name: &'static str,
-    /// Bytes of all live files.
+    /// Total size of all live data files.
     pub disk_bytes: u64,
     pub memtable_bytes: u64,
     pub cache_bytes: u64,
@@ -181,7 +183,8 @@ pub struct EngineStats {
     pub pending_compaction_bytes: u64,
     pub running_compactions: u64,
     pub running_flushes: u64,
-    /// True while the engine refuses or slows writes to catch up.
+    /// True while the engine stops or throttles writes so that flushes and compactions can catch
+    /// up.
     pub write_stalled: bool,
     pub background_errors: u64,
 }

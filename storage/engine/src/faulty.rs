@@ -14,36 +14,37 @@ use std::sync::Arc;
 /// The kinds of calls that are counted and can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EngineCall {
-    /// `get_with`, `get_many`, `scan`, `get_durable`, `compact` and `verify_checksums`, of snapshots too.
+    /// `get_with`, `get_many`, `scan`, `get_durable`, `compact` and `verify_checksums`, including
+    /// calls on snapshots.
     Read,
     Write,
     Flush,
 }
 
-/// What a failing write or flush has done all the same.
+/// The effect that a write or flush has despite returning an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailedCallEffect {
     Nothing,
-    /// The batch is visible but not durable: the sync is what failed.
+    /// The batch is visible but not durable, as after a failed fsync.
     Unsynced,
-    /// Everything; only the answer was lost.
+    /// The call succeeded completely but still returns an error.
     Complete,
 }
 
-/// One planned failure.
+/// A fault to inject into an engine call.
 #[derive(Clone, Debug)]
 pub struct EngineFault {
     pub call: EngineCall,
     /// Which call fails: 1 is the next one of its kind.
     pub nth: u64,
-    /// Every later call of its kind fails as well, until [`FaultyEngine::heal`].
+    /// If true, all later calls of this kind also fail until [`FaultyEngine::heal`] is called.
     pub lasting: bool,
     pub error: EngineError,
     pub effect: FailedCallEffect,
 }
 
 impl EngineFault {
-    /// The `nth` call of its kind fails once and does nothing.
+    /// Returns a fault that fails only the `nth` call of its kind, with no effect on the data.
     pub fn once(call: EngineCall, nth: u64, error: EngineError) -> EngineFault {
         EngineFault { call, nth, lasting: false, error, effect: FailedCallEffect::Nothing }
     }
@@ -79,7 +80,7 @@ struct PlanState {
 }
 
 impl PlanState {
-    /// Counts a call and says whether it fails.
+    /// Counts a call and returns the fault to inject into it, if any.
     fn call(&mut self, call: EngineCall) -> Option<EngineFault> {
         *self.count(call) += 1;
         for fault in self.faults.iter_mut().filter(|fault| fault.call == call) {
@@ -101,32 +102,28 @@ impl PlanState {
     }
 }
 
-/// An engine, or a snapshot of one, whose calls fail as planned.
+/// An engine or snapshot wrapper that injects scheduled faults.
 pub struct Faulty<T: ?Sized, S = FaultPlan> {
     inner: Arc<T>,
     source: Arc<S>,
 }
 
-/// The engine.
 pub type FaultyEngine = Faulty<dyn Engine>;
 
 impl<T: ?Sized> Faulty<T> {
-    /// Wraps an engine; nothing fails yet.
     pub fn new(inner: Arc<T>) -> Faulty<T> {
         Faulty { inner, source: Arc::default() }
     }
 
-    /// Plans a failure.
     pub fn fail(&self, fault: EngineFault) {
         self.source.0.lock().faults.push(fault);
     }
 
-    /// Forgets every planned failure.
     pub fn heal(&self) {
         self.source.0.lock().faults.clear();
     }
 
-    /// How many calls of this kind there were, failed ones included.
+    /// Returns the number of calls of this kind so far, including failed ones.
     pub fn calls(&self, call: EngineCall) -> u64 {
         *self.source.0.lock().count(call)
     }
@@ -145,7 +142,8 @@ impl<T: ?Sized, S: FaultSource> Faulty<T, S> {
         }
     }
 
-    /// Does a changing call as planned: `work` is told how durable its effect is to be.
+    /// Executes a write or flush, injecting any scheduled fault. `work` receives the durability to
+    /// apply.
     fn change(
         &self,
         call: EngineCall,
@@ -261,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_planned_call_fails() {
+    fn only_scheduled_call_fails() {
         let (_, engine) = engine();
         engine.fail(EngineFault::once(EngineCall::Write, 2, no_space()));
         put(&engine, 1).unwrap();
@@ -275,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lasting_failure_ends_when_healed() {
+    fn persistent_fault_lasts_until_healed() {
         let (_, engine) = engine();
         let once = EngineFault::once(EngineCall::Flush, 1, no_space());
         engine.fail(EngineFault { lasting: true, ..once });
@@ -287,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_write_has_the_planned_effect() {
+    fn failed_write_has_configured_effect() {
         let cases = [
             (FailedCallEffect::Nothing, None, None),
             (FailedCallEffect::Unsynced, Some(vec![1]), None),
@@ -306,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_of_snapshots_fail_by_the_same_plan() {
+    fn snapshot_reads_share_fault_schedule() {
         let (_, engine) = engine();
         put(&engine, 1).unwrap();
         let snapshot = engine.snapshot();

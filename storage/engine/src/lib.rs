@@ -1,7 +1,8 @@
-//! The ordered key-value engine under everything: one object-safe trait and its implementations.
+//! The ordered key-value storage engine: one object-safe trait, with RocksDB and in-memory
+//! implementations.
 //!
-//! Owns the only mention of RocksDB. Knows no BSON, no log and no document; bytes in, bytes out, in
-//! a few fixed key spaces. Whoever needs the engine takes an `Arc<dyn Engine>`.
+//! This is the only crate that depends on RocksDB. It stores opaque bytes in a few fixed key
+//! spaces; callers hold an `Arc<dyn Engine>`.
 
 mod batch;
 #[cfg(test)]

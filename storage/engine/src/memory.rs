@@ -1,9 +1,8 @@
-//! An ordered engine in memory, for tests and simulation.
+//! A deterministic in-memory storage engine for tests and simulation.
 //!
-//! Owns two images of the store: what readers see, and what a power cut would leave. An unsynced
-//! batch stays between the two until a flush or a synced batch carries everything before it over,
-//! so every state a crash may leave is a prefix of the batches, as with the disk engine. Nothing
-//! here depends on time, threads or chance: the same calls give the same states.
+//! Keeps two images of the store: the live one that readers see, and the durable one that survives
+//! a simulated power failure. A flush or synced write makes all earlier batches durable, so a crash
+//! always leaves a prefix of the batches, as with RocksDB.
 
 use crate::{
     Batch, BatchOperation, Direction, Durability, Engine, EngineError, EngineResult, EngineStats,
@@ -14,10 +13,10 @@ use rpds::RedBlackTreeMapSync;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Keys and values of one space. Copies share structure, which makes a snapshot free.
+/// The contents of one key space, as a persistent map so that snapshots are O(1).
 type Keys = RedBlackTreeMapSync<Vec<u8>, Arc<[u8]>>;
 
-/// All spaces at one point in time.
+/// The contents of all key spaces at one point in time.
 #[derive(Clone)]
 struct Image {
     spaces: Vec<Keys>,
@@ -26,17 +25,17 @@ struct Image {
 struct State {
     live: Arc<Image>,
     durable: Arc<Image>,
-    /// The batches that lead from `durable` to `live`.
+    /// Batches applied to `live` but not yet to `durable`, in write order.
     unsynced: Vec<Batch>,
 }
 
-/// The engine. Dropping it loses everything.
+/// An in-memory engine. Its data is lost when it is dropped.
 pub struct MemoryEngine {
     state: Mutex<State>,
 }
 
 impl MemoryEngine {
-    /// An empty store with so many key spaces.
+    /// Creates an empty store with `spaces` key spaces.
     pub fn new(spaces: usize) -> MemoryEngine {
         MemoryEngine::holding(Image { spaces: vec![Keys::new_sync(); spaces] })
     }
@@ -47,19 +46,19 @@ impl MemoryEngine {
         MemoryEngine { state: Mutex::new(state) }
     }
 
-    /// How many batches a power cut now could lose.
+    /// Returns the number of batches that a power failure could lose.
     pub fn unsynced_batches(&self) -> usize {
         self.state.lock().unsynced.len()
     }
 
-    /// The store as a power cut now would leave it, if the first `kept` unsynced batches happened
-    /// to reach the disk.
+    /// Simulates a power failure in which only the first `kept` unsynced batches reach the disk,
+    /// and returns the recovered store.
     #[must_use]
     pub fn after_crash(&self, kept: usize) -> MemoryEngine {
         let state = self.state.lock();
         let mut image = Image::clone(&state.durable);
         for batch in state.unsynced.iter().take(kept) {
-            // These batches were applied to the live image before, so they fit this one.
+            // Cannot fail: these batches were already applied to the live image.
             if image.apply(batch).is_err() {
                 break;
             }
@@ -67,7 +66,7 @@ impl MemoryEngine {
         MemoryEngine::holding(image)
     }
 
-    /// The same, with the number of surviving batches drawn from `seed`.
+    /// Simulates a power failure, deriving the number of surviving unsynced batches from `seed`.
     #[must_use]
     pub fn after_crash_seeded(&self, seed: u64) -> MemoryEngine {
         let outcomes = self.unsynced_batches() as u64 + 1;
@@ -195,7 +194,7 @@ impl Engine for MemoryEngine {
 
     fn write(&self, batch: &Batch, durability: Durability) -> EngineResult<()> {
         let mut state = self.state.lock();
-        // A batch that names an unknown space must change nothing at all.
+        // Validate first, so that a batch with an unknown key space changes nothing.
         if let Some((space, _)) =
             batch.iter().find(|(space, _)| usize::from(space.0) >= state.live.spaces.len())
         {
@@ -249,7 +248,7 @@ fn unknown_space(space: Space) -> EngineError {
     EngineError::Io(format!("key space {} does not exist", space.0))
 }
 
-/// The entries of a range. One whose ends are out of order holds nothing.
+/// Iterates over the entries in `range`. A range with reversed bounds is empty.
 pub(crate) fn in_range<'a, V>(
     keys: &'a RedBlackTreeMapSync<Vec<u8>, V>,
     range: KeyRange<'a>,
@@ -266,7 +265,7 @@ fn bytes_of<'a>(entries: impl Iterator<Item = (&'a Vec<u8>, &'a Arc<[u8]>)>) -> 
     entries.map(|(key, value)| (key.len() + value.len()) as u64).sum()
 }
 
-/// Spreads a seed over all bits, so that neighbouring seeds give unrelated outcomes (SplitMix64).
+/// SplitMix64: mixes a seed so that adjacent seeds give unrelated results.
 fn scramble(seed: u64) -> u64 {
     let mut bits = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -296,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_keeps_as_many_unsynced_batches_as_asked() {
+    fn crash_keeps_requested_unsynced_batches() {
         let engine = with_unsynced(3);
         assert_eq!(engine.unsynced_batches(), 3);
         for (kept, expected) in [(0, 0), (1, 1), (3, 3), (9, 3)] {
@@ -304,11 +303,11 @@ mod tests {
             assert_eq!(number(&after), expected);
             assert_eq!(after.unsynced_batches(), 0);
         }
-        assert_eq!(number(&engine), 3, "the running engine goes on");
+        assert_eq!(number(&engine), 3, "the original engine must be unaffected");
     }
 
     #[test]
-    fn seeds_reach_every_outcome_of_a_crash_and_repeat_it() {
+    fn seeded_crashes_are_exhaustive_and_deterministic() {
         let engine = with_unsynced(3);
         let outcomes: Vec<u8> =
             (0..50).map(|seed| number(&engine.after_crash_seeded(seed))).collect();

@@ -1,7 +1,7 @@
-//! A state with changes over it that nobody else sees.
+//! A private write buffer on top of a snapshot, for reading uncommitted changes.
 //!
-//! Owns reading through them: what was changed is as the changes have it, all else as the state below.
-//! Copies share structure, so one that is kept is a point in time and costs nothing.
+//! Reads return the buffered change for a key if there is one, and otherwise fall through to the
+//! snapshot. The buffer is a persistent map, so a clone is a cheap point-in-time view.
 
 use crate::memory::in_range;
 use crate::{
@@ -14,15 +14,15 @@ use std::iter::Peekable;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// What became of a key: its value, or nothing where it was deleted.
+/// The new value of a key, or `None` if the key was deleted.
 type Changed = Option<Arc<[u8]>>;
 
 type Changes = RedBlackTreeMapSync<Vec<u8>, Changed>;
 
-/// What a change takes besides key and value, about.
+/// Estimated memory overhead per buffered change, excluding key and value.
 const CHANGE_BYTES: usize = 96;
 
-/// See the module. What lies below must not change meanwhile.
+/// Buffered writes on top of a base state, which must not change while the overlay exists.
 #[derive(Clone)]
 pub struct Overlay {
     below: Arc<dyn Read>,
@@ -31,28 +31,26 @@ pub struct Overlay {
 }
 
 impl Overlay {
-    /// Nothing is changed yet.
     pub fn over(below: Arc<dyn Read>) -> Overlay {
         Overlay { below, changes: BTreeMap::new(), bytes: 0 }
     }
 
-    /// What reads the state as it is now. Where nothing is changed that is what lies below.
+    /// Returns a point-in-time reader, which is the base state itself if no changes are buffered.
     pub fn reader(&self) -> Arc<dyn Read> {
         if self.changes.is_empty() { Arc::clone(&self.below) } else { Arc::new(self.clone()) }
     }
 
-    /// About how many bytes the changes take.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Forgets the changes. Copies that were taken before keep them.
+    /// Discards the buffered changes. Existing clones and readers keep them.
     pub fn forget(&mut self) {
         self.changes.clear();
         self.bytes = 0;
     }
 
-    /// Makes changes. Copies that were taken before do not see them.
+    /// Buffers a batch. Existing clones and readers do not see it.
     pub fn write(&mut self, batch: &Batch) -> EngineResult<()> {
         for (space, operation) in batch.iter() {
             match operation {
@@ -83,7 +81,8 @@ impl Overlay {
         changes.insert_mut(key.to_vec(), changed);
     }
 
-    /// Shows changes and what is below as one walk. The changes come in its direction.
+    /// Merges buffered changes into a scan of the base state. `changes` must be ordered in the scan
+    /// direction.
     fn merge<'c>(
         &self,
         (space, range, direction): (Space, KeyRange<'_>, Direction),
@@ -181,7 +180,8 @@ impl Read for Overlay {
         pass: &mut PassingVisitor<'_>,
     ) -> EngineResult<()> {
         match self.changes.contains_key(&space) {
-            // Changes are shown only once something behind them is.
+            // Progress cannot be reported: the merge visits a buffered change only after the base
+            // scan has yielded a later key.
             true => self.scan(space, range, direction, visit),
             false => self.below.scan_past(space, range, direction, visit, pass),
         }
@@ -227,7 +227,7 @@ mod tests {
         batch
     }
 
-    /// The first entries of a range.
+    /// Returns the first `wanted` entries of a range.
     fn read(
         reader: &dyn Read,
         (from, to): (u8, u8),
@@ -249,7 +249,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn changes_read_as_if_they_were_written(
+        fn overlay_reads_match_direct_writes(
             before in operations(), changes in operations(), more in operations(),
             range in (0_u8..13, 0_u8..13), wanted in 1_usize..14,
         ) {
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_does_not_see_what_is_changed_later() {
+    fn reader_does_not_see_later_writes() {
         let mut overlay = Overlay::over(MemoryEngine::new(1).snapshot());
         let readers = [1_u8, 2].map(|value| {
             let reader = overlay.reader();
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_again_counts_once() {
+    fn overwritten_key_is_counted_once() {
         let mut overlay = Overlay::over(MemoryEngine::new(1).snapshot());
         let mut write = |length| {
             let mut batch = Batch::new();

@@ -1,19 +1,18 @@
-//! What a power cut would leave of a store on disk, for tests that open it again.
+//! Simulates a power failure for on-disk stores, for recovery tests.
 
 use std::fs;
 use std::io;
 use std::path::Path;
 
-/// Copies the files of a running store as they are at one moment, into a directory that is not there
-/// yet.
+/// Copies a consistent set of a running store's files to `to`, which must not exist yet.
 pub fn copy_power_cut(from: &Path, to: &Path) -> io::Result<()> {
     loop {
         let before = listing(from)?;
         fs::create_dir(to)?;
         let is_copied =
             before.iter().all(|(name, _)| fs::copy(from.join(name), to.join(name)).is_ok());
-        // RocksDB tidies up in the background, so a copy counts only if nothing came, went or grew
-        // meanwhile.
+        // RocksDB changes files in the background, so retry if any file was created, deleted or
+        // resized during the copy.
         if is_copied && listing(from)? == before {
             return Ok(());
         }
@@ -21,12 +20,12 @@ pub fn copy_power_cut(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Names and lengths of all files.
+/// Returns the name and size of each file, sorted.
 fn listing(directory: &Path) -> io::Result<Vec<(std::ffi::OsString, u64)>> {
     let mut files = Vec::new();
     for file in fs::read_dir(directory)? {
         let file = file?;
-        // One that is gone by now shows in the next listing.
+        // The file may have been deleted concurrently; the next listing will detect that.
         let length = file.metadata().map_or(0, |metadata| metadata.len());
         files.push((file.file_name(), length));
     }

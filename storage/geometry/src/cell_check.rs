@@ -1,13 +1,13 @@
-//! What a single cell tells of the places that stand under it in an index.
+//! Filters geospatial index entries by their cell id before fetching documents.
 //!
-//! The ranges in which a search looks have more than what is searched, because each of them costs a look of its
-//! own. A point stands under the smallest cell around it, and that tells almost as much as the point does: whoever
-//! walks the ranges need not read the documents of the others.
+//! Index ranges cover more than the query region, because each extra range costs a seek. A point is
+//! indexed under its leaf cell, which locates it almost exactly, so most false positives can be
+//! discarded from the index key alone.
 
 use crate::plane::SearchedGrid;
 use s2rst::s2::{Cap, CellId};
 
-/// Asked of the cells in the ranges of a search, one by one.
+/// A predicate on the cell ids found in a geospatial index scan.
 #[derive(Clone, Copy, Debug)]
 pub struct CellCheck(CheckedArea);
 
@@ -17,8 +17,8 @@ enum CheckedArea {
     Sphere(SphereRing),
 }
 
-/// What lies around a point on the sphere, but not too near. Either circle is off by more than the smallest cell, so
-/// that too much is let pass and never too little.
+/// An annulus on the sphere. Both circles have a margin larger than a leaf cell, so there are no
+/// false negatives.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SphereRing {
     pub(crate) within: Option<Cap>,
@@ -34,14 +34,15 @@ impl CellCheck {
         CellCheck(CheckedArea::Sphere(ring))
     }
 
-    /// Whether a place that stands under this cell may be one that is searched. A shape stands under several, of
-    /// which one is let pass if it is.
+    /// Returns whether a geometry indexed under `cell` may match. For a matching shape with several
+    /// cells, at least one passes.
     pub fn lets_pass(&self, cell: i64) -> bool {
         match &self.0 {
             CheckedArea::Plane(searched) => searched.may_have(cell),
             CheckedArea::Sphere(SphereRing { within, beyond }) => {
                 let cell = CellId(cell.cast_unsigned());
-                // Larger cells are those of lines and polygons. What is no cell is not judged.
+                // Non-leaf cells belong to lines and polygons and cannot be ruled out; neither can
+                // invalid ids.
                 if !cell.is_leaf() || !cell.is_valid() {
                     return true;
                 }

@@ -1,6 +1,6 @@
-//! Cells by their numbers, as they stand in an index.
+//! Ranges of geospatial index cell ids.
 
-/// Cells that follow each other, both ends among them.
+/// An inclusive range of cell ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CellRange {
     pub first: i64,
@@ -17,8 +17,8 @@ impl CellRange {
     }
 }
 
-/// Ranges that come in their order, with those as one that have no cell between them: each is looked for by itself.
-/// Two of the smallest cells that follow each other have numbers that lie so far `apart`.
+/// Merges sorted ranges that overlap or are adjacent, to save index seeks. `step` is the difference
+/// between consecutive leaf cell ids.
 pub(crate) fn joined(ranges: impl IntoIterator<Item = CellRange>, apart: i64) -> Vec<CellRange> {
     let mut joined: Vec<CellRange> = Vec::new();
     for range in ranges {
@@ -37,7 +37,7 @@ mod tests {
     use super::{CellRange, joined};
 
     #[test]
-    fn ranges_are_one_where_no_cell_lies_between_them() {
+    fn adjacent_ranges_are_merged() {
         let range = |(first, last)| CellRange { first, last };
         let given = [(-9, -5), (-4, 3), (3, 3), (5, 7), (6, 6), (8, i64::MAX)].map(range);
         assert_eq!(joined(given, 1), [(-9, 3), (5, i64::MAX)].map(range));

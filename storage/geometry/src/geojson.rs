@@ -1,18 +1,20 @@
-//! GeoJSON, as far as MongoDB reads it.
+//! Parser for the subset of GeoJSON that MongoDB supports.
 
 use crate::point::out_of_bounds;
 use crate::sphere::{SpherePart, SphereShape};
 use crate::{FlatPoint, GeometryBudget, GeometryError, Result};
 use quire_bson::{RawDoc, RawValue};
 
-/// The system in which a polygon is what lies to the left of its border, however large that is.
+/// MongoDB's custom CRS for big polygons: the interior is to the left of the boundary, even if it
+/// exceeds a hemisphere.
 const STRICT_WINDING: &str = "urn:x-mongodb:crs:strictwinding:EPSG:4326";
 
-/// The names of the usual system, where a polygon is the smaller side of its border.
+/// Names of the default CRS, in which a polygon's interior is the smaller side of its boundary.
 const USUAL: &[&str] = &["urn:ogc:def:crs:OGC:1.3:CRS84", "EPSG:4326"];
 
-/// The shape in a question, where each of many points has to be an array. Nobody asked that of documents when the first
-/// were stored: other rules for them, and their entries would be left in indexes when they change.
+/// Parses a query geometry, in which the points of multi-point shapes must be arrays. Stored
+/// documents are exempt: stricter parsing would orphan the index entries of existing documents when
+/// they change.
 pub(crate) fn asked_shape(doc: RawDoc<'_>) -> Result<SphereShape> {
     let shape = shape(doc, &GeometryBudget::default())?;
     check_points(doc)?;
@@ -41,11 +43,11 @@ fn has_document(coordinates: RawValue<'_>) -> bool {
     }
 }
 
-/// What a document with a `type` describes.
+/// Parses a GeoJSON geometry object.
 pub(crate) fn shape(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
     let kind = doc.get("type").and_then(RawValue::as_str);
     let Some(kind) = kind else {
-        return Err(GeometryError::new("GeoJSON needs a \"type\" that is a string"));
+        return Err(GeometryError::new("GeoJSON \"type\" must be a string"));
     };
     if kind == "GeometryCollection" {
         return collection(doc, budget);
@@ -74,14 +76,14 @@ pub(crate) fn shape(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereSh
     Ok(SphereShape::of(parts))
 }
 
-/// The point that a search is about. Its `type` may be left out.
+/// Parses the centre point of a `$near` query. The `type` field is optional.
 pub(crate) fn search_point(doc: RawDoc<'_>) -> Result<FlatPoint> {
     match doc.get("type") {
         None | Some(RawValue::String("Point")) => {}
-        Some(_) => return Err(GeometryError::new("a search needs a GeoJSON \"Point\" to be near")),
+        Some(_) => return Err(GeometryError::new("a near query requires a GeoJSON \"Point\"")),
     }
     if has_strict_winding(doc)? {
-        return Err(GeometryError::new("a search needs a point in the usual reference system"));
+        return Err(GeometryError::new("a near query does not support the strict winding order CRS"));
     }
     let found = point(doc.get("coordinates").unwrap_or(RawValue::Null))?;
     if found.is_on_sphere() { Ok(found) } else { Err(out_of_bounds(found)) }
@@ -101,7 +103,7 @@ fn collection(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
         }
         let inner = shape(inner, budget)?;
         if inner.is_strict() {
-            return Err(GeometryError::new("GeometryCollections have no strictly wound polygons"));
+            return Err(GeometryError::new("a GeometryCollection cannot contain polygons with the strict winding order CRS"));
         }
         parts.extend(inner.into_parts());
     }
@@ -157,7 +159,7 @@ fn points(value: RawValue<'_>) -> Result<Vec<FlatPoint>> {
     each(value, point)
 }
 
-/// The border of a polygon, and those of its holes.
+/// Parses a polygon's exterior ring and holes.
 fn rings(value: RawValue<'_>) -> Result<Vec<Vec<FlatPoint>>> {
     each(value, points)
 }

@@ -1,14 +1,13 @@
-//! Places and shapes, as the geospatial operators ask for them.
+//! Geometry for geospatial queries and for `2d` and `2dsphere` indexes.
 //!
-//! Owns how they are written ([`Location`]: GeoJSON, and pairs of numbers from before it), which of them
-//! lie in or meet an area ([`GeoQuestion`]), how far they are from a point ([`NearQuestion`]), and the cells
-//! under which they stand in an index. It stands below storage because index entries are made of these
-//! cells: on the sphere those of the S2 library, on the plane those of a [`PlaneGrid`].
+//! Parses GeoJSON and legacy coordinate pairs ([`Location`]), evaluates containment, intersection
+//! and distance, and computes index cells: S2 cells on the sphere and [`PlaneGrid`] cells on the
+//! plane. The storage layer depends on this crate to build index entries.
 //!
-//! Two conditions on one place need not agree to the last bit about a border, so a query always looks at
-//! the document too, and cells only have to lead there.
+//! Cell coverings are approximate, so a query uses them only to find candidates and always rechecks
+//! the document.
 //!
-//! Knows nothing of commands and indexes, and no error code: the words for a client are found above.
+//! This crate has no knowledge of commands or error codes; callers convert its errors.
 
 mod budget;
 mod cell_check;
@@ -35,7 +34,7 @@ pub use sphere::SphereShape;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Why something is no place or shape. The text is what clients read.
+/// An invalid geometry. The message is returned to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct GeometryError(String);
@@ -48,8 +47,8 @@ impl GeometryError {
 
 type Result<T> = std::result::Result<T, GeometryError>;
 
-/// What a computation on shapes comes to. The library asserts what it takes for granted; should a shape
-/// ever defeat it, that shape is refused or not found, and no server goes down by it.
+/// Runs an S2 computation, returning `None` if it panics. A shape that trips an S2 assertion is
+/// then rejected or unmatched instead of crashing the server.
 fn guarded<T>(compute: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(compute)).ok()
 }

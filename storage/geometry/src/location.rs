@@ -1,26 +1,26 @@
-//! What a document has for a place: a pair of numbers, or GeoJSON.
+//! Geospatial values in documents: legacy coordinate pairs and GeoJSON.
 
 use crate::{FlatPoint, GeometryBudget, GeometryError, Result, SphereShape, geojson};
 use quire_bson::RawValue;
 
-/// A place in a document.
+/// A geometry stored in a document.
 #[derive(Debug)]
 pub enum Location {
-    /// `[x, y]`, or a document that begins with two numbers.
+    /// A legacy coordinate pair: `[x, y]`, or a document that starts with two numbers.
     Pair(FlatPoint),
     GeoJson(SphereShape),
 }
 
 impl Location {
-    /// The place that a value is, if it is one. Most values that are none are told at a glance: a search
-    /// also looks at the two numbers of each pair.
+    /// Parses a value as a geometry, or returns `None`. Scalars are rejected cheaply, because
+    /// queries also test the individual numbers of each pair.
     pub(crate) fn find(value: RawValue<'_>) -> Option<Location> {
         matches!(value, RawValue::Array(_) | RawValue::Document(_))
             .then(|| Location::parse(value).ok())
             .flatten()
     }
 
-    /// Reads a value of a document.
+    /// Parses a document value as a legacy coordinate pair or GeoJSON.
     pub fn parse(value: RawValue<'_>) -> Result<Location> {
         Location::parse_within(value, &GeometryBudget::default())
     }
@@ -46,7 +46,7 @@ impl Location {
         }
     }
 
-    /// The point that it is on the plane. Only points can be looked at this way.
+    /// Returns the planar coordinates, or `None` if the geometry is not a single point.
     pub(crate) fn on_plane(&self) -> Option<FlatPoint> {
         match self {
             Location::Pair(point) => Some(*point),
@@ -54,7 +54,7 @@ impl Location {
         }
     }
 
-    /// The shape that it is on the sphere.
+    /// Converts the geometry to a shape on the sphere.
     pub fn on_sphere(self) -> Result<SphereShape> {
         match self {
             Location::Pair(point) => SphereShape::point(point),

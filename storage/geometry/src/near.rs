@@ -1,4 +1,4 @@
-//! How far places are from a point.
+//! Distance computation and expanding-ring search for `$near`, `$nearSphere` and `$geoNear`.
 
 use crate::cell_check::SphereRing;
 use crate::plane::{FlatArea, FlatBounds, PlaneGrid};
@@ -8,22 +8,22 @@ use crate::{
 };
 use quire_bson::{RawDoc, RawValue};
 
-/// The radius of the earth in metres.
+/// The Earth's radius in metres.
 const EARTH: f64 = 6_378_100.0;
 
-/// What a distance is counted in.
+/// The unit of a geospatial distance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DistanceMeasure {
-    /// Units of the plane.
+    /// Coordinate units on the plane.
     Plane,
-    /// Angles on the sphere.
+    /// Radians on the sphere.
     Radians,
-    /// Ways on the earth.
+    /// Metres on the Earth's surface.
     Metres,
 }
 
 impl DistanceMeasure {
-    /// How wide the first ring is: some hundred metres, or what that would be in degrees.
+    /// Returns the width of the first search ring: about 100 m in this unit.
     fn first_step(self) -> f64 {
         match self {
             DistanceMeasure::Plane => 0.001,
@@ -32,7 +32,7 @@ impl DistanceMeasure {
         }
     }
 
-    /// So far out nothing is left, or next to nothing.
+    /// Returns the search radius beyond which the remaining area is searched as a single ring.
     fn last_step(self) -> f64 {
         match self {
             DistanceMeasure::Plane => 1e12,
@@ -42,25 +42,25 @@ impl DistanceMeasure {
     }
 }
 
-/// The places around a point, by their distance.
+/// A proximity query: a centre point with minimum and maximum distances.
 #[derive(Clone, Copy, Debug)]
 pub struct NearQuestion {
     center: FlatPoint,
     measure: DistanceMeasure,
-    /// The centre once more, unless it is on the plane.
+    /// The centre as an S2 point; `None` for planar queries.
     on_sphere: Option<SpherePoint>,
     least: f64,
     most: f64,
 }
 
 impl NearQuestion {
-    /// Around a GeoJSON point, in metres.
+    /// Creates a query around a GeoJSON point, with distances in metres.
     pub fn around_geojson(point: RawDoc<'_>) -> Result<NearQuestion> {
         NearQuestion::around(geojson::search_point(point)?, DistanceMeasure::Metres)
     }
 
-    /// Around a pair of numbers: on the sphere in radians, else on the plane. What follows the two is not
-    /// looked at.
+    /// Creates a query around a legacy coordinate pair, with distances in radians if `on_sphere`
+    /// and in plane units otherwise.
     pub fn around_pair(pair: RawDoc<'_>, on_sphere: bool) -> Result<NearQuestion> {
         let measure = if on_sphere { DistanceMeasure::Radians } else { DistanceMeasure::Plane };
         NearQuestion::around(FlatPoint::leading(pair)?, measure)
@@ -74,7 +74,7 @@ impl NearQuestion {
         Ok(NearQuestion { center, measure, on_sphere, least: 0.0, most: f64::INFINITY })
     }
 
-    /// Only what is so far away, at the least and at the most.
+    /// Sets the minimum and maximum distances.
     pub fn between(self, least: f64, most: f64) -> Result<NearQuestion> {
         if least.is_nan() || most.is_nan() || least < 0.0 || most < 0.0 {
             return Err(GeometryError::new("distances must be non-negative numbers"));
@@ -82,23 +82,23 @@ impl NearQuestion {
         Ok(NearQuestion { least, most, ..self })
     }
 
-    /// The part of it that lies around the point, to be looked at before anything else.
+    /// Returns the innermost ring of the expanding search.
     pub fn first_ring(&self) -> NearQuestion {
         NearQuestion { most: self.most.min(self.least + self.measure.first_step()), ..*self }
     }
 
-    /// The part that follows a ring, further out; `None` behind the last. Where nothing was found, the next
-    /// one is much wider.
+    /// Returns the ring outside `ring`, or `None` after the last. The radius grows faster after an
+    /// empty ring.
     pub fn ring_behind(&self, ring: &NearQuestion, had_places: bool) -> Option<NearQuestion> {
         if ring.most >= self.most {
             return None;
         }
         let step = (ring.most - self.least) * if had_places { 2.0 } else { 8.0 };
         let end = self.least + step;
-        // Where the least distance is huge, such steps are lost in its rounding.
+        // With a huge minimum distance, the step can be lost to rounding.
         let is_last = step >= self.measure.last_step() || end <= ring.most;
         let most = if is_last { self.most } else { self.most.min(end) };
-        // Nothing is in two rings.
+        // Rings must not overlap.
         Some(NearQuestion { least: ring.most.next_up(), most, ..*self })
     }
 
@@ -110,7 +110,8 @@ impl NearQuestion {
         self.measure
     }
 
-    /// How far away the place is that a value of a document describes, be it too near or too far; `None` if it is none.
+    /// Returns the distance to the geometry in `value`, ignoring the distance limits, or `None` if
+    /// it is not a usable geometry.
     pub fn distance(&self, value: RawValue<'_>) -> Option<f64> {
         let location = Location::find(value)?;
         Some(match self.on_sphere {
@@ -118,31 +119,32 @@ impl NearQuestion {
             Some(center) => {
                 let shape = location.on_sphere().ok().filter(|shape| !shape.is_strict())?;
                 let metres = shape.distance(center) * EARTH;
-                // By way of the earth angles are rounded as MongoDB's are, to the last bit.
+                // Convert via metres, to reproduce MongoDB's rounding exactly.
                 if self.measure == DistanceMeasure::Metres { metres } else { metres / EARTH }
             }
         })
     }
 
-    /// Whether what is so far away is neither too near nor too far.
+    /// Returns whether `distance` is within the minimum and maximum distances.
     pub fn has(&self, distance: f64) -> bool {
         self.least <= distance && distance <= self.most
     }
 
-    /// Where an index on the sphere has all such places; `None` if they may be anywhere.
+    /// Returns the `2dsphere` index ranges that cover the search area, or `None` if it is
+    /// unbounded.
     pub fn cells(&self) -> Option<Vec<CellRange>> {
         self.circle()?.ranges().ok()
     }
 
-    /// What tells more of the cells that an index on the sphere has there: of those that lie around the point, many
-    /// are too near.
+    /// Returns a filter for `2dsphere` index cells that discards points outside the distance
+    /// limits.
     pub fn cell_check(&self) -> Option<CellCheck> {
         let within = self.circle().and_then(|circle| circle.widened_circle());
         let beyond = SphereShape::narrowed_circle(self.on_sphere?, self.in_radians(self.least)?);
         Some(CellCheck::on_sphere(SphereRing { within, beyond }))
     }
 
-    /// The same for those of an index on the plane, in the rectangle.
+    /// Returns a filter for `2d` index cells that discards points outside the search area.
     pub fn cell_check_on(&self, grid: &PlaneGrid) -> Option<CellCheck> {
         let searched = match self.measure {
             DistanceMeasure::Plane => grid.ring(self.center, self.least, self.most),
@@ -153,7 +155,7 @@ impl NearQuestion {
         Some(CellCheck::on_plane(searched))
     }
 
-    /// A rectangle on the plane that has all such points.
+    /// Returns a planar bounding box of the search area.
     pub fn bounds(&self) -> Option<FlatBounds> {
         match self.measure {
             DistanceMeasure::Plane => Some(FlatBounds::around(self.center, self.most)),
@@ -161,7 +163,7 @@ impl NearQuestion {
         }
     }
 
-    /// A distance as an angle on the sphere.
+    /// Converts a distance to radians. Returns `None` for planar queries.
     fn in_radians(&self, distance: f64) -> Option<f64> {
         match self.measure {
             DistanceMeasure::Plane => None,
@@ -172,7 +174,7 @@ impl NearQuestion {
 
     fn circle(&self) -> Option<SphereShape> {
         let radius = self.in_radians(self.most)?;
-        // Nothing is further away than the opposite point.
+        // A radius of pi or more covers the whole sphere.
         let is_everywhere = radius >= std::f64::consts::PI;
         if is_everywhere { None } else { SphereShape::cap(self.center, radius).ok() }
     }

@@ -1,4 +1,4 @@
-//! Areas on the plane, and the cells of an index on it.
+//! Planar geometry: legacy query shapes and the cell grid of `2d` indexes.
 
 mod area;
 mod grid;

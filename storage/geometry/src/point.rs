@@ -3,7 +3,7 @@
 use crate::{GeometryError, Result};
 use quire_bson::{Number, RawDoc, RawValue};
 
-/// A point on the plane; in degrees, with the longitude first, also one on the sphere.
+/// A point on the plane, or on the sphere as longitude (`x`) and latitude (`y`) in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct FlatPoint {
     pub x: f64,
@@ -11,7 +11,8 @@ pub struct FlatPoint {
 }
 
 impl FlatPoint {
-    /// The first two elements of an array or a document. What follows them is an altitude, or nobody's.
+    /// Parses the first two elements of an array or document, ignoring further ones such as an
+    /// altitude.
     pub fn leading(pair: RawDoc<'_>) -> Result<FlatPoint> {
         let mut numbers = pair.iter().map(|element| Number::from_raw(element.value()));
         match (numbers.next(), numbers.next()) {
@@ -29,7 +30,7 @@ impl FlatPoint {
         }
     }
 
-    /// The two elements of a pair that has nothing else.
+    /// Parses a coordinate pair that must have exactly two elements.
     pub(crate) fn exact(value: RawValue<'_>) -> Result<FlatPoint> {
         let (RawValue::Array(pair) | RawValue::Document(pair)) = value else {
             return Err(GeometryError::new("Point must be an array or object"));
@@ -40,15 +41,15 @@ impl FlatPoint {
         FlatPoint::leading(pair)
     }
 
-    /// Whether it can be a longitude and a latitude.
+    /// Returns whether the coordinates are a valid longitude and latitude.
     pub fn is_on_sphere(self) -> bool {
         self.x.abs() <= 180.0 && self.y.abs() <= 90.0
     }
 
-    /// The distance on the plane.
+    /// Returns the Euclidean distance to `other`.
     pub(crate) fn distance(self, other: FlatPoint) -> f64 {
         let (x, y) = (self.x - other.x, self.y - other.y);
-        // Along an axis nothing is lost to a square and its root.
+        // Along an axis, avoid the rounding error of squaring and taking the root.
         match (x == 0.0, y == 0.0) {
             (true, _) => y.abs(),
             (_, true) => x.abs(),

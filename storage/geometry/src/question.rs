@@ -1,4 +1,4 @@
-//! What `$geoWithin` and `$geoIntersects` ask of a place.
+//! The geospatial predicates `$geoWithin` and `$geoIntersects`.
 
 use crate::cell_check::SphereRing;
 use crate::plane::{FlatArea, PlaneGrid, center_and_radius};
@@ -7,16 +7,16 @@ use crate::{
 };
 use quire_bson::{RawDoc, RawValue};
 
-/// How a place has to lie to what is searched.
+/// The required spatial relation between a stored geometry and the query shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GeoRelation {
-    /// Wholly in it.
+    /// `$geoWithin`: the geometry is entirely inside the query shape.
     Within,
-    /// With a point in common.
+    /// `$geoIntersects`: the geometry shares at least one point with the query shape.
     Meeting,
 }
 
-/// The places that lie within an area, or meet a shape.
+/// A parsed `$geoWithin` or `$geoIntersects` predicate.
 #[derive(Debug)]
 pub struct GeoQuestion {
     relation: GeoRelation,
@@ -30,9 +30,9 @@ enum Searched {
 }
 
 impl GeoQuestion {
-    /// Reads the operand of an operator.
+    /// Parses the operand of `$geoWithin` or `$geoIntersects`.
     pub fn parse(relation: GeoRelation, operand: RawDoc<'_>) -> Result<GeoQuestion> {
-        // An option of long ago that says nothing any more.
+        // `$uniqueDocs` is deprecated and has no effect.
         let named = operand.iter().filter(|element| element.key() != "$uniqueDocs");
         let mut searched = None;
         for element in named {
@@ -51,8 +51,8 @@ impl GeoQuestion {
         }
     }
 
-    /// Whether the place that a value of a document describes, if it does, lies so. Shapes of many parts take
-    /// their time: once `is_stopped` says so nobody wants the answer any more, and it is anything.
+    /// Returns whether `value` is a geometry that satisfies the predicate. If `is_stopped` returns
+    /// true, evaluation ends early with an unspecified result.
     pub fn holds(&self, value: RawValue<'_>, is_stopped: &mut dyn FnMut() -> bool) -> bool {
         let Some(location) = Location::find(value) else { return false };
         match &self.searched {
@@ -60,7 +60,7 @@ impl GeoQuestion {
             Searched::Sphere(searched) => match (location.on_sphere(), self.relation) {
                 (Ok(shape), _) if shape.is_strict() => false,
                 (Ok(shape), GeoRelation::Within) => searched.contains(&shape, is_stopped),
-                // MongoDB lets a circle be asked for, and finds nothing that meets it.
+                // MongoDB accepts a circle in `$geoIntersects` but matches nothing.
                 (Ok(_), GeoRelation::Meeting) if searched.is_circle() => false,
                 (Ok(shape), GeoRelation::Meeting) => searched.intersects(&shape, is_stopped),
                 (Err(_), _) => false,
@@ -68,7 +68,7 @@ impl GeoQuestion {
         }
     }
 
-    /// Where an index on the sphere has all such places. It knows nothing of areas on the plane.
+    /// Returns the `2dsphere` index ranges that cover the query shape, or `None` for planar shapes.
     pub fn cells(&self) -> Option<Vec<CellRange>> {
         match &self.searched {
             Searched::Plane(_) => None,
@@ -76,7 +76,8 @@ impl GeoQuestion {
         }
     }
 
-    /// Where an index on the plane has all such points. Of shapes on the sphere it knows circles only.
+    /// Returns the `2d` index ranges that cover the query shape. Of the spherical shapes, only
+    /// circles are supported.
     pub fn cells_on(&self, grid: &PlaneGrid) -> Option<Vec<CellRange>> {
         match &self.searched {
             Searched::Plane(area) => Some(grid.ranges_of(area)),
@@ -84,7 +85,8 @@ impl GeoQuestion {
         }
     }
 
-    /// What tells more of the cells that an index on the sphere has in [`GeoQuestion::cells`], if anything does.
+    /// Returns a filter for `2dsphere` index cells, if the query shape is a circle small enough to
+    /// benefit.
     pub fn cell_check(&self) -> Option<CellCheck> {
         match &self.searched {
             Searched::Plane(_) => None,
@@ -95,7 +97,7 @@ impl GeoQuestion {
         }
     }
 
-    /// The same for those of an index on the plane, in [`GeoQuestion::cells_on`].
+    /// Returns a filter for `2d` index cells.
     pub fn cell_check_on(&self, grid: &PlaneGrid) -> Option<CellCheck> {
         let searched = match &self.searched {
             Searched::Plane(area) => grid.searched(area),
@@ -121,7 +123,7 @@ impl Searched {
     }
 }
 
-/// GeoJSON, or a pair of numbers in its place.
+/// Parses `$geometry`: GeoJSON or a legacy coordinate pair.
 fn geometry(value: RawValue<'_>) -> Result<SphereShape> {
     match value {
         RawValue::Document(doc) if !doc.nth(0).is_some_and(|it| it.value().is_number()) => {

@@ -1,7 +1,4 @@
-//! Shapes on the sphere.
-//!
-//! Owns what makes a shape valid, and puts it together for the library. How two shapes lie to each other is
-//! in [`relation`], the cells of an index in [`covering`].
+//! Spherical shapes: validates geometries and converts them to S2 types.
 
 mod covering;
 mod relation;
@@ -16,24 +13,23 @@ use s2rst::s2::shape_util::{find_self_intersection, visit_crossing_edge_pairs};
 use s2rst::s2::{Cap, LatLng, Loop, Point, Polygon};
 use std::ops::ControlFlow;
 
-/// A shape on the sphere: one part, or the several of a GeoJSON multi-geometry or collection.
+/// A shape on the sphere. GeoJSON multi-geometries and collections have several parts.
 #[derive(Debug)]
 pub struct SphereShape {
     parts: Vec<SpherePart>,
     is_strict: bool,
 }
 
-/// One part of a shape.
 #[derive(Debug)]
 pub(crate) enum SpherePart {
     Point(SpherePoint),
     Line(Polyline),
     Polygon(Box<Polygon>),
-    /// All within a distance of a point. Only what is searched can be one.
+    /// A spherical cap (`$centerSphere`). Only valid as a query shape.
     Cap(Cap),
 }
 
-/// A point, as it was given and as the library has it.
+/// A point with both its original coordinates and its S2 representation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SpherePoint {
     pub(crate) degrees: FlatPoint,
@@ -58,14 +54,15 @@ impl SphereShape {
         Ok(SphereShape::of(vec![SpherePart::point(degrees)?]))
     }
 
-    /// All within `radius` (an angle in radians) of a point.
+    /// Creates a spherical cap with `radius` in radians.
     pub(crate) fn cap(center: FlatPoint, radius: f64) -> Result<SphereShape> {
         let center = SpherePoint::new(center)?;
         let radius = Angle::from_radians(radius.min(std::f64::consts::PI));
         Ok(SphereShape::of(vec![SpherePart::Cap(Cap::from_center_angle(center.at, radius))]))
     }
 
-    /// What lies to the left of a border, be it more than half of the sphere.
+    /// Creates a big polygon, whose interior is to the left of its ring and may exceed a
+    /// hemisphere.
     pub(crate) fn strict_polygon(rings: &[Vec<FlatPoint>]) -> Result<SphereShape> {
         let [border] = rings else {
             return Err(GeometryError::new("Only one simple loop is allowed in a big polygon"));
@@ -74,13 +71,13 @@ impl SphereShape {
         Ok(SphereShape { parts: vec![SpherePart::Polygon(Box::new(polygon))], is_strict: true })
     }
 
-    /// Whether it is a polygon that is wound strictly. Searches may have one, documents are neither
-    /// indexed nor found by one.
+    /// Returns whether this is a strict-winding (big) polygon. These are valid in queries, but
+    /// stored ones are neither indexed nor matched.
     pub fn is_strict(&self) -> bool {
         self.is_strict
     }
 
-    /// Whether something can lie within it.
+    /// Returns whether the shape includes a polygon or cap, as `$geoWithin` requires.
     pub(crate) fn has_area(&self) -> bool {
         self.parts.iter().any(|part| matches!(part, SpherePart::Polygon(_) | SpherePart::Cap(_)))
     }
@@ -93,7 +90,7 @@ impl SphereShape {
         matches!(self.parts.as_slice(), [SpherePart::Cap(_)])
     }
 
-    /// The degrees, if it is one point and nothing else.
+    /// Returns the coordinates if the shape is a single point.
     pub(crate) fn as_point(&self) -> Option<FlatPoint> {
         match self.parts.as_slice() {
             [SpherePart::Point(point)] => Some(point.degrees),
@@ -122,7 +119,8 @@ impl SpherePart {
         Ok(SpherePart::Line(Polyline::new(vertices)))
     }
 
-    /// The smaller side of a border, without its holes.
+    /// Creates a polygon from an exterior ring and holes. The interior is the smaller side of the
+    /// ring.
     pub(crate) fn polygon(rings: &[Vec<FlatPoint>]) -> Result<SpherePart> {
         let loops = rings.iter().map(|points| {
             let mut ring = ring(points)?;
@@ -141,7 +139,7 @@ impl SpherePart {
     }
 }
 
-/// The points for the library, without those that equal the one before.
+/// Converts points to S2 vertices, dropping consecutive duplicates.
 fn vertices(points: &[FlatPoint]) -> Result<Vec<Point>> {
     let mut vertices = Vec::with_capacity(points.len());
     for point in points {
@@ -151,13 +149,13 @@ fn vertices(points: &[FlatPoint]) -> Result<Vec<Point>> {
     Ok(vertices)
 }
 
-/// A closed border.
+/// Validates a closed ring and converts it to an S2 loop.
 fn ring(points: &[FlatPoint]) -> Result<Loop> {
     let mut vertices = vertices(points)?;
     if points.first() != points.last() {
         return Err(GeometryError::new("Loop is not closed"));
     }
-    // Its end is its begin.
+    // The last vertex repeats the first.
     vertices.pop();
     if vertices.len() < 3 {
         return Err(GeometryError::new("Loop must have at least 3 different vertices"));
@@ -166,15 +164,15 @@ fn ring(points: &[FlatPoint]) -> Result<Loop> {
     guarded(|| Loop::new(vertices)).ok_or_else(invalid)
 }
 
-/// Between opposite points of the sphere there is no shortest way.
+/// Rejects edges between antipodal points, which have no unique shortest path.
 fn check_edges<'v>(mut edges: impl Iterator<Item = (&'v Point, &'v Point)>) -> Result<()> {
     match edges.any(|(from, to)| *from == Point(-to.0)) {
-        true => Err(GeometryError::new("an edge leads to the opposite point of the sphere")),
+        true => Err(GeometryError::new("an edge cannot connect antipodal points")),
         false => Ok(()),
     }
 }
 
-/// A polygon whose borders neither cross nor touch along an edge.
+/// Builds a polygon, rejecting rings that cross or share an edge.
 fn checked(loops: Vec<Loop>) -> Result<Polygon> {
     let polygon = guarded(|| Polygon::from_loops(loops)).ok_or_else(invalid)?;
     if guarded(|| has_excessive_crossings(&polygon)) != Some(false) {

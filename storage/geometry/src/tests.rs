@@ -24,7 +24,7 @@ fn point(x: f64, y: f64) -> Bson {
     geojson("Point", Bson::Array(vec![x.into(), y.into()]))
 }
 
-/// A square around a point, wound to the left.
+/// Returns a counter-clockwise square centred on a point.
 fn square(x: f64, y: f64, half: f64) -> Bson {
     let (left, right, low, high) = (x - half, x + half, y - half, y + half);
     let ring = [(left, low), (right, low), (right, high), (left, high), (left, low)];
@@ -36,7 +36,7 @@ fn is_refused(value: &Bson) -> bool {
 }
 
 #[test]
-fn only_valid_shapes_are_read() {
+fn invalid_shapes_are_rejected() {
     let ring = |points: &[(f64, f64)]| geojson("Polygon", Bson::Array(vec![pairs(points)]));
     let around = [(-10.0, -10.0), (10.0, -10.0), (10.0, 10.0), (-10.0, 10.0), (-10.0, -10.0)];
     let apart = [(20.0, 20.0), (30.0, 20.0), (30.0, 30.0), (20.0, 20.0)];
@@ -64,7 +64,7 @@ fn only_valid_shapes_are_read() {
         Bson::Array(vec![1.into(), 2.into(), "up".into()]),
         Bson::Document(doc! { "lng": 1, "lat": 2 }),
         geojson("LineString", pairs(&[(0.0, 0.0), (0.0, 0.0), (1.0, 1.0)])),
-        // As numbers, the two are not quite opposite each other.
+        // Not exactly antipodal in floating point, so this line is valid.
         geojson("LineString", pairs(&[(0.0, 0.0), (180.0, 0.0)])),
         ring(&[(0.0, 0.0), (1.0, 0.0), (1.0, 0.0), (1.0, 1.0), (0.0, 1.0), (0.0, 0.0)]),
         Bson::Document(doc! { "type": "GeometryCollection", "geometries": [point(0.0, 0.0)] }),
@@ -74,9 +74,9 @@ fn only_valid_shapes_are_read() {
     }
 }
 
-/// Else one document would take minutes, and nobody could stop it.
+/// Without a limit, validating one document could take minutes and could not be interrupted.
 #[test]
-fn a_shape_has_as_many_holes_as_can_be_compared_in_time() {
+fn hole_count_is_limited_by_budget() {
     let ring = |x: f64, y: f64, half: f64| {
         let (left, right, low, high) = (x - half, x + half, y - half, y + half);
         pairs(&[(left, low), (right, low), (right, high), (left, high), (left, low)])
@@ -91,13 +91,13 @@ fn a_shape_has_as_many_holes_as_can_be_compared_in_time() {
     };
     let too_many = "the shape has too many holes";
     assert_eq!(refusal(&geojson("Polygon", with_holes(8000))), too_many);
-    // It is no way around that to have them in several polygons.
+    // The limit applies across all polygons of a MultiPolygon.
     let parts = Bson::Array(vec![with_holes(6000); 2]);
     assert_eq!(refusal(&geojson("MultiPolygon", parts)), too_many);
 }
 
 #[test]
-fn a_strictly_wound_polygon_is_what_lies_to_its_left() {
+fn strict_winding_selects_left_side() {
     let points = [(-10.0, -10.0), (-10.0, 10.0), (10.0, 10.0), (10.0, -10.0), (-10.0, -10.0)];
     let found = |system: Option<&str>, place: Bson| {
         let mut area = doc! { "type": "Polygon", "coordinates": [pairs(&points)] };
@@ -113,7 +113,7 @@ fn a_strictly_wound_polygon_is_what_lies_to_its_left() {
 }
 
 #[test]
-fn places_lie_within_what_has_them_whole() {
+fn within_requires_full_containment() {
     let line = |to: f64| geojson("LineString", pairs(&[(0.0, 0.0), (to, to)]));
     let area = square(0.0, 0.0, 10.0);
     let circle = Bson::Array(vec![Bson::Array(vec![0.into(), 0.into()]), 0.2.into()]);
@@ -128,13 +128,13 @@ fn places_lie_within_what_has_them_whole() {
     }
 }
 
-/// How far away a place is that is neither too near nor too far.
+/// Returns the distance to a geometry if it is within the query's limits.
 fn distance(from: &NearQuestion, to: &Bson) -> Option<f64> {
     with(to, |to| from.distance(to)).filter(|distance| from.has(*distance))
 }
 
 #[test]
-fn distances_are_ways_angles_or_units_of_the_plane() {
+fn distances_use_metres_radians_or_plane_units() {
     let center = DocBuf::from(&doc! { "type": "Point", "coordinates": [0, 0] });
     let metres = NearQuestion::around_geojson(center.as_raw()).unwrap();
     let pair = DocBuf::from(&doc! { "x": 0, "y": 0 });
@@ -151,7 +151,7 @@ fn distances_are_ways_angles_or_units_of_the_plane() {
 }
 
 #[test]
-fn rings_lie_side_by_side_and_leave_nothing_out() {
+fn search_rings_partition_distance_range() {
     let pair = DocBuf::from(&doc! { "x": 0, "y": 0 });
     for on_sphere in [true, false] {
         let far = [(1e15, f64::INFINITY), (1e300, f64::INFINITY), (f64::MAX, f64::INFINITY)];
@@ -194,9 +194,9 @@ fn has(ranges: &[CellRange], value: &Bson) -> bool {
     cells(value).iter().any(|cell| ranges.iter().any(|range| range.has(*cell)))
 }
 
-/// Such documents were stored and indexed from the beginning on.
+/// Existing data may contain points written as documents, so they must stay indexable.
 #[test]
-fn points_of_a_document_may_be_documents_and_those_of_a_question_may_not() {
+fn object_points_allowed_in_documents_not_queries() {
     let named = |x: f64, y: f64| Bson::Document(doc! { "lng": x, "lat": y });
     let corners = [(0.0, 0.0), (4.0, 0.0), (4.0, 4.0), (0.0, 0.0)];
     let ring = |corner: &dyn Fn(f64, f64) -> Bson| {
@@ -221,9 +221,9 @@ fn points_of_a_document_may_be_documents_and_those_of_a_question_may_not() {
     }
 }
 
-/// Documents of the others are not read.
+/// The cell filter must be exact enough that non-matching documents are not fetched.
 #[test]
-fn a_cell_tells_whether_its_point_is_in_a_circle() {
+fn cell_filter_matches_circle_containment() {
     let circle = Bson::Array(vec![Bson::Array(vec![10.into(), 50.into()]), 0.01.into()]);
     let circle = question(GeoRelation::Within, &doc! { "$centerSphere": circle });
     let check = circle.cell_check().unwrap();
@@ -242,14 +242,14 @@ fn a_cell_tells_whether_its_point_is_in_a_circle() {
     let ring = near.between(0.01, 0.02).unwrap().cell_check().unwrap();
     let passes = |x: f64| ring.lets_pass(cells(&point(x, 50.0))[0]);
     assert_eq!([10.0, 10.8, 11.0, 11.7, 11.9].map(passes), [false, false, true, true, false]);
-    // Half of the sphere and more is left to the documents.
+    // Circles of a hemisphere or more have no cell filter.
     let most = Bson::Array(vec![Bson::Array(vec![10.into(), 50.into()]), 2.into()]);
     assert!(question(GeoRelation::Within, &doc! { "$centerSphere": most }).cell_check().is_none());
 }
 
 proptest! {
     #[test]
-    fn a_search_looks_where_the_index_has_what_it_finds(
+    fn query_ranges_cover_all_matches(
         places in proptest::collection::vec(place(), 1..20),
         x in -170.0..170.0_f64,
         y in -70.0..70.0_f64,
@@ -292,7 +292,7 @@ proptest! {
 }
 
 #[test]
-fn shapes_of_many_parts_are_given_up_when_nobody_wants_the_answer() {
+fn multi_part_evaluation_is_interruptible() {
     let points = |x: f64| -> Bson {
         let points: Vec<_> = (0..100).map(|n| (x, f64::from(n) / 10.0)).collect();
         geojson("MultiPoint", pairs(&points))

@@ -1,7 +1,4 @@
-//! What an index makes its keys of.
-//!
-//! Owns the list of kinds with what their specifications say. Each kind has a file wherever it matters:
-//! where keys are made of a document, and where a plan makes ranges of a condition.
+//! Index types: regular, wildcard, text, `2dsphere` and `2d`.
 
 mod wildcard;
 
@@ -13,25 +10,24 @@ use quire_geometry::PlaneGrid;
 use quire_text::TextRules;
 use std::sync::Arc;
 
-/// The kind of an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IndexKind {
-    /// The values of its fields, in their order or, hashed, for equality alone.
+    /// A regular or hashed index on field values.
     Plain,
-    /// Each field that a document has, by its path.
+    /// A wildcard index, with an entry for each field path of a document.
     Wildcard(Arc<WildcardScope>),
-    /// The words of its texts.
+    /// A full-text index, with an entry for each term.
     Text(Arc<TextRules>),
-    /// Cells of the sphere in which its places are.
+    /// A `2dsphere` geospatial index.
     Sphere,
-    /// The same on the plane.
+    /// A `2d` geospatial index.
     Plane(PlaneGrid),
-    /// Nobody here knows; it has no entries.
+    /// An unrecognised index type. It has no entries.
     Unknown,
 }
 
 impl IndexKind {
-    /// The kind of an index with this specification and these fields.
+    /// Determines the index type from the specification and its key fields.
     pub(crate) fn of(spec: RawDoc<'_>, fields: &[IndexField]) -> IndexKind {
         let has = |order| fields.iter().any(|field| field.order == order);
         if has(FieldOrder::Unknown) {

@@ -1,8 +1,7 @@
-//! The specification of an index: which fields it has, in which order, and of which documents.
+//! Parsed index specifications: key pattern, type and options.
 //!
-//! Owns the one description that storage makes keys by and the planner chooses by. It is read once,
-//! when the catalogue gets it, and shared from then on. Whether the options are ones a client may give
-//! is checked by the command, in its own words.
+//! Key generation and the query planner share one `IndexSpec`, parsed when the index enters the
+//! catalog. Client-supplied options are validated by the command, not here.
 
 use crate::{IndexKind, encode_value, encode_value_descending};
 use quire_bson::{DocBuf, DocBuilder, Number, RawDoc, RawValue};
@@ -11,65 +10,66 @@ use quire_text::TextRules;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// The most fields an index may have; each takes one bit of a multikey mask.
+/// Maximum number of fields in an index. Each uses one bit of the multikey mask.
 pub const FIELDS_MAX: usize = 32;
 
-/// What the path in front of a wildcard is called.
+/// Name of the virtual field that holds the path in a wildcard index entry.
 pub const PATH_FIELD: &str = "$_path";
 
-/// The name of every index on `_id`.
+/// Name of the `_id` index.
 const ON_ID: &str = "_id_";
 
-/// How the values of one field are kept.
+/// How one field of an index key is encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FieldOrder {
     Ascending,
     Descending,
-    /// Equality only, and no arrays. Kept as the value itself: nothing is gained by hashing it.
+    /// Supports only equality and rejects arrays. Stores the value itself, since hashing it has no
+    /// benefit here.
     Hashed,
-    /// The words of an index on texts, which has this field once, whatever fields the texts are in.
+    /// The term of a text index. The key has one such field, however many document fields are
+    /// indexed.
     Words,
-    /// The path that leads to the value, which is the next field of a wildcard index.
+    /// The field path in a wildcard index entry; the next key field holds the value.
     Paths,
-    /// The cells of a place on the sphere.
+    /// A `2dsphere` cell id.
     Sphere,
-    /// The cells of a place on the plane.
+    /// A `2d` cell id.
     Plane,
-    /// Of a kind that nobody here knows: the index has no entries.
+    /// An unrecognised index type. The index has no entries.
     Unknown,
 }
 
-/// One field of an index's key pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexField {
     pub path: Box<str>,
     pub order: FieldOrder,
 }
 
-/// A specification as given, and what it says.
+/// An index specification, in both its original and parsed form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexSpec {
-    /// As `listIndexes` shows it.
+    /// The specification as returned by `listIndexes`.
     pub document: DocBuf,
     pub name: String,
-    /// The fields of its entries: those of the key pattern, and the path in front of a wildcard.
+    /// The fields of the key pattern, with a path field inserted before each wildcard.
     pub fields: Vec<IndexField>,
     pub kind: IndexKind,
     pub unique: bool,
-    /// New duplicates are refused though the index is not unique yet.
+    /// `prepareUnique`: new duplicates are rejected although the index is not yet unique.
     pub prepare_unique: bool,
-    /// Documents without any of the fields are not in the index.
+    /// If true, documents that lack all indexed fields have no entry.
     pub sparse: bool,
-    /// Maintained, and used by no query, not even with a hint.
+    /// If true, the index is maintained but never used by queries, even with a hint.
     pub hidden: bool,
-    /// Only documents that match are in the index.
+    /// `partialFilterExpression`: only matching documents are indexed.
     pub partial_filter: Option<DocBuf>,
     pub expire_after_seconds: Option<i64>,
-    /// The order of its values: that of bytes, or a collation's.
+    /// How strings are compared: bytewise or by a collation.
     pub order: ValueOrder,
 }
 
-/// Why a specification cannot be kept.
+/// An invalid index specification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpecError {
     #[error("the index specification has no name")]
@@ -95,7 +95,7 @@ impl IndexSpec {
             name: name.to_owned(),
             kind: IndexKind::of(raw, &fields),
             fields,
-            // The index on `_id` is unique without saying so.
+            // The `_id` index is implicitly unique.
             unique: flag("unique") || name == ON_ID,
             prepare_unique: flag("prepareUnique"),
             sparse: flag("sparse"),
@@ -110,7 +110,7 @@ impl IndexSpec {
         })
     }
 
-    /// The specification of the index on `_id` that every collection has.
+    /// Returns the specification of the default `_id` index.
     pub fn on_id() -> IndexSpec {
         let mut builder = DocBuilder::new();
         builder.append_i32("v", 2);
@@ -134,7 +134,7 @@ impl IndexSpec {
         }
     }
 
-    /// The index on `_id` of a collection with a collation, which is that of its `_id`s too.
+    /// Returns the `_id` index specification for a collection with a default collation.
     pub fn on_id_by(collation: RawDoc<'_>) -> Result<IndexSpec, SpecError> {
         let mut builder = DocBuilder::new();
         for element in IndexSpec::on_id().document.as_raw() {
@@ -144,7 +144,8 @@ impl IndexSpec {
         IndexSpec::parse(builder.finish())
     }
 
-    /// An index of all documents alike, whose entries tell them apart by nothing but the row.
+    /// Returns a specification with no key fields, whose entries are distinguished only by their
+    /// row.
     pub fn without_fields(name: &str) -> IndexSpec {
         let on_id = IndexSpec::on_id();
         IndexSpec {
@@ -156,7 +157,7 @@ impl IndexSpec {
         }
     }
 
-    /// The key pattern as given.
+    /// Returns the original key pattern.
     pub fn key(&self) -> RawDoc<'_> {
         let key = self.document.as_raw().get("key").and_then(RawValue::as_document);
         key.unwrap_or(RawDoc::EMPTY)
@@ -166,7 +167,7 @@ impl IndexSpec {
         self.name == ON_ID
     }
 
-    /// The text index's own rules, of such an index.
+    /// Returns the text index options, or `None` for other index types.
     pub fn text_rules(&self) -> Option<&Arc<TextRules>> {
         match &self.kind {
             IndexKind::Text(rules) => Some(rules),
@@ -176,7 +177,7 @@ impl IndexSpec {
 }
 
 impl IndexField {
-    /// Whether its values are cells in which places are.
+    /// Returns whether this is a `2d` or `2dsphere` field.
     pub fn is_place(&self) -> bool {
         matches!(self.order, FieldOrder::Sphere | FieldOrder::Plane)
     }
@@ -186,13 +187,13 @@ impl IndexField {
         self.path.contains('.')
     }
 
-    /// True when a component after the first could mean an array position.
+    /// Returns whether a path component after the first could be an array index.
     pub fn has_position(&self) -> bool {
         self.path.split('.').skip(1).any(|name| array_position(name).is_some())
     }
 }
 
-/// The array position that a component of a path spells: digits without leading zeros.
+/// Parses a path component as an array index: digits without leading zeros.
 pub fn array_position(name: &str) -> Option<usize> {
     let canonical = name == "0" || !name.starts_with('0');
     if canonical && !name.is_empty() && name.bytes().all(|b| b.is_ascii_digit()) {
@@ -202,8 +203,8 @@ pub fn array_position(name: &str) -> Option<usize> {
     }
 }
 
-/// Appends one field of an index key, for keys and for the bounds of a scan. In an index with a
-/// collation `value` is one of its keys already.
+/// Appends one field of an index key or scan bound. For an index with a collation, `value` must
+/// already be a collation key.
 pub fn encode_field(out: &mut Vec<u8>, order: FieldOrder, value: RawValue<'_>) {
     match order {
         FieldOrder::Descending => encode_value_descending(out, value),
@@ -232,7 +233,7 @@ fn parse_fields(pattern: RawDoc<'_>) -> Result<Vec<IndexField>, SpecError> {
     }
 }
 
-/// Whether a name in a key pattern means all fields, or all below one.
+/// Returns whether a key pattern field is `$**` or ends in `.$**`.
 pub fn is_wildcard(name: &str) -> bool {
     name == "$**" || name.ends_with(".$**")
 }
@@ -247,13 +248,13 @@ fn order_of(value: RawValue<'_>) -> FieldOrder {
         RawValue::Double(x) if x < 0.0 => FieldOrder::Descending,
         RawValue::Int32(n) if n < 0 => FieldOrder::Descending,
         RawValue::Int64(n) if n < 0 => FieldOrder::Descending,
-        // the sign bit of a decimal is the highest bit of its last byte
+        // A decimal's sign is the top bit of its last byte.
         RawValue::Decimal128([.., last]) if last & 0x80 != 0 => FieldOrder::Descending,
         _ => FieldOrder::Ascending,
     }
 }
 
-/// Flags may be given as booleans or numbers.
+/// Interprets a boolean or numeric flag.
 fn is_true(value: RawValue<'_>) -> bool {
     match value {
         RawValue::Boolean(flag) => flag,
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_specification_is_read_for_what_keys_and_plans_need() {
+    fn spec_options_are_parsed() {
         let spec = parsed(&doc! {
             "v": 2, "name": "all", "unique": true, "sparse": 1.0, "expireAfterSeconds": 3600.0,
             "key": { "a": 1, "b": -1.0, "c": "hashed", "d.$**": -1 },
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_specification_without_name_or_fields_is_none() {
+    fn spec_requires_name_and_valid_key() {
         let refused = |spec: &Document| IndexSpec::parse(DocBuf::from(spec)).unwrap_err();
         assert_eq!(refused(&doc! { "key": { "a": 1 } }), SpecError::Name);
         assert_eq!(refused(&doc! { "name": "a" }), SpecError::Key);
@@ -309,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn only_canonical_numbers_behind_the_first_name_are_positions() {
+    fn only_canonical_numbers_are_array_positions() {
         for (name, position) in
             [("0", Some(0)), ("12", Some(12)), ("01", None), ("", None), ("-1", None), ("1a", None)]
         {

@@ -1,35 +1,36 @@
-//! Every key that the data store writes, in one enum.
+//! The on-disk key layout of the data store.
 //!
-//! Owns the map below. No other module composes or takes apart a key of these spaces. Ids are
-//! big-endian so that what belongs to one collection or index is one contiguous range.
+//! All keys are built and parsed here. Ids are big-endian, so each collection and index occupies
+//! one contiguous range.
 //!
 //! | space | key | value |
 //! |---|---|---|
 //! | 0 meta | `00` | format version of the store |
 //! | 0 meta | `01` | position of the last applied log entry |
-//! | 0 meta | `02` | counters that give out collection and index ids |
+//! | 0 meta | `02` | counters that allocate collection and index ids |
 //! | 0 meta | `03` | payload of the last applied configuration entry |
-//! | 0 meta | `04` | how far a copy of the state has come; there only while it is not in use |
-//! | 0 meta | `05` | nothing; there only while effects were left out of the store |
-//! | 0 meta | `06` entry u64 | payload of an entry whose effects wait for the end of their transaction |
-//! | 0 meta | `07` name | a saved state: its collections as they were |
-//! | 0 meta | `10` collection u32 | catalogue record of the collection |
+//! | 0 meta | `04` | progress of a snapshot install; present only while the snapshot is not yet in use |
+//! | 0 meta | `05` | empty; present only while the store has skipped effects |
+//! | 0 meta | `06` entry u64 | payload of a log entry staged until its transaction ends |
+//! | 0 meta | `07` name | a named snapshot and its collections |
+//! | 0 meta | `10` collection u32 | catalog record of the collection |
 //! | 0 meta | `11` collection u32 | document and byte counts of the collection |
 //! | 1 rows | collection u32, row key | row |
-//! | 2 index | index u32, encoded fields, arrival of the row where that is noted, row key | the types of its values and of `_id`, or nothing |
-//! | 2 index | index on `_id` u32, arrival, row key | nothing; only where rows are keyed by `_id` and came in another order |
-//! | 3 sessions | session, 48 bytes | header of the session's record |
-//! | 3 sessions | session, 48 bytes, number u32 | a further part of that record |
+//! | 2 index | index u32, encoded fields, insertion timestamp (if recorded), row key | type tags of the values and of `_id`, or empty |
+//! | 2 index | `_id` index u32, insertion timestamp, row key | empty; only for rows keyed by `_id` and inserted out of order |
+//! | 3 sessions | session, 48 bytes | header of the session record |
+//! | 3 sessions | session, 48 bytes, number u32 | continuation of the session record |
 //!
-//! Where time series are packed, the key of the last of some neighbours stands for all, among rows and in indexes,
-//! with a value that begins with 0x40 and holds them (`storage/documents/src/packs.rs`).
+//! In time series collections, adjacent rows or index entries may be combined into one column
+//! block, stored under the last key with a value that starts with 0x40.
 //!
-//! A row key is what [`crate::encode_value`] gives for the document's `_id`, or eight bytes in a
-//! collection whose rows keep their order of arrival. It always stands last, so it needs no end.
+//! A row key is the document's `_id` encoded by [`crate::encode_value`], or eight bytes in a
+//! collection stored in insertion order. It is always the last component, so it needs no
+//! terminator.
 
 use crate::Range;
 
-/// The key spaces, which are the engine's column families, in their order.
+/// The key spaces (storage engine column families), in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeySpace {
     Meta,
@@ -42,7 +43,7 @@ impl KeySpace {
     pub const ALL: [KeySpace; 4] =
         [KeySpace::Meta, KeySpace::Rows, KeySpace::Index, KeySpace::Sessions];
 
-    /// The place of the space in the list the engine is opened with.
+    /// Returns the index of this space in the list that the engine is opened with.
     pub const fn number(self) -> u8 {
         match self {
             KeySpace::Meta => 0,
@@ -52,7 +53,7 @@ impl KeySpace {
         }
     }
 
-    /// The name the engine stores the space under.
+    /// Returns the column family name.
     pub const fn name(self) -> &'static str {
         match self {
             KeySpace::Meta => "meta",
@@ -74,10 +75,10 @@ const SAVED_STATE: u8 = 0x07;
 const COLLECTION: u8 = 0x10;
 const COUNTS: u8 = 0x11;
 
-/// What names a session: its UUID of 16 bytes, and the digest of its user of 32.
+/// Length of a session key: a 16-byte UUID and a 32-byte user digest.
 pub const SESSION_BYTES: usize = 48;
 
-/// A key of the data store.
+/// A decoded key of the data store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key<'a> {
     FormatVersion,
@@ -85,13 +86,13 @@ pub enum Key<'a> {
     Counters,
     Configuration,
     CopyMark,
-    /// There while effects were left out of the store.
+    /// Marker that is present while the store has skipped effects and so lacks data.
     NoData,
-    /// An entry of the log whose effects wait.
+    /// A log entry whose effects are staged until its transaction ends.
     StagedEntry {
         index: u64,
     },
-    /// `name` is not empty.
+    /// A named snapshot. `name` is not empty.
     SavedState {
         name: &'a [u8],
     },
@@ -105,7 +106,7 @@ pub enum Key<'a> {
         collection: u32,
         row_key: &'a [u8],
     },
-    /// `entry` is the encoded fields followed by what tells the row.
+    /// `entry` is the encoded field values followed by the row reference.
     Index {
         index: u32,
         entry: &'a [u8],
@@ -120,7 +121,6 @@ pub enum Key<'a> {
 }
 
 impl<'a> Key<'a> {
-    /// The space the key lives in.
     pub const fn space(&self) -> KeySpace {
         match self {
             Key::FormatVersion
@@ -139,14 +139,13 @@ impl<'a> Key<'a> {
         }
     }
 
-    /// The key's bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.encode_into(&mut out);
         out
     }
 
-    /// Appends the key's bytes, for callers that keep a buffer.
+    /// Appends the encoded key to `out`.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         match *self {
             Key::FormatVersion => out.push(FORMAT_VERSION),
@@ -178,7 +177,7 @@ impl<'a> Key<'a> {
         }
     }
 
-    /// Takes a key found in `space` apart; `None` for bytes that no key has.
+    /// Parses a key read from `space`. Returns `None` if it is malformed.
     pub fn decode(space: KeySpace, bytes: &'a [u8]) -> Option<Key<'a>> {
         match space {
             KeySpace::Meta => decode_meta(bytes),
@@ -194,32 +193,32 @@ impl<'a> Key<'a> {
         }
     }
 
-    /// The keys of all entries whose effects wait.
+    /// Returns the key range of all staged log entries.
     pub fn all_staged() -> Range {
         Range::of_prefix(&[STAGED_ENTRY])
     }
 
-    /// The keys of all saved states.
+    /// Returns the key range of all named snapshots.
     pub fn all_states() -> Range {
         Range::of_prefix(&[SAVED_STATE])
     }
 
-    /// The keys of all catalogue records.
+    /// Returns the key range of all catalog records.
     pub fn all_collections() -> Range {
         Range::of_prefix(&[COLLECTION])
     }
 
-    /// The keys of all collections' counts.
+    /// Returns the key range of all collection counts.
     pub fn all_counts() -> Range {
         Range::of_prefix(&[COUNTS])
     }
 
-    /// The keys of all rows of a collection.
+    /// Returns the key range of a collection's rows.
     pub fn rows_of(collection: u32) -> Range {
         Range::of_prefix(&collection.to_be_bytes())
     }
 
-    /// The keys of all entries of an index.
+    /// Returns the key range of an index's entries.
     pub fn entries_of(index: u32) -> Range {
         Range::of_prefix(&index.to_be_bytes())
     }
@@ -272,7 +271,7 @@ mod tests {
     use super::{Key, KeySpace, SESSION_BYTES};
 
     #[test]
-    fn keys_have_exactly_the_bytes_of_the_map() {
+    fn encoding_matches_documented_layout() {
         let part = [&[7; SESSION_BYTES][..], &[0, 0, 1, 2]].concat();
         let cases: [(Key<'_>, u8, &[u8]); 14] = [
             (Key::FormatVersion, 0, &[0x00]),
@@ -298,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_no_key_has_are_not_taken_for_one() {
+    fn malformed_keys_are_rejected() {
         for (space, bytes) in [
             (KeySpace::Meta, &[][..]),
             (KeySpace::Meta, &[0x7F]),
@@ -318,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn the_range_of_a_collection_holds_its_rows_and_no_others() {
+    fn collection_range_contains_only_its_rows() {
         let range = Key::rows_of(7);
         let row = |collection, row_key| Key::Row { collection, row_key }.encode();
         assert!(range.contains(&row(7, b"")));
@@ -329,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_a_space_is_its_place_in_the_list() {
+    fn space_number_matches_list_position() {
         for (place, space) in KeySpace::ALL.iter().enumerate() {
             assert_eq!(usize::from(space.number()), place);
         }

@@ -1,9 +1,8 @@
-//! Key bytes: the order of BSON values, what an index makes keys of, and the map of every key the data
-//! store writes.
+//! Key encoding: order-preserving encoding of BSON values, index specifications, and the key layout
+//! of the data store.
 //!
-//! Owns the on-disk form of keys. Everything here is part of the format: bytes once written must
-//! order the same for ever, so a change needs a new format version. Pure functions; does no I/O and
-//! reads no values.
+//! Everything here is part of the on-disk format: stored keys must keep their order forever, so any
+//! change requires a new format version. The crate performs no I/O.
 
 mod index_kind;
 mod index_spec;

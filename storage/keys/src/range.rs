@@ -1,11 +1,11 @@
-//! Ranges of keys.
+//! Key ranges with owned bounds, and prefix arithmetic.
 //!
-//! Owns owned bounds and the arithmetic of prefixes. Encoded values are prefix-free, so "all keys
-//! that start with these encoded values" is exactly "all entries with these values".
+//! Encoded values are prefix-free, so a prefix range contains exactly the entries with those
+//! values.
 
 use std::ops::Bound;
 
-/// A range of keys with owned bounds.
+/// A key range with owned bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
     pub lower: Bound<Vec<u8>>,
@@ -13,45 +13,43 @@ pub struct Range {
 }
 
 impl Range {
-    /// All keys.
     pub const ALL: Range = Range { lower: Bound::Unbounded, upper: Bound::Unbounded };
 
-    /// All keys that start with `prefix`.
+    /// Returns the range of all keys that start with `prefix`.
     pub fn of_prefix(prefix: &[u8]) -> Range {
         Range { lower: Bound::Included(prefix.to_vec()), upper: before(successor(prefix)) }
     }
 
-    /// Drops the keys that start with `prefix` and all before them.
+    /// Moves the lower bound past all keys that start with `prefix`.
     #[must_use]
     pub fn after_prefix(mut self, prefix: &[u8]) -> Range {
         self.lower = match successor(prefix) {
             Some(next) => Bound::Included(next),
-            // Nothing comes after a prefix without successor.
+            // No key sorts after a prefix that has no successor.
             None => return Range::empty(),
         };
         self
     }
 
-    /// Drops the keys that start with `prefix` and all after them.
+    /// Moves the upper bound before all keys that start with `prefix`.
     #[must_use]
     pub fn before_prefix(mut self, prefix: &[u8]) -> Range {
         self.upper = Bound::Excluded(prefix.to_vec());
         self
     }
 
-    /// A range without keys.
     pub fn empty() -> Range {
         Range { lower: Bound::Included(Vec::new()), upper: Bound::Excluded(Vec::new()) }
     }
 
-    /// True when no key can be in the range.
+    /// Returns true if the range can contain no key.
     pub fn is_empty(&self) -> bool {
         match (&self.lower, &self.upper) {
             (Bound::Included(lower), Bound::Included(upper)) => lower > upper,
             (Bound::Included(lower), Bound::Excluded(upper))
             | (Bound::Excluded(lower), Bound::Included(upper)) => lower >= upper,
             (Bound::Excluded(lower), Bound::Excluded(upper)) => {
-                // No key stands between a key and the same key with one zero byte more.
+                // The immediate successor of a key is that key followed by a zero byte.
                 lower >= upper
                     || (upper.len() == lower.len() + 1
                         && upper.starts_with(lower)
@@ -76,15 +74,15 @@ impl Range {
         above && below
     }
 
-    /// The bounds as the engine takes them.
+    /// Returns the bounds as borrowed slices.
     pub fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let view = |bound| Bound::map(bound, Vec::as_slice);
         (view(self.lower.as_ref()), view(self.upper.as_ref()))
     }
 }
 
-/// The smallest byte string above every string that starts with `prefix`. `None` when there is
-/// none: the prefix is empty or all `FF`.
+/// Returns the smallest key greater than all keys that start with `prefix`, or `None` if the prefix
+/// is empty or all `FF`.
 pub fn successor(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|&byte| byte != 0xFF)?;
     let mut next = prefix.get(..=last)?.to_vec();
@@ -106,7 +104,7 @@ mod tests {
     use std::ops::Bound;
 
     #[test]
-    fn the_successor_of_a_prefix_carries_over_bytes_that_cannot_grow() {
+    fn successor_carries_over_ff_bytes() {
         assert_eq!(successor(b"ab"), Some(b"ac".to_vec()));
         assert_eq!(successor(&[1, 0xFF, 0xFF]), Some(vec![2]));
         assert_eq!(successor(&[0xFF, 0xFF]), None);
@@ -114,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_between_neighbouring_keys_is_empty() {
+    fn range_between_adjacent_keys_is_empty() {
         let range = Range {
             lower: Bound::Excluded(b"a".to_vec()),
             upper: Bound::Excluded(b"a\0".to_vec()),
@@ -131,12 +129,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_prefix_range_holds_exactly_the_keys_with_the_prefix(prefix in bytes(), key in bytes()) {
+        fn prefix_range_matches_starts_with(prefix in bytes(), key in bytes()) {
             prop_assert_eq!(Range::of_prefix(&prefix).contains(&key), key.starts_with(&prefix));
         }
 
         #[test]
-        fn cutting_at_a_prefix_leaves_what_is_strictly_on_one_side(
+        fn prefix_cuts_exclude_prefixed_keys(
             prefix in bytes(), key in bytes(),
         ) {
             let with = key.starts_with(&prefix);

@@ -1,40 +1,40 @@
-//! The bytes of an entry on disk.
+//! On-disk encoding of a log entry.
 //!
-//! Owns their layout and refuses what does not hold: nothing is believed before its checksum was
-//! compared. Numbers are big-endian. The checksum is the CRC-32C of the entry's index and of all its
-//! other bytes, so that an entry that turns up in the place of another one is noticed too.
+//! Integers are big-endian. The checksum is verified before any field is used. It is the CRC-32C of
+//! the entry's index and all its other bytes, so it also detects an entry stored at the wrong
+//! position.
 //!
-//! | offset | bytes | |
+//! | offset | bytes | field |
 //! | --- | --- | --- |
-//! | 0 | 1 | format, now 1 |
+//! | 0 | 1 | format version, currently 1 |
 //! | 1 | 1 | kind: 1 term start, 2 effects, 3 configuration |
 //! | 2 | 8 | term |
 //! | 10 | 8 | timestamp |
 //! | 18 | 4 | checksum |
 //! | 22 | | payload |
 //!
-//! An entry of a newer format is refused, never guessed at. An older format stays readable for as
-//! long as a log of it may exist.
+//! Newer format versions are rejected. Older versions must stay readable as long as logs in them
+//! may exist.
 
 use crate::{Entry, EntryKind, LogIndex, Term, Timestamp};
 
-/// The format written, and the newest one read.
+/// The format version that is written, and the newest that can be read.
 const FORMAT: u8 = 1;
 
 const CHECKSUM_BYTES: usize = 4;
 const CHECKSUM_OFFSET: usize = 18;
 
-/// What stands before an entry's payload.
+/// Size of the header that precedes an entry's payload.
 pub(crate) const HEAD_BYTES: usize = CHECKSUM_OFFSET + CHECKSUM_BYTES;
 
-/// Why something is not believed.
+/// Why a log record could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unreadable {
     Damaged(&'static str),
     NewerFormat(u8),
 }
 
-/// Appends an entry's value to `out`.
+/// Appends the encoded entry to `out`.
 pub(crate) fn write_entry(entry: &Entry, out: &mut Vec<u8>) {
     let start = out.len();
     out.push(FORMAT);
@@ -55,7 +55,7 @@ pub(crate) fn read_entry(index: LogIndex, value: &[u8]) -> Result<Entry, Unreada
     Ok(Entry { index, term, timestamp, kind, payload: payload.to_vec().into() })
 }
 
-/// The term and the time of an entry, if it is what was written.
+/// Verifies an entry's checksum and returns its term and timestamp.
 pub(crate) fn check_entry(index: LogIndex, value: &[u8]) -> Result<(Term, Timestamp), Unreadable> {
     open_entry(index, value).map(|(_, term, timestamp, _)| (term, timestamp))
 }
@@ -65,34 +65,35 @@ fn open_entry(
     value: &[u8],
 ) -> Result<(EntryKind, Term, Timestamp, &[u8]), Unreadable> {
     check_format(value)?;
-    let too_short = Unreadable::Damaged("it is too short");
+    let too_short = Unreadable::Damaged("record is truncated");
     let (mut header, rest) = value.split_at_checked(CHECKSUM_OFFSET).ok_or(too_short)?;
     let (stored, payload) = rest.split_first_chunk::<CHECKSUM_BYTES>().ok_or(too_short)?;
     if u32::from_be_bytes(*stored) != checksum(&[&index.0.to_be_bytes(), header, payload]) {
-        return Err(Unreadable::Damaged("its checksum does not hold"));
+        return Err(Unreadable::Damaged("checksum mismatch"));
     }
     let kind = match take::<2>(&mut header)?[1] {
         1 => EntryKind::TermStart,
         2 => EntryKind::Effects,
         3 => EntryKind::Configuration,
-        _ => return Err(Unreadable::Damaged("its kind is unknown")),
+        _ => return Err(Unreadable::Damaged("unknown entry kind")),
     };
     let term = Term(u64::from_be_bytes(take(&mut header)?));
     let timestamp = Timestamp(u64::from_be_bytes(take(&mut header)?));
     Ok((kind, term, timestamp, payload))
 }
 
-/// Comes before the checksum, whose place a newer format may have moved.
+/// Checks the format version. This precedes checksum verification, because a newer format may store
+/// the checksum elsewhere.
 fn check_format(record: &[u8]) -> Result<(), Unreadable> {
     match record.first() {
         Some(&FORMAT) => Ok(()),
-        None | Some(0) => Err(Unreadable::Damaged("it has no format")),
+        None | Some(0) => Err(Unreadable::Damaged("missing format version")),
         Some(&newer) => Err(Unreadable::NewerFormat(newer)),
     }
 }
 
 fn take<const BYTES: usize>(rest: &mut &[u8]) -> Result<[u8; BYTES], Unreadable> {
-    let (bytes, tail) = rest.split_first_chunk().ok_or(Unreadable::Damaged("it is too short"))?;
+    let (bytes, tail) = rest.split_first_chunk().ok_or(Unreadable::Damaged("record is truncated"))?;
     *rest = tail;
     Ok(*bytes)
 }
@@ -123,18 +124,18 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_on_disk_does_not_change_unnoticed() {
+    fn entry_encoding_is_stable() {
         let mut expected = vec![1, 2];
         expected.extend([0, 0, 0, 0, 0, 0, 0, 3]);
         expected.extend([0, 0, 0, 9, 0, 0, 0, 1]);
-        // Computed elsewhere, over the key, the header and the payload.
+        // Checksum computed independently over the index, header and payload.
         expected.extend(0xb06f_9517_u32.to_be_bytes());
         expected.extend(b"effects");
         assert_eq!(written(&entry()), expected);
     }
 
     #[test]
-    fn any_changed_bit_of_an_entry_is_noticed() {
+    fn any_bit_flip_is_detected() {
         let good = written(&entry());
         assert_eq!(read_entry(LogIndex(7), &good), Ok(entry()));
         for place in 0..good.len() {
@@ -145,13 +146,13 @@ mod tests {
             }
         }
         for length in 0..good.len() {
-            assert!(read_entry(LogIndex(7), &good[..length]).is_err(), "cut at {length}");
+            assert!(read_entry(LogIndex(7), &good[..length]).is_err(), "truncated to {length} bytes");
         }
-        assert!(read_entry(LogIndex(8), &good).is_err(), "in the place of another");
+        assert!(read_entry(LogIndex(8), &good).is_err(), "an entry read at the wrong index must be rejected");
     }
 
     #[test]
-    fn a_newer_format_is_told_from_damage() {
+    fn newer_format_is_distinguished_from_corruption() {
         let mut newer = written(&entry());
         newer[0] = FORMAT + 1;
         assert_eq!(read_entry(LogIndex(7), &newer), Err(Unreadable::NewerFormat(FORMAT + 1)));
@@ -163,7 +164,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_entry_reads_back_as_written(
+        fn entries_round_trip(
             index: u64,
             term: u64,
             timestamp: u64,
@@ -184,7 +185,7 @@ mod tests {
         }
 
         #[test]
-        fn bytes_of_any_kind_are_refused_without_harm(index: u64, bytes: Vec<u8>) {
+        fn arbitrary_bytes_are_rejected(index: u64, bytes: Vec<u8>) {
             prop_assert!(read_entry(LogIndex(index), &bytes).is_err());
         }
     }

@@ -1,13 +1,13 @@
-//! Positions, times and entries of the log.
+//! Basic types of the replicated log: indexes, terms, timestamps, entries and hard state.
 
 use bytes::Bytes;
 
-/// The place of an entry in the log; the first entry has index 1.
+/// The position of an entry in the log. The first entry has index 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogIndex(pub u64);
 
 impl LogIndex {
-    /// The place before the first entry.
+    /// The position before the first entry.
     pub const ZERO: LogIndex = LogIndex(0);
 
     #[must_use]
@@ -22,7 +22,7 @@ impl std::fmt::Display for LogIndex {
     }
 }
 
-/// An election term.
+/// A Raft election term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Term(pub u64);
 
@@ -32,8 +32,8 @@ impl std::fmt::Display for Term {
     }
 }
 
-/// The leader's time of an entry or effect: seconds in the high half, an increment in the low half.
-/// Strictly increasing along the log; shown to clients as a BSON timestamp.
+/// A leader-assigned timestamp: seconds in the high 32 bits, an increment in the low 32 bits.
+/// Strictly increasing along the log, and exposed to clients as a BSON timestamp.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(pub u64);
 
@@ -58,35 +58,32 @@ impl Timestamp {
     }
 }
 
-/// What an entry is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
-    /// The empty entry with which a leader starts its term.
+    /// The no-op entry with which a leader starts its term.
     TermStart,
-    /// Effects for the state machine.
+    /// Data changes for the state machine.
     Effects,
-    /// A change of the membership.
+    /// A membership change.
     Configuration,
 }
 
-/// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub index: LogIndex,
     pub term: Term,
-    /// The time of the entry's last effect.
+    /// The timestamp of the entry's last effect.
     pub timestamp: Timestamp,
     pub kind: EntryKind,
-    /// Shared: the log, the core's memory of it and the messages to other members all have it.
+    /// Reference-counted, so that the log, the Raft core and outgoing messages share one buffer.
     pub payload: Bytes,
 }
 
-/// What a voter must not forget: the term it is in, whom it voted for, and how far it knows the log
-/// to be committed.
+/// Raft's persistent state: current term, vote and commit index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HardState {
     pub term: Term,
-    /// The node voted for in `term`; zero is nobody.
+    /// The node voted for in `term`, or zero if none.
     pub vote: u64,
     pub commit: LogIndex,
 }

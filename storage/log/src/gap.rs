@@ -1,11 +1,11 @@
-//! What damage took from a log.
+//! Records acknowledged log entries that were lost to corruption.
 
 use crate::{LogIndex, Term};
 
-/// Entries that were acknowledged and are not in the log any more, up to the last of them.
+/// The last position of acknowledged entries that are missing from the log.
 ///
-/// A voter without them is one still, as long as it knows how far it had been: it votes for nobody
-/// whose log ends before that, as it would if it had them, and does not lead before it has them again.
+/// A member with a gap can still vote safely: it rejects candidates whose log ends before this
+/// position, as if it still had the entries. It must not become leader until it has recovered them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
     pub through: LogIndex,
@@ -13,11 +13,11 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// Nobody can tell how far the log went. No entry ends this.
+    /// A gap of unknown extent, which no entry can close.
     pub const UNKNOWN: Gap = Gap { through: LogIndex(u64::MAX), term: Term(u64::MAX) };
 
-    /// Whether a log that ends with this entry holds everything that was acknowledged, or what a later
-    /// leader put in its place. By the order of logs in which votes are given.
+    /// Returns whether a log ending at this position contains all lost entries or a later leader's
+    /// replacements. Uses Raft's up-to-date comparison.
     #[must_use]
     pub fn is_closed_by(self, (index, term): (LogIndex, Term)) -> bool {
         (term, index) >= (self.term, self.through)

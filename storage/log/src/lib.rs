@@ -1,8 +1,8 @@
-//! The replicated log's storage and the contract with the state that is built from it.
+//! Durable storage for the replicated (Raft) log, and the state machine interface.
 //!
-//! Owns log positions, entries, the [`LogStore`] trait with its implementation, and the
-//! [`StateMachine`] trait: consensus and documents meet here and nowhere else. Payloads are opaque
-//! bytes. Nothing here knows Raft's rules; it keeps what it is told, durably and in order.
+//! Defines log positions, entries, [`LogStore`] and [`StateMachine`], which are the only interface
+//! between consensus and the document store. Payloads are opaque bytes. This crate stores entries
+//! durably and in order, but implements no Raft logic.
 
 #[cfg(test)]
 mod conformance;

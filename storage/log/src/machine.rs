@@ -1,12 +1,12 @@
-//! The contract between the log and the state built from it.
+//! The interface between the replicated log and the state machine.
 //!
-//! The state machine is fed committed entries in order, exactly once each: it writes the applied
-//! position in the same batch as the effects. It has no result to give back: whoever proposed an
-//! entry has checked beforehand that its effects hold, so applying can only succeed or fail locally.
+//! The state machine receives committed entries in order and applies each exactly once, by writing
+//! the applied position in the same batch as the effects. Applying returns no result: the proposer
+//! has already validated the effects, so it can only succeed or fail locally.
 
 use crate::{Entry, LogIndex, Term, Timestamp};
 
-/// How far the state has come along the log.
+/// The position of the last applied log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AppliedPosition {
     pub index: LogIndex,
@@ -14,9 +14,9 @@ pub struct AppliedPosition {
     pub timestamp: Timestamp,
 }
 
-/// A failure to apply the log. The entry is never skipped.
+/// A failure to apply a log entry. The entry is never skipped.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("cannot apply the log: {reason}")]
+#[error("failed to apply log entry: {reason}")]
 pub struct Fatal {
     pub reason: String,
     pub kind: FatalKind,
@@ -39,70 +39,72 @@ impl Fatal {
     }
 }
 
-/// Whether the state can be read and applied to.
+/// Whether the state machine is usable or in the middle of a snapshot install.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Completeness {
     #[default]
     Whole,
-    /// A copy arrived whole, and the log was not yet told to begin behind it.
+    /// A snapshot has been fully installed, but the log has not yet been restarted after it.
     Arrived,
-    /// A copy is arriving, or its arrival was interrupted: nothing here counts.
+    /// A snapshot install is in progress or was interrupted. The data is invalid.
     Partial,
 }
 
-/// A frozen copy of a state, read chunk by chunk by one reader.
+/// A point-in-time snapshot of the state machine, read in chunks by a single reader.
 pub trait SnapshotExport: Send {
-    /// The position that the copy stands at.
+    /// Returns the log position of the snapshot.
     fn applied(&self) -> AppliedPosition;
 
-    /// The next chunk, of up to about `bytes_max` bytes; what cannot be divided may be larger, alone
-    /// in its chunk. `None` at the end.
+    /// Returns the next chunk of about `bytes_max` bytes, or `None` at the end. An indivisible item
+    /// may exceed the limit and gets its own chunk.
     fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Vec<u8>>, Fatal>;
 }
 
-/// Applying, and everything that changes a state by a copy, is called by one thread only.
+/// The replicated state machine. Applying entries and installing snapshots must happen on a single
+/// thread.
 pub trait StateMachine: Send + Sync {
-    /// The position up to which effects are visible to readers.
+    /// Returns the position up to which effects are visible to readers.
     fn applied(&self) -> AppliedPosition;
 
-    /// The position that would be found after a power cut now; the log is kept above it.
+    /// Returns the applied index that would survive a power failure. The log must retain all later
+    /// entries.
     fn durable(&self) -> Result<LogIndex, Fatal>;
 
-    /// Whether a follower is to put off applying for now; it is asked again with every tick.
+    /// Returns whether a follower should pause applying. Polled on every tick.
     fn is_held(&self) -> bool {
         false
     }
 
-    /// About how many bytes it takes to apply these entries, which come next: by that it is judged whether
-    /// applying them gets on, and whether somebody else should have a turn before more is applied.
+    /// Estimates the cost in bytes of applying the next `entries`. Used to detect stalled progress
+    /// and to decide when to yield.
     fn weight(&self, entries: &[Entry]) -> usize {
         entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
     }
 
-    /// How many bytes of what is applied take effect only with an entry that is yet to come, however short
-    /// that one is.
+    /// Returns the size of applied entries that are staged and take effect only with a later entry,
+    /// however small that entry is.
     fn staged_bytes(&self) -> usize {
         0
     }
 
-    /// Applies entries in order, each of them as a whole or not at all. When that fails, some of the first
-    /// may have taken effect. Refused unless the state is whole.
+    /// Applies entries in order, each atomically. On error, a prefix may have been applied. Fails
+    /// unless the state is complete.
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal>;
 
-    /// Takes entries as done without carrying out their effects. If there were any, the state is
-    /// without data from then on, durably with the position, and nothing is ever applied to it again.
+    /// Advances the applied position without executing the entries' effects. If any effects are
+    /// skipped, the state is durably marked as having no data and cannot apply entries any more.
     fn pass(&self, _: &[Entry]) -> Result<(), Fatal> {
-        Err(Fatal::retryable("this state leaves nothing out"))
+        Err(Fatal::retryable("this state machine cannot skip effects"))
     }
 
-    /// True when effects were left out: position and configuration hold, and nothing else does. Only
-    /// a copy of a state with data makes it one with data.
+    /// Returns true if effects were skipped, so that only the position and configuration are valid.
+    /// Only installing a full snapshot restores the data.
     fn has_no_data(&self) -> bool {
         false
     }
 
-    /// Entries that were on their way will never come. Whoever waits for one to be applied has to
-    /// look again.
+    /// Signals that proposed entries were lost, so that tasks waiting for them to be applied must
+    /// recheck.
     fn lost(&self) {}
 
     /// Makes everything applied so far durable.
@@ -110,33 +112,32 @@ pub trait StateMachine: Send + Sync {
 
     fn completeness(&self) -> Completeness;
 
-    /// The payload of the configuration entry that was applied last. Part of the state, so it comes
-    /// along with a copy.
+    /// Returns the payload of the last applied configuration entry. It is part of the state and
+    /// included in snapshots.
     fn configuration(&self) -> Option<Vec<u8>>;
 
-    /// A copy of the state as it is now, unchanged by what is applied later. Refused while the
-    /// state is partial.
+    /// Returns a snapshot of the current state. Fails during a partial install.
     fn export(&self) -> Result<Box<dyn SnapshotExport>, Fatal>;
 
-    /// A copy of position and configuration alone, which makes a state without data.
+    /// Returns a snapshot of only the position and configuration. Installing it produces a state
+    /// without data.
     fn export_position(&self) -> Result<Box<dyn SnapshotExport>, Fatal> {
-        Err(Fatal::retryable("this state leaves nothing out"))
+        Err(Fatal::retryable("this state machine cannot export a snapshot without data"))
     }
 
-    /// Durably marks the state as partial and drops everything in it; `applied()` is zero from now
-    /// on. Starts over when a copy was arriving. After a failure `completeness()` tells whether it was
-    /// dropped all the same.
+    /// Starts a snapshot install: durably marks the state as partial, drops all data and resets
+    /// `applied()` to zero. Restarts any install in progress. After an error, `completeness()`
+    /// reports whether the data was dropped.
     fn begin_install(&self) -> Result<(), Fatal>;
 
-    /// Takes the next chunk of the copy. A chunk that was refused, or that the disk failed on,
-    /// changed nothing that counts and may be given again.
+    /// Installs the next snapshot chunk. After an error, the same chunk can be retried.
     fn install_chunk(&self, chunk: &[u8]) -> Result<(), Fatal>;
 
-    /// After the last chunk: durable, [`Completeness::Arrived`], and `applied()` is the copy's.
-    /// Readers see the copy; views opened earlier keep what they had.
+    /// Makes the installed snapshot durable and visible, and sets `applied()` to its position.
+    /// Views opened earlier are unaffected. The log must be restarted next.
     fn finish_install(&self) -> Result<AppliedPosition, Fatal>;
 
-    /// The log begins behind the copy now: [`Completeness::Whole`], durably. Does nothing when the
-    /// state is whole already.
+    /// Durably marks the state as complete once the log has been restarted after the snapshot.
+    /// Idempotent.
     fn log_restarted(&self) -> Result<(), Fatal>;
 }

@@ -1,8 +1,8 @@
-//! What every storage of the log refuses to write.
+//! Validation of log writes, shared by all log store implementations.
 
 use crate::{Entry, LogError, LogIndex, Term};
 
-/// Entries must follow each other, and the log, without a gap and without a step back in term.
+/// Checks that the entries continue the log with contiguous indexes and non-decreasing terms.
 pub(crate) fn check_order(
     compacted: LogIndex,
     (last, last_term): (LogIndex, Term),
@@ -11,7 +11,7 @@ pub(crate) fn check_order(
     let Some(first) = entries.first() else { return Ok(()) };
     if first.index <= compacted || first.index > last.next() {
         return Err(LogError::Io(format!(
-            "entry {} cannot be written to a log that holds {} to {last}",
+            "cannot append entry {} to a log containing entries {} to {last}",
             first.index,
             compacted.next(),
         )));
@@ -20,7 +20,8 @@ pub(crate) fn check_order(
     for (index, entry) in (first.index.0..).zip(entries) {
         if entry.index.0 != index || entry.term < before {
             return Err(LogError::Io(format!(
-                "entry {} of term {} does not follow the one before it",
+                "entry {} (term {}) is out of order: indexes must be contiguous and terms must \
+                 not decrease",
                 entry.index, entry.term
             )));
         }
@@ -32,28 +33,28 @@ pub(crate) fn check_order(
 pub(crate) fn check_committed_stays(commit: LogIndex, last: LogIndex) -> Result<(), LogError> {
     if commit > last {
         return Err(LogError::Io(format!(
-            "entry {commit} is committed, so the log cannot end with entry {last}"
+            "cannot end the log at entry {last}: entry {commit} is committed"
         )));
     }
     Ok(())
 }
 
-/// Whether the node may be given this number; `false` if it has it already.
+/// Validates a node id for this log. Returns `false` if it is already set to the same id.
 pub(crate) fn check_identity(known: Option<u64>, identity: u64) -> Result<bool, LogError> {
     match known {
         Some(known) if known == identity => Ok(false),
         Some(known) => {
-            Err(LogError::Io(format!("it is node {known}'s and cannot be {identity}'s")))
+            Err(LogError::Io(format!("the log belongs to node {known} and cannot be assigned to node {identity}")))
         }
-        None if identity == 0 => Err(LogError::Io("no node is known by the number zero".into())),
+        None if identity == 0 => Err(LogError::Io("node id must not be zero".into())),
         None => Ok(true),
     }
 }
 
 pub(crate) fn nothing_to_forget(through: LogIndex) -> LogError {
-    LogError::Io(format!("entry {through}, up to which to forget, does not exist"))
+    LogError::Io(format!("cannot purge the log through entry {through}: no such entry"))
 }
 
 pub(crate) fn not_reopened() -> LogError {
-    LogError::Io("a change failed and the log was not reopened since".into())
+    LogError::Io("the log must be reopened after a failed write".into())
 }

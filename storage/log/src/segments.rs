@@ -1,33 +1,32 @@
-//! The log in files of its own: preallocated, zeroed, and written over from front to back.
+//! The segmented write-ahead log: preallocated, zero-filled files that are written sequentially.
 //!
-//! Owns the order of writes. One append is one frame, one write and one sync; the frame says again
-//! what must be known of the log besides its entries, so the last one is enough. A segment that is
-//! full is followed by the next, whose head says where the log stood; so does one that begins because
-//! a write failed, and what failed is behind the end of the segment before it. Nothing is ever written
-//! where something stood, but for opening: that writes the last frame over itself, because a sync that
-//! failed may have left it in memory only, and zeros behind it. No file is used twice.
+//! Each append is one frame, written with one write and one fsync. Every frame repeats the log's
+//! metadata, so recovery needs only the last one. A new segment starts when the current one is full
+//! or a write fails; its header records the log's end, which excludes any failed write. Data is
+//! never overwritten and files are never reused, except that recovery rewrites the last frame (a
+//! failed fsync may have left it only in the page cache) and zeroes the space after it.
 //!
 //! ```text
-//!  segment 7, full                segment 8, written to                  segment 9, prepared
+//!  segment 7, full                segment 8, active                      segment 9, preallocated
 //!  ┌──────┬───────┬───────┐       ┌──────┬───────┬───────┬───────────┐   ┌───────────┐
 //!  │ head │ frame │ frame │       │ head │ frame │ frame │ 0 0 0 0 0 │   │ 0 0 0 0 0 │
 //!  │      │ 1..=9 │ 10    │       │      │ 11    │ 12..=15           │   │           │
 //!  └──────┴───────┴───────┘       └──────┴───────┴───────┴▲──────────┘   └───────────┘
-//!                                                         the next append: one write, one sync
+//!                                                         next append: one write, one fsync
 //! ```
 //!
-//! The newest file is open, and the one that will follow it; of the others a few. What is forgotten is
-//! not read for it, and its files are removed when nobody waits for them.
+//! The active segment, the preallocated one and a few older ones are kept open. Purging reads no
+//! segments, and their files are deleted in the background.
 //!
-//! | found when opening | means |
+//! | found during recovery | interpretation |
 //! |---|---|
-//! | zeros where a frame is expected, and no frame behind them | the end of the log |
-//! | a frame of which a sector is still zeros, and no frame behind it | the end: its append was never acknowledged |
-//! | anything else that does not hold | damage: the log is not opened |
+//! | zeros instead of a frame, with no later frame | end of the log |
+//! | a frame with an all-zero sector, with no later frame | torn write: the append was never acknowledged |
+//! | any other inconsistency | corruption: opening fails |
 //!
-//! What this cannot tell: a last frame of which a sector turned into zeros as a whole, from one that
-//! was cut off; a newest file that is gone, from one that never was. For that it is noted apart how far
-//! the log went (`acknowledged`), and a log that ends before that is opened with a [`Gap`].
+//! The segments alone cannot distinguish a torn write from a zeroed sector in the last frame, or
+//! detect that the newest file was deleted. A separate file therefore records the last acknowledged
+//! position (`acknowledged`), and a log that ends before it opens with a [`Gap`].
 
 mod acknowledged;
 mod contents;
@@ -64,19 +63,20 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The usual size of a segment. One append that needs more gets a segment of its own, and the first is shorter.
+/// Default segment size. A larger append gets a segment of its own, and the first segment is
+/// smaller.
 pub const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// Memory that a writer keeps between appends: enough for a thousand documents of a kilobyte.
+/// Largest frame buffer retained between appends; enough for a thousand 1 KB documents.
 const KEPT_BUFFER_BYTES: usize = 2 << 20;
 
-/// A log in segment files. Nobody else may use the files.
+/// A log stored in segment files, to which it needs exclusive access.
 pub struct SegmentLog {
     preparer: Preparer,
     opened: OpenFiles,
-    /// Held by whoever changes the log, from before the files are written until the positions follow.
+    /// Serialises log modifications. Held from before the file write until `state` is updated.
     writer: Mutex<Writer>,
-    /// Never held while a file is read or written.
+    /// Never held during file I/O.
     state: RwLock<SegmentsState>,
     notes: Notes,
     counts: Counts,
@@ -84,12 +84,12 @@ pub struct SegmentLog {
 
 struct Writer {
     frame: Vec<u8>,
-    /// The last entry that was noted as acknowledged.
+    /// The last position written to the acknowledgement file.
     noted: FramePosition,
-    /// Where the next frame goes in the newest segment, and its number.
+    /// Offset of the next frame in the active segment.
     end: usize,
     next_frame: u64,
-    /// A write failed, so what the newest segment holds behind `end` is not known.
+    /// Set after a failed write, when the active segment's contents after `end` are unknown.
     tail_unknown: bool,
 }
 
@@ -101,9 +101,9 @@ struct Counts {
 }
 
 impl SegmentLog {
-    /// Opens the log in these files, or begins one.
+    /// Opens the log in `files`, creating it if there are no segments.
     pub fn open(files: Arc<dyn SegmentFiles>, segment_bytes: u64) -> Result<SegmentLog, LogError> {
-        debug_assert!(segment_bytes.is_multiple_of(ALIGN as u64), "frames are aligned");
+        debug_assert!(segment_bytes.is_multiple_of(ALIGN as u64), "segment size must be a multiple of the frame alignment");
         let recovery::Found { older, newest, end, next_frame, next_number, spare, log_end } =
             recovery::open(files.as_ref(), segment_bytes)?;
         let notes = Notes::in_file(files.apart()?);
@@ -126,14 +126,14 @@ impl SegmentLog {
         };
         log.keep_promises(promised)?;
         if is_copy {
-            // The note says by now that nothing is known.
+            // Persist the unknown gap before clearing the copy marker.
             log.notes.sync()?;
             files.be_original()?;
         }
         Ok(log)
     }
 
-    /// Writes one frame with a sync; positions follow.
+    /// Writes and syncs one frame, then updates the in-memory state.
     fn write(
         &self,
         writer: &mut Writer,
@@ -169,7 +169,7 @@ impl SegmentLog {
             begun = Some(next);
         }
         let at = build_frame((offset, salt), head, entries, frame)?;
-        // The sync is also that of a new segment's head.
+        // This also syncs the header of a new segment.
         if let Err(error) = file.write_at(offset as u64, frame).and_then(|()| file.sync()) {
             return Err(self.failed(writer, begun.as_ref(), error));
         }
@@ -186,7 +186,7 @@ impl SegmentLog {
         Ok(())
     }
 
-    /// Begins the next segment, behind a log that stands so. It counts from when it is synced.
+    /// Starts a new segment whose header records the given log end. It takes effect once synced.
     fn begin_segment(
         &self,
         writer: &mut Writer,
@@ -207,8 +207,8 @@ impl SegmentLog {
         }
     }
 
-    /// A write or a sync failed. A segment that was begun for it is given up; a crash may bring it
-    /// back, so nothing more is written before there is a newer one.
+    /// Handles a failed write or sync by abandoning any segment started for it. That segment may
+    /// reappear after a crash, so writes are blocked until a newer one exists.
     fn failed(
         &self,
         writer: &mut Writer,
@@ -222,7 +222,7 @@ impl SegmentLog {
         error.into()
     }
 
-    /// Begins a segment behind what is known to be on disk, and makes that the end of the log.
+    /// Truncates or resets the log by starting a new segment whose header records `log_end`.
     fn cut(&self, writer: &mut Writer, log_end: SegmentEnd) -> Result<(), LogError> {
         let begun = self.begin_segment(writer, log_end, 0)?;
         if let Err(error) = begun.file.sync() {
@@ -238,14 +238,14 @@ impl SegmentLog {
         Ok(())
     }
 
-    /// A segment that was closed: whoever follows the log is not far behind its end.
+    /// Caches the handle of a just-closed segment, which tailing readers are likely to need.
     fn keep_open(&self, closed: Option<(u64, Arc<dyn SegmentFile>)>) {
         if let Some((number, file)) = closed {
             self.opened.keep(number, file);
         }
     }
 
-    /// Lets go of the segments in which nothing counts any more.
+    /// Discards segments that contain no live entries.
     fn drop_segments(&self) {
         let (dropped, oldest) = {
             let mut state = self.state.write();
@@ -255,7 +255,7 @@ impl SegmentLog {
         self.preparer.discard(dropped);
     }
 
-    /// What `wanted` finds in the state, once enough is known of the closed segments.
+    /// Runs a query on the log state, loading the entry index of closed segments on demand.
     fn look<Found>(
         &self,
         wanted: impl Fn(&SegmentsState, &Loaded) -> Result<Looked<Found>, LogError>,
@@ -275,7 +275,7 @@ impl SegmentLog {
                     loaded.add(number, contents);
                 }
                 Err(error) if self.state.read().has(number) => return Err(error),
-                // It was forgotten meanwhile.
+                // The segment was purged concurrently; retry.
                 Err(_) => {}
             }
         }
@@ -317,7 +317,7 @@ impl LogStore for SegmentLog {
     }
 
     fn read(&self, range: RangeInclusive<u64>, bytes_max: usize) -> Result<Vec<Entry>, LogError> {
-        // Files are read afterwards: what was found in them stays there, whatever changes meanwhile.
+        // Files are read without the lock. This is safe because written frames are immutable.
         'looking: loop {
             let mut entries = Vec::new();
             for part in self.look(|state, loaded| state.plan(&range, bytes_max, loaded))? {
@@ -325,7 +325,7 @@ impl LogStore for SegmentLog {
                 match self.read_part(part, &mut entries) {
                     Ok(()) => {}
                     Err(error) if self.state.read().has(number) => return Err(error),
-                    // But for what is forgotten.
+                    // The segment was purged concurrently; retry.
                     Err(_) => continue 'looking,
                 }
             }
@@ -391,7 +391,8 @@ impl LogStore for SegmentLog {
         if through > log_end.last.0 {
             return Err(rules::nothing_to_forget(through));
         }
-        // Whoever writes does not wait for a segment to be read, and nobody for one that cannot be.
+        // Purge only up to a position whose term is already known, so that the writer never blocks
+        // on reading a segment.
         let known = self.state.read().known_up_to(through);
         if known.0 <= log_end.mark.compacted.0 {
             return Ok(());
@@ -407,7 +408,7 @@ impl LogStore for SegmentLog {
         writer.check_tail()?;
         let mut mark = self.log_end().mark;
         rules::check_committed_stays(mark.hard_state.commit, index)?;
-        // What a snapshot contains is committed.
+        // Everything in a snapshot is committed.
         mark.hard_state.commit = index;
         mark.compacted = (index, term);
         let time = Timestamp::ZERO;
@@ -426,7 +427,7 @@ impl LogStore for SegmentLog {
         log_end.last = (kept, self.required_term(kept)?);
         let commit = log_end.mark.hard_state.commit;
         log_end.mark.hard_state.commit = commit.min(kept);
-        // What is acknowledged is known; what failed stays behind the end of its segment.
+        // Start a new segment at the last acknowledged entry, which excludes any failed write.
         self.cut(&mut writer, log_end)
     }
 
@@ -461,7 +462,7 @@ impl LogStore for SegmentLog {
     }
 }
 
-/// Nobody can guess it, nor what is masked with it.
+/// Returns an unpredictable salt, so that clients cannot craft payloads that mask to zeros.
 fn new_salt() -> u64 {
     RandomState::new().build_hasher().finish()
 }
@@ -474,7 +475,7 @@ fn unreadable(what: &str, why: Unreadable) -> LogError {
     match why {
         Unreadable::Damaged(how) => LogError::Corruption(format!("{what}: {how}")),
         Unreadable::NewerFormat(format) => LogError::Newer(format!(
-            "{what} is of format {format}, which only a newer version reads"
+            "{what} has format version {format}, which requires a newer version of Quire"
         )),
     }
 }

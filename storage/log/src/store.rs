@@ -1,23 +1,23 @@
-//! The contract of a log's storage.
+//! The `LogStore` trait: durable storage for the Raft log.
 
 use crate::{Entry, Gap, HardState, LogIndex, Term, Timestamp};
 use std::io;
 use std::ops::RangeInclusive;
 
-/// A local failure of the log's storage.
+/// A local failure of the log store.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum LogError {
-    #[error("no space left for the log: {0}")]
+    #[error("log is out of disk space: {0}")]
     NoSpace(String),
-    #[error("the log is damaged: {0}")]
+    #[error("log is corrupt: {0}")]
     Corruption(String),
-    #[error("the log failed: {0}")]
+    #[error("log error: {0}")]
     Io(String),
-    /// Intact, and not for this version to read.
-    #[error("the log cannot be read: {0}")]
+    /// The log is intact but has a format that this version cannot read.
+    #[error("unsupported log format: {0}")]
     Newer(String),
-    /// Entries below the first kept one were asked for.
-    #[error("the log no longer holds entry {0}")]
+    /// The requested entry precedes the first retained entry.
+    #[error("log entry {0} has been purged")]
     Compacted(LogIndex),
 }
 
@@ -32,20 +32,21 @@ impl From<io::Error> for LogError {
     }
 }
 
-/// Keeps entries durably and in order.
+/// Durable, ordered storage for log entries.
 ///
-/// One writer calls `append`, `compact`, `restart_after`, `set_identity`, `set_gap` and `reopen`;
-/// readers may call the rest at any time. A change that failed in the store leaves the tail unknown: every later one is refused
-/// until `reopen` has found out what is there.
+/// A single writer calls `append`, `compact`, `restart_after`, `set_identity`, `set_gap` and
+/// `reopen`; readers may call the other methods concurrently. After a failed write the tail is
+/// unknown, and all writes are rejected until `reopen` succeeds.
 pub trait LogStore: Send + Sync {
-    /// The first kept entry's index (one past the compaction point, also when the log is empty).
+    /// Returns the index of the first retained entry: one past the compaction point, even if the
+    /// log is empty.
     fn first_index(&self) -> LogIndex;
 
-    /// The last entry's index, or the compaction point when the log is empty.
+    /// Returns the index of the last entry, or the compaction point if the log is empty.
     fn last_index(&self) -> LogIndex;
 
-    /// The term of an entry that is kept, or of the compaction point itself; nothing above the last
-    /// entry.
+    /// Returns the term of a retained entry or of the compaction point, or `None` past the end of
+    /// the log.
     fn term(&self, index: LogIndex) -> Result<Option<Term>, LogError>;
 
     /// [`LogStore::term`] for an index that must be in the log.
@@ -53,69 +54,66 @@ pub trait LogStore: Send + Sync {
         self.term(index)?.ok_or_else(|| LogError::Corruption(format!("entry {index} has no term")))
     }
 
-    /// Entries of `range` in order, as many as fit into `bytes_max`, at least one when there is one.
+    /// Returns the entries in `range`, up to `bytes_max` in total but at least one if any exists.
     fn read(&self, range: RangeInclusive<u64>, bytes_max: usize) -> Result<Vec<Entry>, LogError>;
 
-    /// The place behind the last kept entry that is older than `time`: an entry, or the end of the
-    /// log. Entries there that have no time may be taken for older too.
+    /// Returns the index following the last retained entry older than `time`, which may be one past
+    /// the end. Adjacent entries without a timestamp may count as older.
     fn first_since(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
-    /// That place, or one before it that is found without reading entries.
+    /// Returns a lower bound on [`LogStore::first_since`] without reading entries.
     fn first_since_about(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
     fn hard_state(&self) -> HardState;
 
-    /// The number that this node is known by among the voters, if it was given one.
+    /// Returns this node's Raft id, if one has been assigned.
     fn identity(&self) -> Option<u64>;
 
-    /// Gives the node its number, durably and for good: votes were cast and entries counted under
-    /// it, so another one is refused. Zero means nobody and is refused too.
+    /// Durably assigns the node's Raft id. Rejects zero and any change of id, since votes and
+    /// acknowledgements were counted under it.
     fn set_identity(&self, identity: u64) -> Result<(), LogError>;
 
-    /// Writes entries and hard state with one sync. Entries follow the last one without a gap, or
-    /// replace the tail from their first index on: whatever was behind it is gone, even if fewer
-    /// entries take its place.
+    /// Writes entries and hard state with one sync. The entries either extend the log contiguously
+    /// or replace the entire tail from their first index on.
     fn append(&self, entries: &[Entry], hard_state: Option<HardState>) -> Result<(), LogError>;
 
-    /// Forgets entries up to and including `through`, or up to one before it, if what is forgotten
-    /// would have to be read for more. The term of the last forgotten one stays known. A crash may
-    /// bring them back.
+    /// Purges entries up to and including `through`, or fewer if that avoids reading them. The term
+    /// of the last purged entry is retained. A crash may undo the purge.
     fn compact(&self, through: LogIndex) -> Result<(), LogError>;
 
-    /// Forgets everything and goes on behind the entry `index` of `term`, which a snapshot of the
-    /// state contains and which is committed therefore. Term, vote and identity stay what they are.
-    /// Durable when it returns.
+    /// Durably discards all entries and continues after `index` and `term`, the position of an
+    /// installed (and thus committed) snapshot. Current term, vote and node id are preserved.
     fn restart_after(&self, index: LogIndex, term: Term) -> Result<(), LogError>;
 
-    /// Finds out what is on disk after a failed change, and drops every entry above `keep_through`:
-    /// the entry before the first one of the append that failed. The hard state is either the one
-    /// before that append or its own, known to be committed no further than what is kept.
+    /// Recovers from a failed write and truncates entries above `keep_through`, which should be the
+    /// entry preceding the failed append. The hard state is the one from before or after that
+    /// append, with its commit index capped at the last entry.
     fn reopen(&self, keep_through: LogIndex) -> Result<(), LogError>;
 
-    /// What was acknowledged and is lost, if anything is. Ends by itself when the log gets that far.
+    /// Returns the acknowledged entries that were lost, if any. The gap closes when the log catches
+    /// up.
     fn gap(&self) -> Option<Gap> {
         None
     }
 
-    /// Says durably what is missing, or that nothing is waited for any more.
+    /// Durably sets or clears the gap.
     fn set_gap(&self, _: Option<Gap>) -> Result<(), LogError> {
         Ok(())
     }
 
     fn stats(&self) -> LogStats;
 
-    /// About how many bytes of the disk the entries from `first` on take; what is gone or not there
-    /// yet takes none.
+    /// Estimates the disk space used by the retained entries from `first` on.
     fn bytes_from(&self, first: LogIndex) -> u64;
 }
 
-/// What a log tells about itself, for serverStatus and metrics.
+/// Log statistics for `serverStatus` and metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogStats {
     pub first: LogIndex,
     pub last: LogIndex,
     pub disk_bytes: u64,
-    /// Appends, each of which was synced.
+    /// Number of appends, each of which is one sync.
     pub syncs: u64,
     pub appended_entries: u64,
     pub appended_bytes: u64,

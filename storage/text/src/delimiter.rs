@@ -1,9 +1,10 @@
-//! What stands between words.
+//! Token delimiters for full-text search.
 //!
-//! Owns a fixed list, since the words of an index come out of it: Unicode's pattern syntax, which never
-//! changes, white space, and the dashes, quotation marks and ends of sentences of other scripts.
+//! The list is fixed because it determines stored index terms. It covers Unicode's immutable
+//! Pattern_Syntax set, white space, and the dashes, quotation marks and sentence terminators of
+//! other scripts.
 
-/// First and last of each run beyond ASCII, ascending.
+/// Inclusive ranges of non-ASCII delimiters, in ascending order.
 const RUNS: &[(char, char)] = &[
     ('\u{A1}', '\u{A7}'),
     ('\u{A9}', '\u{A9}'),
@@ -47,7 +48,7 @@ const RUNS: &[(char, char)] = &[
     ('\u{FF61}', '\u{FF64}'),
 ];
 
-/// Whether a character ends a word. In English an apostrophe does not: `isn't` is one word.
+/// Returns whether `c` separates tokens. In English an apostrophe does not: `isn't` is one token.
 pub(crate) fn is_delimiter(c: char, english: bool) -> bool {
     if c.is_ascii() {
         return match c {
@@ -69,13 +70,13 @@ mod tests {
     use super::{RUNS, is_delimiter};
 
     #[test]
-    fn runs_are_in_order_and_apart() {
+    fn delimiter_ranges_are_sorted_and_disjoint() {
         assert!(RUNS.iter().all(|(first, last)| first <= last));
         assert!(RUNS.windows(2).all(|pair| pair[0].1 < pair[1].0));
     }
 
     #[test]
-    fn punctuation_and_spaces_part_words_and_letters_do_not() {
+    fn punctuation_and_whitespace_are_delimiters() {
         for c in " \t\n.,;-/\"@\u{A0}«»—。、？".chars() {
             assert!(is_delimiter(c, true) && is_delimiter(c, false), "{c:?}");
         }

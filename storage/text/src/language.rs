@@ -1,4 +1,4 @@
-//! The languages that texts can be in: their names, the stems of their words, and which say nothing.
+//! Text search languages: names, stemmers and stop words.
 
 use frostem::{Algorithm, Stemmer};
 use std::borrow::Cow;
@@ -7,16 +7,16 @@ use std::fmt;
 use std::panic::catch_unwind;
 use std::sync::OnceLock;
 
-/// A language, or none: then words are what they are. English unless told otherwise.
+/// A text search language. `none` disables stemming and stop words. Defaults to English.
 #[derive(Clone, Copy)]
 pub struct TextLanguage(Option<&'static KnownLanguage>);
 
 struct KnownLanguage {
     name: &'static str,
-    /// By which it may be called too.
+    /// Two-letter language code, accepted as an alias.
     code: &'static str,
     stems: Algorithm,
-    /// The name of the list of its stop words.
+    /// Name of the language's list in the `stop_words` crate.
     stop_list: &'static str,
     stop_words: OnceLock<HashSet<&'static str>>,
 }
@@ -37,11 +37,12 @@ const STEMMED_BYTES_MAX: usize = 512;
 const NONE: &str = "none";
 const ENGLISH: &str = "english";
 
-/// English comes first.
+/// The first entry is the default language.
 static KNOWN: [KnownLanguage; 15] = [
     known(ENGLISH, "en", Algorithm::English, "en"),
     known("danish", "da", Algorithm::Danish, "da"),
-    // The newer stemmer for Dutch makes other words equal than clients are used to.
+    // Use the Porter stemmer: the newer Dutch stemmer conflates different words than clients
+    // expect.
     known("dutch", "nl", Algorithm::DutchPorter, "nl"),
     known("finnish", "fi", Algorithm::Finnish, "fi"),
     known("french", "fr", Algorithm::French, "fr"),
@@ -57,8 +58,8 @@ static KNOWN: [KnownLanguage; 15] = [
     known("turkish", "tr", Algorithm::Turkish, "tr"),
 ];
 
-/// The crate's list for English also has what is left of words that were cut at their apostrophes, and
-/// words by which people search, such as `now`.
+/// Replaces the `stop_words` crate's English list, which includes fragments of contractions and
+/// useful search terms such as `now`.
 const ENGLISH_STOP_WORDS: &str = "a about above after again against all am an and any are aren't as at \
     be because been before being below between both but by can't cannot could couldn't did didn't do \
     does doesn't doing don't down during each few for from further had hadn't has hasn't have haven't \
@@ -72,7 +73,7 @@ const ENGLISH_STOP_WORDS: &str = "a about above after again against all am an an
     yourselves";
 
 impl TextLanguage {
-    /// The language of this name or code, in any case.
+    /// Looks up a language by name or code, ignoring case.
     pub fn find(name: &str) -> Option<TextLanguage> {
         if name.eq_ignore_ascii_case(NONE) {
             return Some(TextLanguage(None));
@@ -91,23 +92,23 @@ impl TextLanguage {
         self.name() == ENGLISH
     }
 
-    /// Turkish has an `i` without a dot, which is another letter.
+    /// Returns whether the language distinguishes dotted and dotless `i`, as Turkish does.
     pub(crate) fn has_dotless_i(self) -> bool {
         self.0.is_some_and(|known| matches!(known.stems, Algorithm::Turkish))
     }
 
-    /// What a word has in common with its other forms.
+    /// Returns the stem of a word.
     pub(crate) fn stem(self, word: &str) -> Cow<'_, str> {
         let Some(known) = self.0.filter(|_| word.len() <= STEMMED_BYTES_MAX) else {
             return Cow::Borrowed(word);
         };
-        // Stemmers are generated code that cuts texts to pieces. Should a word ever defeat one, every
-        // member makes the same of that word, and none goes down by it again and again.
+        // If a generated stemmer panics, use the word unchanged. This is deterministic on all
+        // members and avoids a crash loop.
         let stem = catch_unwind(|| Stemmer::new(known.stems).stem(word));
         stem.unwrap_or(Cow::Borrowed(word))
     }
 
-    /// Whether a word, in lower case, is in nearly every text.
+    /// Returns whether a lower-case word is a stop word.
     pub(crate) fn is_stop_word(self, word: &str) -> bool {
         self.0.is_some_and(|known| known.stop_words().contains(word))
     }
@@ -152,16 +153,16 @@ mod tests {
     }
 
     #[test]
-    fn a_language_is_found_by_its_name_or_code() {
+    fn language_lookup_by_name_or_code() {
         assert_eq!(language("EN"), TextLanguage::default());
         assert_eq!(language("nb").name(), "norwegian");
         assert_eq!(language("None").name(), "none");
         assert!(TextLanguage::find("klingon").is_none() && TextLanguage::find("").is_none());
     }
 
-    /// These stand in indexes. Whoever changes them changes the format of what is on disk.
+    /// Stems are stored in indexes, so changing them changes the on-disk format.
     #[test]
-    fn stems_stay_what_they_are() {
+    fn stems_are_stable() {
         for (name, word, stem) in [
             ("english", "running", "run"),
             ("english", "connections", "connect"),
@@ -177,14 +178,14 @@ mod tests {
     }
 
     #[test]
-    fn very_long_words_are_not_stemmed() {
+    fn long_words_are_not_stemmed() {
         let word = |length: usize| "a".repeat(length) + "cakes";
         assert_ne!(language("en").stem(&word(100)), word(100));
         assert_eq!(language("en").stem(&word(1000)), word(1000));
     }
 
     #[test]
-    fn every_language_has_its_stop_words() {
+    fn every_language_has_stop_words() {
         for known in &KNOWN {
             assert!(known.stop_words().len() > 30, "{}", known.name);
         }
@@ -193,9 +194,9 @@ mod tests {
     }
 
     proptest! {
-        /// Without the net below them: a panic is caught, and still a defect.
+        /// Calls the stemmers without `catch_unwind`, since a caught panic is still a bug.
         #[test]
-        fn stemmers_take_any_word(word in "[\\PC]{0,12}|[а-яёα-ωıșțőűåæøß'’e-sy]{0,16}") {
+        fn stemmers_never_panic(word in "[\\PC]{0,12}|[а-яёα-ωıșțőűåæøß'’e-sy]{0,16}") {
             for known in &KNOWN {
                 let stem = frostem::Stemmer::new(known.stems).stem(&word);
                 prop_assert!(stem.len() <= word.len() + 8);

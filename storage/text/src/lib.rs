@@ -1,12 +1,10 @@
-//! Texts and the words in them, as `$text` searches.
+//! Full-text search for `$text`: tokenisation, stemming, scoring and search string parsing.
 //!
-//! Owns what a word is, in which form it is compared ([`TextLanguage`], [`WordForm`]), what the words of a
-//! document count ([`TextRules`]), and which documents a search means ([`TextSearch`]). It stands below
-//! storage because the entries of a text index are made of these words, on every node alike: nothing here
-//! depends on the machine, its environment or the time. Stems are on disk, so a newer version of the
-//! stemmers is a new on-disk format (`language` holds some stems in a test).
+//! The storage layer uses this crate to build text index entries, so results must be identical on
+//! every node and independent of the machine, environment and time. Stems are stored on disk, so
+//! upgrading the stemmers changes the on-disk format; a test in `language` pins some stems.
 //!
-//! Knows nothing of commands and indexes, and no error code: the words for a client are found above.
+//! This crate has no knowledge of commands or error codes; callers convert its errors.
 
 mod delimiter;
 mod language;

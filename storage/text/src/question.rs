@@ -1,37 +1,37 @@
-//! A search as it was asked, and what its words and signs say.
+//! Parser for the `$search` string of a `$text` query.
 //!
-//! | asked | means |
+//! | search string | matches |
 //! |---|---|
-//! | `coffee cake` | documents with either word |
-//! | `"coffee cake"` | those with the phrase |
-//! | `coffee -cake`, `coffee -"with milk"` | those without the word, or the phrase |
-//! | `coffee-cake` | two words: a dash within is no sign |
+//! | `coffee cake` | documents with either term |
+//! | `"coffee cake"` | documents with the phrase |
+//! | `coffee -cake`, `coffee -"with milk"` | documents without the negated term or phrase |
+//! | `coffee-cake` | either term: a hyphen inside a word does not negate |
 
 use crate::words::{Wanted, each_word};
 use crate::{TextLanguage, WordForm};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-/// A search before it is known which index answers it.
+/// A `$text` query, before it is bound to a text index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextQuestion {
     pub search: String,
-    /// That of the index, unless another one is named.
+    /// `$language`; defaults to the index's language.
     pub language: Option<TextLanguage>,
     pub form: WordForm,
 }
 
-/// What a search asks for, taken apart.
+/// A search string split into terms, phrases and their negations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SearchParts {
-    /// The words of which a document has one or more. Those of phrases are among them.
+    /// Positive terms, including those of phrases. A document must contain at least one.
     pub(crate) words: String,
     pub(crate) negated_words: String,
     pub(crate) phrases: Vec<String>,
     pub(crate) negated_phrases: Vec<String>,
 }
 
-/// A phrase that has begun.
+/// A phrase whose closing quote has not been seen yet.
 struct OpenPhrase {
     start: usize,
     negated: bool,
@@ -44,7 +44,7 @@ impl SearchParts {
         let (mut negates, mut after_space) = (false, true);
         for (at, c) in search.char_indices() {
             if phrase.is_none() && after_space && !c.is_whitespace() {
-                // A sign counts up to the next space.
+                // A leading `-` negates everything up to the next white space.
                 negates = c == '-';
             }
             match (c, &phrase) {
@@ -61,7 +61,7 @@ impl SearchParts {
                     parts.end_words();
                 }
                 ('-', None) if after_space => {}
-                // The words of a phrase that is not wanted may well be there.
+                // The individual terms of a negated phrase are not negated.
                 (_, Some(OpenPhrase { negated: true, .. })) => {}
                 (c, None) if negates => parts.negated_words.push(c),
                 (c, _) => parts.words.push(c),
@@ -77,7 +77,7 @@ impl SearchParts {
     }
 }
 
-/// The words of a part of a search that say something.
+/// Returns the stemmed terms of `text`, without stop words.
 pub(crate) fn terms(text: &str, language: TextLanguage, form: WordForm) -> BTreeSet<String> {
     let mut terms = BTreeSet::new();
     let _ = each_word(text, language, form, Wanted::Telling, &mut |word| {
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn signs_are_told_from_words() {
+    fn negations_and_phrases_are_parsed() {
         for (search, wanted, negated, phrases, negated_phrases) in [
             ("coffee cake", &["coffee", "cake"][..], &[][..], &[][..], &[][..]),
             ("coffee -cake tea", &["coffee", "tea"], &["cake"], &[], &[]),

@@ -1,7 +1,7 @@
-//! What the words of a document count in a text index.
+//! Term extraction and scoring for text indexes.
 //!
-//! Owns the walk over the texts of a document, each in its language, and the score of a word: it grows
-//! with how often the word is there, with its share of the text, and with the weight of the field.
+//! Visits the indexed strings of a document, each in its own language. A term's score grows with
+//! its frequency, its share of the string and the field's weight.
 
 use crate::words::{Wanted, each_word};
 use crate::{TextLanguage, WordForm};
@@ -9,31 +9,31 @@ use quire_bson::{RawDoc, RawElement, RawValue};
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
-/// The most different words that a document may have in an index.
+/// Maximum number of distinct terms per document.
 pub const TERMS_MAX: usize = 400_000;
 
-/// The most bytes that its words may have together.
+/// Maximum total size of a document's distinct terms.
 pub const TERM_BYTES_MAX: usize = 4 << 20;
 
-/// The field that weighs all texts of a document, wherever they are.
+/// The wildcard weight key, which indexes every string in a document.
 const EVERYWHERE: &str = "$**";
 
-/// The words of a document with their scores.
+/// A document's terms and their scores.
 pub type TermScores = BTreeMap<String, f64>;
 
-/// Which texts of a document are searched, and how.
+/// The options of a text index: indexed fields, weights and language.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextRules {
-    /// By the paths of the fields.
+    /// Weights by field path.
     weights: BTreeMap<String, u32>,
-    /// Texts in all other fields count too, with a weight of one.
+    /// If true, strings in all other fields are indexed with weight 1.
     everywhere: bool,
     language: TextLanguage,
-    /// The field in which a document names another language.
+    /// `language_override`: the field in which a document specifies its language.
     language_field: String,
 }
 
-/// Why a document cannot be searched. The text is what clients read.
+/// Why a document cannot be added to a text index. The message is returned to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TextError {
     /// Code 17261.
@@ -50,7 +50,7 @@ pub enum TextError {
     TermBytes,
 }
 
-/// One text of a document.
+/// An indexed string with its weight and language.
 #[derive(Clone, Copy)]
 pub(crate) struct WeighedText<'d> {
     pub(crate) text: &'d str,
@@ -61,7 +61,7 @@ pub(crate) struct WeighedText<'d> {
 type VisitText<'v> = dyn FnMut(WeighedText<'_>) -> ControlFlow<()> + 'v;
 
 impl TextRules {
-    /// Reads the specification of an index in the form in which it is kept: `weights` names all fields.
+    /// Parses a stored index specification, in which `weights` lists all indexed fields.
     pub fn of_index(spec: RawDoc<'_>) -> TextRules {
         let text = |name: &str| spec.get(name).and_then(RawValue::as_str);
         let weights = spec.get("weights").and_then(RawValue::as_document);
@@ -79,12 +79,12 @@ impl TextRules {
         }
     }
 
-    /// The language of searches, and of documents that name none.
+    /// Returns the default language for searches and documents.
     pub fn language(&self) -> TextLanguage {
         self.language
     }
 
-    /// The words of a document, as they stand in the index.
+    /// Returns a document's index terms and their scores.
     pub fn scores(&self, doc: RawDoc<'_>) -> Result<TermScores, TextError> {
         let (mut scores, mut bytes) = (TermScores::new(), 0usize);
         let mut failure = None;
@@ -107,7 +107,7 @@ impl TextRules {
         failure.map_or(Ok(scores), Err)
     }
 
-    /// Shows the texts of a document until `visit` breaks.
+    /// Visits the indexed strings of a document until `visit` breaks.
     pub(crate) fn each_text(
         &self,
         doc: RawDoc<'_>,
@@ -117,7 +117,7 @@ impl TextRules {
         walk.document(doc, self.language).map(drop)
     }
 
-    /// Whether some weighed field lies below a path.
+    /// Returns whether any weighted field is nested under `path`.
     fn has_below(&self, path: &str) -> bool {
         let below = format!("{path}.");
         let behind = (Bound::Included(below.as_str()), Bound::Unbounded);
@@ -164,7 +164,7 @@ impl TextWalk<'_, '_> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// A field's value, or an element of an array, which stands at the path of its field.
+    /// Visits a field value or array element at the current path.
     fn value(
         &mut self,
         value: RawValue<'_>,
@@ -196,14 +196,14 @@ impl TextWalk<'_, '_> {
         }
     }
 
-    /// Whether a field at the path or below it is weighed.
+    /// Returns whether the current path or a path under it is weighted.
     fn leads_on(&self) -> bool {
         self.rules.weights.contains_key(&self.path) || self.rules.has_below(&self.path)
     }
 }
 
 impl WeighedText<'_> {
-    /// Shows the words that are wanted, each once, with what they count in this text.
+    /// Visits each distinct term accepted by `wants`, with its score in this string.
     pub(crate) fn each_score(self, wants: &dyn Fn(&str) -> bool, visit: &mut dyn FnMut(&str, f64)) {
         let WeighedText { text, weight, language } = self;
         let (mut counts, mut total) = (BTreeMap::<String, u32>::new(), 0u32);
@@ -214,7 +214,7 @@ impl WeighedText<'_> {
                 None if wants(word) => _ = counts.insert(word.to_owned(), 1),
                 None => {}
             }
-            // The document is refused then, whatever the words count.
+            // Stop early: the document will be rejected for having too many terms.
             if counts.len() > TERMS_MAX {
                 ControlFlow::Break(())
             } else {
@@ -223,9 +223,9 @@ impl WeighedText<'_> {
         });
         for (word, count) in &counts {
             let share = 0.5 * f64::from(*count) / f64::from(total) + 0.5;
-            // Each time that a word comes again counts half as much as the time before.
+            // Each repetition counts half as much as the previous occurrence.
             let often = 2.0 - 1.0 / (1_u64 << (count - 1).min(60)) as f64;
-            // A text that is nothing but the word means it.
+            // Boost a term that makes up the entire string.
             let alone = if text.eq_ignore_ascii_case(word) { 1.1 } else { 1.0 };
             visit(word, weight * often * share * alone);
         }
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_counts_by_its_share_and_how_often_it_comes() {
+    fn score_depends_on_frequency_and_share() {
         let a = || doc! { "a": 1 };
         assert_eq!(
             scores(a(), &doc! { "a": "Baking a cake" }),
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_of_several_fields_add_up() {
+    fn scores_add_up_across_fields() {
         let weights = || doc! { "a": 2, "b.c": 3 };
         let found = scores(
             weights(),
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_may_name_its_language() {
+    fn document_can_override_language() {
         let weights = || doc! { "a": 1, "b.a": 1 };
         let found = scores(
             weights(),
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_has_a_bound_of_words() {
+    fn term_count_is_limited() {
         let many: String = (0..400_001).map(|n| format!("{n} ")).collect();
         let refused = rules(doc! { "a": 1 }).scores(DocBuf::from(&doc! { "a": many }).as_raw());
         assert_eq!(refused, Err(TextError::Terms));

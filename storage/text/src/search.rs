@@ -1,4 +1,4 @@
-//! A search by the rules of an index: which documents it means, and how well each fits.
+//! Matches and scores documents against a `$text` query.
 
 use crate::question::{SearchParts, terms};
 use crate::rules::WeighedText;
@@ -9,28 +9,28 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// A search that is ready to be held against documents.
+/// A `$text` query bound to the options of a text index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextSearch {
     rules: Arc<TextRules>,
     language: TextLanguage,
     form: WordForm,
-    /// As an index has them, which knows no case and no diacritics.
+    /// Terms as stored in the index, with case and diacritics folded.
     terms: BTreeSet<String>,
-    /// In the form that is asked for.
+    /// Positive terms with the query's case and diacritic sensitivity.
     wanted: BTreeSet<String>,
     negated: BTreeSet<String>,
     phrases: Vec<String>,
     negated_phrases: Vec<String>,
 }
 
-/// What the texts of a document have shown so far.
+/// Match state accumulated over the strings of one document.
 struct Evidence<'s, 'c> {
     search: &'s TextSearch,
     is_stopped: &'c mut dyn FnMut() -> bool,
     has_term: bool,
     refused: bool,
-    /// The phrases that were not found yet.
+    /// Required phrases not found yet.
     missing: Vec<&'s str>,
 }
 
@@ -60,7 +60,7 @@ impl TextSearch {
         self.language
     }
 
-    /// The words of which one leads to each document that is meant.
+    /// Returns the index terms to look up. Every matching document contains at least one.
     pub fn terms(&self) -> impl ExactSizeIterator<Item = &str> {
         self.terms.iter().map(String::as_str)
     }
@@ -77,7 +77,8 @@ impl TextSearch {
         &self.negated_phrases
     }
 
-    /// Whether a document matches as soon as an index leads to it by one of the terms.
+    /// Returns whether an index hit on any term proves a match, so that the document need not be
+    /// rechecked.
     pub fn is_told_by_terms(&self) -> bool {
         self.form == WordForm::default()
             && self.negated.is_empty()
@@ -85,20 +86,21 @@ impl TextSearch {
             && self.negated_phrases.is_empty()
     }
 
-    /// Whether a document matches. Many phrases in long texts take their time: once `is_stopped` says so nobody
-    /// wants the answer any more, and it is anything.
+    /// Returns whether a document matches. If `is_stopped` returns true, evaluation ends early with
+    /// an unspecified result.
     pub fn matches(&self, doc: RawDoc<'_>, is_stopped: &mut dyn FnMut() -> bool) -> bool {
         let missing = self.phrases.iter().map(String::as_str).collect();
         let mut found =
             Evidence { search: self, is_stopped, has_term: false, refused: false, missing };
-        // A document whose language nobody knows is in no index either.
+        // A document with an invalid language cannot be indexed, so it does not match.
         let walked = self.rules.each_text(doc, &mut |text| found.look_at(text));
         walked.is_ok() && found.has_term && !found.refused && found.missing.is_empty()
     }
 
-    /// How well a document fits: what its words count that were searched for.
+    /// Returns the document's `textScore`: the sum of the scores of the query terms.
     pub fn score(&self, doc: RawDoc<'_>) -> f64 {
-        // Each word by itself and then all together, as an index adds them: the last bit depends on it.
+        // Sum per term first and then across terms, as an index scan does, to get identical
+        // rounding.
         let mut scores = TermScores::new();
         let walked = self.rules.each_text(doc, &mut |text| {
             text.each_score(&|word| self.terms.contains(word), &mut |word, score| {
@@ -111,10 +113,10 @@ impl TextSearch {
 }
 
 impl Evidence<'_, '_> {
-    /// Looks at one more text, and no further than there is something to find out.
+    /// Examines one string. Breaks once the result is decided.
     fn look_at(&mut self, WeighedText { text, language, .. }: WeighedText<'_>) -> ControlFlow<()> {
         let TextSearch { form, wanted, negated, negated_phrases, .. } = self.search;
-        // An index leaves out stop words, and the stem of another word may look like one.
+        // Skip stop words as the index does, since another word's stem may equal one.
         if !self.has_term {
             let has_term = each_word(text, language, *form, Wanted::Telling, &mut |word| {
                 if wanted.contains(word) {
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_are_found_as_the_manual_has_it() {
+    fn matches_follow_mongodb_manual_examples() {
         let plain = WordForm::default();
         for (asked, ids) in [
             ("coffee", &[1, 2, 7][..]),
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_looks_like_a_stop_word_finds_none() {
+    fn stem_does_not_match_stop_word() {
         let matches = |asked: &str, text: &str| {
             let doc = DocBuf::from(&doc! { "a": text });
             search(asked, "", WordForm::default()).matches(doc.as_raw(), &mut || false)
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_for_many_phrases_can_be_stopped() {
+    fn phrase_matching_is_interruptible() {
         let phrases: String = (0..100).map(|n| format!("\"p{n}\" ")).collect();
         let search = search(&format!("coffee {phrases}"), "", WordForm::default());
         let doc = DocBuf::from(&doc! { "a": ["coffee", "tea", "milk"] });
@@ -235,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_score_is_what_the_words_count_together() {
+    fn score_sums_matching_terms() {
         let score = |asked: &str, text: &str| {
             search(asked, "", WordForm::default()).score(DocBuf::from(&doc! { "a": text }).as_raw())
         };
@@ -245,9 +247,10 @@ mod tests {
     }
 
     proptest! {
-        /// The index leads to every document that matches, and its scores are those of the search.
+        /// Every matching document has an index entry for some query term, and index scores equal
+        /// query scores.
         #[test]
-        fn a_document_that_matches_has_a_term_in_the_index(
+        fn index_terms_cover_all_matches(
             text in "[aecfAÉé '\"-]{0,24}", asked in "[aecfAÉé '\"-]{0,12}",
             diacritic_sensitive in any::<bool>(),
         ) {

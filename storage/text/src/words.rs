@@ -1,28 +1,29 @@
-//! The words of a text, in the form in which they are compared.
+//! Tokeniser for full-text search: splitting, stop word removal, stemming, and case and diacritic
+//! folding.
 
 use crate::TextLanguage;
 use crate::delimiter::is_delimiter;
 use std::ops::ControlFlow;
 use unicode_normalization::UnicodeNormalization;
 
-/// What tells words apart besides their stems. An index tells neither apart.
+/// Case and diacritic sensitivity of a text search. Text indexes are insensitive to both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WordForm {
-    /// `Cafe` is not `cafe`.
+    /// If true, `Cafe` differs from `cafe`.
     pub case_sensitive: bool,
-    /// `café` is not `cafe`.
+    /// If true, `café` differs from `cafe`.
     pub diacritic_sensitive: bool,
 }
 
-/// Which words are looked at.
+/// Whether the tokeniser keeps stop words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
     All,
-    /// Those that say something: `the` and its like are left out.
+    /// Skips stop words such as `the`.
     Telling,
 }
 
-/// Shows the words of a text until `visit` breaks.
+/// Visits the stemmed, folded tokens of `text` until `visit` breaks.
 pub(crate) fn each_word(
     text: &str,
     language: TextLanguage,
@@ -35,7 +36,7 @@ pub(crate) fn each_word(
     for word in text.split(|c| is_delimiter(c, english)).filter(|word| !word.is_empty()) {
         lower.clear();
         lower_into(word, language, &mut lower);
-        // Stop words are lists of lower case, with their diacritics.
+        // Stop word lists are lower case and keep their diacritics.
         if wanted == Wanted::Telling && language.is_stop_word(&lower) {
             continue;
         }
@@ -51,7 +52,7 @@ pub(crate) fn each_word(
     ControlFlow::Continue(())
 }
 
-/// A text as phrases are looked for in it: folded as a whole, its words not cut short.
+/// Folds case and diacritics for phrase matching, without tokenising or stemming.
 pub(crate) fn folded(text: &str, language: TextLanguage, form: WordForm) -> String {
     let mut folded = String::with_capacity(text.len());
     match form.case_sensitive {
@@ -80,8 +81,8 @@ fn lower_into(word: &str, language: TextLanguage, out: &mut String) {
     }
 }
 
-/// Letters without the marks over and under them. Signs that are letters of their own, as those for the
-/// vowels of Indian scripts, stay.
+/// Appends `word` without combining diacritics. Marks that act as letters, such as Indic vowel
+/// signs, are kept.
 fn bare_into(word: &str, out: &mut String) {
     out.extend(word.nfd().filter(|c| !is_diacritic(*c)).nfc());
 }
@@ -116,7 +117,7 @@ mod tests {
     const EXACT: WordForm = WordForm { case_sensitive: true, diacritic_sensitive: true };
 
     #[test]
-    fn words_are_cut_to_their_stems_and_stop_words_left_out() {
+    fn tokens_are_stemmed_without_stop_words() {
         let plain = WordForm::default();
         assert_eq!(words("Baking a cake, isn't it?", "english", plain), ["bake", "cake"]);
         assert_eq!(words("the-end of snake_case", "english", plain), ["end", "snake_cas"]);
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn case_and_diacritics_count_where_they_are_asked_for() {
+    fn case_and_diacritic_sensitivity_are_optional() {
         let plain = WordForm::default();
         assert_eq!(words("Café CAFE", "none", plain), ["cafe", "cafe"]);
         assert_eq!(words("Café CAFE", "none", EXACT), ["Café", "CAFE"]);
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_text_is_folded_alike() {
+    fn phrase_folding_matches_token_folding() {
         let none = TextLanguage::find("none").unwrap();
         assert_eq!(folded("Crème BRÛLÉE!", none, WordForm::default()), "creme brulee!");
         assert_eq!(folded("Crème", none, EXACT), "Crème");

@@ -1,46 +1,45 @@
-//! What a client asks for, before it is put into a language.
+//! The operations that benchmark workloads consist of, independent of the protocol.
 //!
-//! Owns the vocabulary of all workloads. Each action has one form as OP_MSG (`op_msg`) and, where
-//! PostgreSQL is a yardstick, one as SQL (`sql`), so both are asked for the same thing.
+//! Each has an OP_MSG form and, where PostgreSQL is a baseline, an equivalent SQL form.
 
 use crate::dataset::Dataset;
 use crate::places::PlaceCircle;
 use quire_bson::DocBuilder;
 
-/// The documents that have one value of the indexed field.
+/// Number of documents that share one value of the indexed field.
 pub(crate) const GROUP_DOCUMENTS: u64 = 100;
 
-/// Documents of a bulk insert.
+/// Number of documents in a bulk insert.
 pub(crate) const BATCH_DOCUMENTS: u16 = 1000;
 
-/// One thing to ask for.
+/// One benchmark operation.
 #[derive(Clone, Copy)]
 pub(crate) enum BenchAction {
-    /// A document by its `_id`.
+    /// Finds a document by `_id`.
     Find(i64),
-    /// Documents in the order of their `_id`s, from one on.
+    /// Reads a range of documents in `_id` order.
     Range { from: i64, count: u16 },
-    /// All documents with a value of the indexed field.
+    /// Finds all documents with a given value of the indexed field.
     Group(i64),
-    /// All documents that have a word or another; which ones, the seed says.
+    /// A full-text search for either of two terms, which are derived from the seed.
     SearchWords(u64),
-    /// All documents within a circle.
+    /// A geospatial query for all documents within a circle.
     SearchCircle(PlaceCircle, GeoSurface),
-    /// One new document in a collection with five indexes.
+    /// Inserts one document into a collection with five indexes.
     InsertOrder,
-    /// New documents, and what their `_id`s are.
+    /// Inserts `count` documents with the given kind of `_id`.
     Insert { ids: Ids, count: u16 },
-    /// One more in the field `n` of a document.
+    /// Increments the field `n` of a document.
     Increment(i64),
-    /// Another text in one of a document's ten.
+    /// Replaces one of a document's ten text fields.
     SetText { id: i64, field: u8 },
-    /// A part of a transaction. The others follow at once, in their order.
+    /// One step of a transaction. The remaining steps follow immediately, in order.
     Transaction(TransactionStep),
-    /// A question to all documents of a collection.
+    /// An analytical query over a whole collection.
     Analysis(&'static Analysis),
 }
 
-/// What distances are measured on.
+/// The geometry of a geospatial query: `2d` or `2dsphere`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GeoSurface {
     Plane,
@@ -49,43 +48,43 @@ pub(crate) enum GeoSurface {
 
 #[derive(Clone, Copy)]
 pub(crate) enum TransactionStep {
-    /// One more in the field `n` of a document; the transaction begins with it.
+    /// Starts the transaction and increments the field `n` of a document.
     First(i64),
-    /// The same in the second collection.
+    /// Increments the field `n` of a document in the second collection.
     Second(i64),
     Commit,
 }
 
 impl BenchAction {
-    /// Whether the next action belongs to the same transaction.
+    /// Returns whether the next action belongs to the same transaction.
     pub(crate) fn goes_on(self) -> bool {
         let is_of_transaction = matches!(self, BenchAction::Transaction(_));
         is_of_transaction && !matches!(self, BenchAction::Transaction(TransactionStep::Commit))
     }
 }
 
-/// The `_id`s of new documents.
+/// The kind of `_id` for inserted documents.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ids {
-    /// As drivers make them, into a collection that begins empty.
+    /// ObjectIds, as drivers generate them, into an initially empty collection.
     Objects,
-    /// Numbers behind those that were loaded.
+    /// Integers that follow those of the loaded documents.
     Numbers,
 }
 
-/// A question to all documents of a collection, in both languages.
+/// An analytical query over a whole collection, as a MongoDB command and as SQL.
 pub(crate) struct Analysis {
     pub(crate) dataset: Dataset,
     /// `find` or `aggregate`.
     pub(crate) command: &'static str,
-    /// Writes what follows the command's name.
+    /// Appends the command's fields after its name.
     pub(crate) fill: fn(&mut DocBuilder),
     pub(crate) sql: &'static str,
-    /// The fewest documents of a right answer.
+    /// The minimum number of documents in a correct result.
     pub(crate) documents_min: usize,
 }
 
-/// The endless actions of one connection.
+/// An infinite stream of actions for one connection.
 pub(crate) trait Actions: Send {
     fn next(&mut self) -> BenchAction;
 }

@@ -1,7 +1,6 @@
-//! The benchmark's command line.
+//! The benchmark's command-line options.
 //!
-//! Owns the flags and their defaults: one workload takes less than a minute with them, all of them
-//! less than ten.
+//! With the defaults, one workload takes under a minute and all of them under ten.
 
 use crate::measures;
 use crate::options::BenchOptions;
@@ -10,12 +9,12 @@ use quire_tests::{TestFailure, TestResult};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The most connections: a stream's number is 16 bits, and the ports of one machine are no more.
+/// Maximum number of connections. Stream numbers have 16 bits, and so do a machine's ports.
 const CONNECTIONS_MAX: u16 = 20_000;
 
 pub(crate) enum BenchInvocation {
     Help,
-    /// To be the canned server of a workload: the benchmark starts itself so.
+    /// Runs as the canned-reply server for a workload. The benchmark starts itself in this mode.
     Canned(&'static BenchWorkload),
     Run(BenchOptions),
 }
@@ -43,14 +42,14 @@ workloads:
     for workload in workloads::ALL {
         text.push_str(&format!("  {:<20} {}\n", workload.name, workload.summary));
     }
-    text.push_str("\nand what is no load:\n");
+    text.push_str("\nother measurements (not load tests):\n");
     for measure in measures::ALL {
         text.push_str(&format!("  {:<20} {}\n", measure.name(), measure.summary()));
     }
     text
 }
 
-/// What was said, where that is not the same as a default.
+/// Options that were set explicitly and whose defaults depend on other options.
 #[derive(Default)]
 struct Said {
     rounds: Option<u32>,
@@ -84,9 +83,9 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
             _ => {
                 let value = arguments
                     .next()
-                    .ok_or_else(|| TestFailure::new(format!("{flag}: no value")))?;
+                    .ok_or_else(|| TestFailure::new(format!("{flag} requires a value")))?;
                 let refused =
-                    || TestFailure::new(format!("{flag}: {value} is not possible; see --help"));
+                    || TestFailure::new(format!("unknown option or invalid value: {flag} {value}; see --help"));
                 if flag == "--canned" {
                     return workloads::by_name(&value)
                         .map(BenchInvocation::Canned)
@@ -105,12 +104,12 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
     let seconds = said.seconds.unwrap_or(if all { 0.6 } else { 1.2 });
     options.window = Duration::from_secs_f64(seconds);
     if options.quired.as_os_str().is_empty() {
-        return Err(TestFailure::new("no server to measure: give --quired PATH or set QUIRE_BIN"));
+        return Err(TestFailure::new("no server binary: pass --quired PATH or set QUIRE_BIN"));
     }
     Ok(BenchInvocation::Run(options))
 }
 
-/// Takes one flag; nothing for what is no flag, or no value of it.
+/// Applies one flag. Returns `None` for an unknown flag or an invalid value.
 fn set(options: &mut BenchOptions, said: &mut Said, flag: &str, value: &str) -> Option<()> {
     fn within<T: PartialOrd + std::str::FromStr>(value: &str, least: T, most: T) -> Option<T> {
         value.parse().ok().filter(|number| *number >= least && *number <= most)
@@ -146,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_is_taken_and_the_rest_has_defaults() {
+    fn flags_override_defaults() {
         let line = "--quired q --workload insert --connections 2,4 --seconds 0.5 --driver";
         let Ok(BenchInvocation::Run(options)) = parsed(line) else { panic!() };
         assert_eq!(options.connections, [2, 4]);
@@ -157,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_workload_all_are_run_with_shorter_windows() {
+    fn all_workloads_run_by_default() {
         let Ok(BenchInvocation::Run(options)) = parsed("--quired q") else { panic!() };
         assert_eq!(options.workloads.len(), workloads::ALL.len());
         assert_eq!(options.measures.len(), measures::ALL.len());
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_arguments_are_rejected() {
         for line in [
             "--workload nothing",
             "--connections 0",

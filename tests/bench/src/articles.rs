@@ -1,25 +1,25 @@
-//! The documents of the text search: short texts of made-up words.
+//! The dataset for the full-text search workloads: short texts of generated terms.
 //!
-//! Owns which words there are and how many documents have each. All of them have nine letters and none an ending
-//! that a stemmer takes off, so that everyone searches for the same.
+//! Every term has nine letters and no suffix that a stemmer removes, so all databases match the
+//! same documents.
 
 use crate::random::LoadRandom;
 use quire_bson::{DocBuf, DocBuilder};
 
-/// The length of every document.
+/// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 108;
 
-/// The words of a document.
+/// Number of terms per document.
 const WORDS: u64 = 8;
 
-/// How many documents have one word, on average: two words find about a hundred.
+/// Average number of documents that contain a term. A two-term search finds about a hundred.
 const DOCUMENTS_PER_WORD: u64 = 50;
 
 const SYLLABLES: u32 = 4;
 const CONSONANTS: &[u8; 14] = b"bdfgklmnprstvz";
 const VOWELS: &[u8; 4] = b"aiou";
 
-/// The document number `id` of so many.
+/// Generates document `id` of a dataset with `records` documents.
 pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     let mut random = LoadRandom::new(id.cast_unsigned().wrapping_add(501));
     let words: Vec<String> = (0..WORDS).map(|_| any_word(&mut random, records)).collect();
@@ -28,12 +28,12 @@ pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     builder.finish()
 }
 
-/// One of the words that so many documents have.
+/// Returns a random term from the vocabulary of a dataset with `records` documents.
 fn any_word(random: &mut LoadRandom, records: u64) -> String {
     word(random.below((records * WORDS / DOCUMENTS_PER_WORD).max(1)))
 }
 
-/// Two of them.
+/// Returns two random search terms.
 pub(crate) fn two_words(seed: u64, records: u64) -> [String; 2] {
     let mut random = LoadRandom::new(seed);
     [any_word(&mut random, records), any_word(&mut random, records)]
@@ -47,7 +47,7 @@ fn word(number: u64) -> String {
         word.push(char::from(CONSONANTS[syllable / VOWELS.len()]));
         word.push(char::from(VOWELS[syllable % VOWELS.len()]));
     }
-    // No English ending has it.
+    // No English suffix ends in `k`, so stemmers leave the term unchanged.
     word.push('k');
     word
 }
@@ -59,7 +59,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn every_document_is_valid_and_has_its_length_and_words_that_are_searched_for() {
+    fn documents_have_fixed_size_and_searchable_terms() {
         let mut random = LoadRandom::new(1);
         let asked: HashSet<String> = (0..5000).map(|_| any_word(&mut random, 1000)).collect();
         for id in 0..200 {
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_have_words_of_their_own() {
+    fn terms_are_unique_per_number() {
         let words: HashSet<String> = (0..10_000).map(word).collect();
         assert_eq!(words.len(), 10_000);
     }

@@ -1,15 +1,14 @@
-//! The documents of the analyses: ten fields of a shop's order in 254 bytes.
+//! The dataset for the analytical workloads: shop orders with ten fields in 254 bytes.
 //!
-//! Owns their bytes and how their values are distributed. Unlike the texts of `documents` they
-//! compress, as those of a business do.
+//! Unlike the YCSB-style documents, these compress well, as business data does.
 
 use crate::random::LoadRandom;
 use quire_bson::{DocBuf, DocBuilder};
 
-/// The length of every document.
+/// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 254;
 
-/// How many documents one user has.
+/// Average number of documents per user.
 pub(crate) const DOCUMENTS_PER_USER: u64 = 10;
 
 const STATUSES: [&str; 4] = ["active", "closed", "pending", "failed"];
@@ -21,7 +20,7 @@ const WORDS: [&str; 8] =
 const FIRST_CREATED_MILLIS: i64 = 1_767_225_600_000;
 const YEAR_MILLIS: u64 = 365 * 86_400_000;
 
-/// The document number `id` of so many.
+/// Generates document `id` of a dataset with `records` documents.
 pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     let mut random = LoadRandom::new(id.cast_unsigned().wrapping_add(77));
     let mut pick = |bound: u64| random.below(bound);
@@ -35,7 +34,7 @@ pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     builder.append_i64("created", FIRST_CREATED_MILLIS + pick(YEAR_MILLIS) as i64);
     builder.append_str("city", choice(&CITIES, pick(8)));
     builder.append_str("email", &format!("u{:08}@example.org", pick(users)));
-    // Type, name, length and the end of the last text.
+    // The last field's type byte, name, length and terminator.
     let overhead = 1 + "note\0".len() + 4 + 1;
     let room = DOCUMENT_BYTES.saturating_sub(builder.len() + overhead);
     let mut note = String::new();
@@ -56,7 +55,7 @@ mod tests {
     use quire_bson::{DocumentLimits, validate};
 
     #[test]
-    fn every_document_is_valid_and_has_its_length() {
+    fn documents_are_valid_with_fixed_size() {
         for id in 0..500 {
             let document = document(id, 1_000_000);
             let bytes = document.as_bytes();

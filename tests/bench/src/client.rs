@@ -1,6 +1,6 @@
-//! One blocking connection, for what is done before and beside measuring.
+//! A blocking client connection for benchmark setup and monitoring.
 //!
-//! Owns the plain request and reply; a reply that says anything but success is a failure.
+//! Any unsuccessful reply is returned as an error.
 
 use crate::dataset::{BenchIndexKind, Dataset};
 use crate::op_msg::DATABASE;
@@ -13,10 +13,10 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// How long a reply may take; an index over many documents takes its time.
+/// Reply timeout, long enough for a large index build.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// The documents of one insert while loading.
+/// Number of documents per insert while loading.
 const LOAD_BATCH_DOCUMENTS: usize = 2000;
 
 pub(crate) struct BenchClient {
@@ -33,7 +33,7 @@ impl BenchClient {
         Ok(BenchClient { stream, frames: FrameBuffer::new(), next_request: 1 })
     }
 
-    /// Runs a command and gives its successful reply.
+    /// Runs a command and returns its reply, or an error if it failed.
     pub(crate) fn command(
         &mut self,
         database: &str,
@@ -43,7 +43,7 @@ impl BenchClient {
         self.run(DocBuf::from(&command).as_raw(), &[])
     }
 
-    /// Sends a command, and does not wait for its reply.
+    /// Sends a command without waiting for its reply.
     pub(crate) fn send(&mut self, database: &str, mut command: Document) -> TestResult<()> {
         command.insert("$db", database);
         self.write(DocBuf::from(&command).as_raw(), &[])
@@ -57,7 +57,7 @@ impl BenchClient {
         self.stream.write_all(&out).map_err(TestFailure::during("sending a request"))
     }
 
-    /// Runs a request and gives its successful reply.
+    /// Sends a request and returns its reply, or an error if it failed.
     fn run(
         &mut self,
         body: RawDoc<'_>,
@@ -67,7 +67,7 @@ impl BenchClient {
         self.receive()
     }
 
-    /// Gives the successful reply to what was sent.
+    /// Reads the next reply. Returns an error if the command failed or had write errors.
     pub(crate) fn receive(&mut self) -> TestResult<Document> {
         let reply = self.reply()?;
         let reply = reply.body();
@@ -78,7 +78,7 @@ impl BenchClient {
         Ok(reply.to_document())
     }
 
-    /// Fills a collection and makes its indexes.
+    /// Loads a dataset into its collection and creates its indexes.
     pub(crate) fn load(&mut self, dataset: Dataset, records: u64) -> TestResult<()> {
         let mut batch: Vec<DocBuf> = Vec::new();
         dataset.each(records, &mut |_, document| {
@@ -123,7 +123,7 @@ impl BenchClient {
                     .map_err(|fault| TestFailure::new(fault.to_string()));
             }
             let mut received = [0; 4096];
-            let length = self.stream.read(&mut received).map_err(TestFailure::during("a reply"))?;
+            let length = self.stream.read(&mut received).map_err(TestFailure::during("reading a reply"))?;
             if length == 0 {
                 return Err(TestFailure::new("the server closed the connection"));
             }
@@ -132,7 +132,7 @@ impl BenchClient {
     }
 }
 
-/// How the key of an index names its kind.
+/// Returns the value that denotes an index type in a key pattern.
 fn kind_in_key(kind: BenchIndexKind) -> Bson {
     match kind {
         BenchIndexKind::Ascending => Bson::Int32(1),

@@ -1,7 +1,4 @@
-//! What is loaded before a workload begins.
-//!
-//! Owns the collections and their documents, one after the other; how they get into a server is that
-//! server's.
+//! The datasets that are loaded before a workload runs: their collections, indexes and documents.
 
 use crate::action::GROUP_DOCUMENTS;
 use crate::documents::{BenchDocuments, DOCUMENT_BYTES};
@@ -12,33 +9,34 @@ use quire_tests::TestResult;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dataset {
-    /// 1 KiB each, with numbers for `_id`s.
+    /// 1 KiB documents with integer `_id`s.
     Numbered,
-    /// The same in another collection, for what writes to two.
+    /// 1 KiB documents in a second collection, for transactions that write to two.
     Second,
-    /// The same with an index on `n`, which a hundred documents share, far apart from each other.
+    /// 1 KiB documents with an index on `n`. Each value is shared by a hundred widely separated
+    /// documents.
     Indexed,
-    /// The collection of [`Dataset::Numbered`], with documents of 254 bytes: ten times as many fit.
+    /// The collection of [`Dataset::Numbered`] with 254-byte documents, for larger record counts.
     SmallNumbered,
-    /// 254 bytes each.
+    /// 254-byte order documents.
     Business,
-    /// The same with an index on `created`.
+    /// Order documents with an index on `created`.
     BusinessByDate,
-    /// The same with indexes on five fields.
+    /// Order documents with indexes on five fields.
     Orders,
-    /// Short texts with an index on their words.
+    /// Short texts with a text index.
     Articles,
-    /// Points with an index of the plane.
+    /// Points with a `2d` index.
     Places,
-    /// The same points with an index of the sphere.
+    /// Points with a `2dsphere` index.
     PlacesOnSphere,
 }
 
-/// An index of a collection, besides that on `_id`.
+/// A secondary index of a dataset.
 pub(crate) struct DatasetIndex {
     pub(crate) field: &'static str,
     pub(crate) kind: BenchIndexKind,
-    /// What stands behind the table's name where PostgreSQL is to make the same.
+    /// The part of PostgreSQL's equivalent `CREATE INDEX` that follows the table name.
     pub(crate) sql: &'static str,
 }
 
@@ -57,7 +55,7 @@ const fn ascending(field: &'static str, sql: &'static str) -> DatasetIndex {
 const BY_PLACE: &str = "using gist (point((d->'at'->>0)::float8, (d->'at'->>1)::float8))";
 
 impl Dataset {
-    /// The collection, or table.
+    /// Returns the collection or table name.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Dataset::Numbered | Dataset::SmallNumbered => "documents",
@@ -115,7 +113,7 @@ impl Dataset {
         }
     }
 
-    /// Shows all of its documents in the order of their `_id`s.
+    /// Visits all documents of the dataset in `_id` order.
     pub(crate) fn each(
         self,
         records: u64,
@@ -146,12 +144,12 @@ impl Dataset {
     }
 }
 
-/// How many values the indexed field has.
+/// Returns the number of distinct values of the indexed field.
 pub(crate) fn groups(records: u64) -> u64 {
     (records / GROUP_DOCUMENTS).max(1)
 }
 
-/// Neighbours are in different groups, and every group has equally many.
+/// Assigns groups round-robin, so that groups are equally large and adjacent documents differ.
 fn group_of(id: i64, records: u64) -> i64 {
     id.checked_rem(groups(records).cast_signed()).unwrap_or(0)
 }
@@ -161,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_has_a_hundred_documents_and_all_have_their_length() {
+    fn groups_and_document_sizes_are_uniform() {
         for dataset in [
             Dataset::Numbered,
             Dataset::Indexed,

@@ -1,8 +1,8 @@
-//! The disk's ceiling: how often one thread can bring so many bytes to disk.
+//! The disk baseline: how often one thread can write and sync a given number of bytes.
 //!
-//! Owns two ways of it, both in the directory where the server keeps its data: appended to a file that
-//! grows, and written over the bytes of a file that has its full length already. A log can do no better
-//! than the second for a single client; many clients share one flush.
+//! Measures appending to a growing file and overwriting a preallocated one, in the server's data
+//! directory. Overwriting is the upper bound for a log with one client; many clients share a sync
+//! through group commit.
 
 use crate::histogram::Histogram;
 use crate::scratch::ScratchDirectory;
@@ -12,7 +12,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// The length of the file that is written over, at the least.
+/// Minimum size of the preallocated file.
 const PREALLOCATED_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) enum WritePattern {
     Overwrite,
 }
 
-/// Writes and flushes `bytes` at a time for a while.
+/// Writes and syncs `bytes` at a time for `duration`. Returns the latencies and the elapsed time.
 pub(crate) fn measure(
     parent: &Path,
     manner: WritePattern,
@@ -53,7 +53,8 @@ pub(crate) fn measure(
     }
 }
 
-/// Fills the file with zeros, on disk; returns its length. A hole would be an allocation later.
+/// Fills the file with zeros, syncs it and returns its length. A sparse file would defer the
+/// allocation.
 fn preallocate(file: &File, bytes: usize) -> TestResult<u64> {
     let zeros = vec![0; PREALLOCATED_BYTES.max(8 * bytes)];
     file.write_all_at(&zeros, 0).map_err(TestFailure::during("preallocating"))?;
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_manners_write_and_leave_nothing() {
+    fn both_patterns_write_and_clean_up() {
         let parent = std::env::temp_dir().join(format!("quire-disk-test-{}", std::process::id()));
         for manner in [WritePattern::Append, WritePattern::Overwrite] {
             let (latencies, took) =

@@ -1,18 +1,18 @@
-//! The documents of the benchmark: 1 KiB of ten random texts, as YCSB has them.
+//! YCSB-style benchmark documents: 1 KiB with ten random text fields.
 //!
-//! Owns their bytes. A few dozen different ones are built once and copied with another `_id`, so that
-//! making a document costs the generator a copy; the texts hardly compress, so no store gains by luck.
+//! A few dozen templates are built once and copied with a new `_id`, so generating a document is
+//! cheap. The text is almost incompressible, so no store benefits from compression.
 
 use crate::random::LoadRandom;
 use quire_bson::{DocBuilder, ObjectId, RawDoc, RawValue};
 
-/// The length of every document.
+/// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 1024;
 
-/// Where the `_id`'s value stands: behind the length, the type and `_id\0`.
+/// Offset of the `_id` value, after the document length, the type byte and `_id\0`.
 const ID_AT: usize = 9;
 
-/// How far behind the `_id`'s value that of `n` begins: its type and its name stand between.
+/// Distance from the end of the `_id` value to the value of `n`: its type byte and name.
 const N_BEHIND_ID: usize = 1 + "n\0".len();
 
 const TEMPLATES: u64 = 64;
@@ -23,12 +23,12 @@ pub(crate) struct BenchDocuments {
 }
 
 impl BenchDocuments {
-    /// Documents whose `_id` is an ObjectId, as drivers make them.
+    /// Creates a generator for documents with an ObjectId `_id`.
     pub(crate) fn with_object_ids() -> BenchDocuments {
         BenchDocuments::new(RawValue::ObjectId(ObjectId::from_bytes([0; 12])))
     }
 
-    /// Documents whose `_id` is an int64.
+    /// Creates a generator for documents with an int64 `_id`.
     pub(crate) fn numbered() -> BenchDocuments {
         BenchDocuments::new(RawValue::Int64(0))
     }
@@ -38,12 +38,12 @@ impl BenchDocuments {
         BenchDocuments { templates: (0..TEMPLATES).map(|_| template(id, &mut random)).collect() }
     }
 
-    /// Appends a document with the `_id` whose bytes are given.
+    /// Appends a document whose `_id` value has the given bytes.
     pub(crate) fn append(&self, out: &mut Vec<u8>, random: &mut LoadRandom, id: &[u8]) {
         self.append_with(out, random, id, 0);
     }
 
-    /// The same with a number in the field `n`.
+    /// Appends a document with the given `_id` and value of `n`.
     pub(crate) fn append_with(
         &self,
         out: &mut Vec<u8>,
@@ -65,7 +65,7 @@ impl BenchDocuments {
     }
 }
 
-/// A document as PostgreSQL takes it: its JSON without the `_id`, which is a column there.
+/// Appends a document as JSON for PostgreSQL, without the `_id`, which is a separate column.
 pub(crate) fn append_json(out: &mut Vec<u8>, document: RawDoc<'_>) {
     let mut before = b'{';
     for element in document {
@@ -82,7 +82,7 @@ pub(crate) fn append_json(out: &mut Vec<u8>, document: RawDoc<'_>) {
     out.push(b'}');
 }
 
-/// Neither names nor texts hold anything that JSON would have to escape.
+/// Formats a value as JSON. Benchmark strings never need escaping.
 fn json(value: RawValue<'_>) -> String {
     match value {
         RawValue::String(text) => format!("\"{text}\""),
@@ -97,12 +97,12 @@ fn json(value: RawValue<'_>) -> String {
     }
 }
 
-/// Letters, digits, `-` and `_`.
+/// Returns random text of letters, digits, `-` and `_`.
 pub(crate) fn text(random: &mut LoadRandom, letters: usize) -> String {
     (0..letters).map(|_| char::from(LETTERS[(random.next() % 64) as usize])).collect()
 }
 
-/// The documents that stand in `bytes` one behind the other.
+/// Splits concatenated benchmark documents.
 pub(crate) fn split(bytes: &[u8]) -> Vec<RawDoc<'_>> {
     bytes.chunks_exact(DOCUMENT_BYTES).map(RawDoc::from_validated).collect()
 }
@@ -113,7 +113,7 @@ fn template(id: RawValue<'_>, random: &mut LoadRandom) -> Vec<u8> {
     for field in 0..9 {
         builder.append_str(&format!("field{field}"), &text(random, 80));
     }
-    // Type, name, length and the end of the last text.
+    // The last field's type byte, name, length and terminator.
     let overhead = 1 + "field9\0".len() + 4 + 1;
     let rest = DOCUMENT_BYTES.saturating_sub(builder.len() + overhead);
     builder.append_str("field9", &text(random, rest));
@@ -126,7 +126,7 @@ mod tests {
     use quire_bson::{DocumentLimits, validate};
 
     #[test]
-    fn documents_are_valid_have_their_length_and_carry_the_id_given() {
+    fn documents_have_fixed_size_and_given_id() {
         let mut random = LoadRandom::new(3);
         let mut out = b"before".to_vec();
         let id = [7; 12];
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_stands_in_its_field_whatever_the_id_is() {
+    fn field_n_is_set_for_both_id_types() {
         let mut random = LoadRandom::new(3);
         let mut out = Vec::new();
         BenchDocuments::with_object_ids().append_with(&mut out, &mut random, &[7; 12], 5);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_json_has_all_fields_but_the_id() {
+    fn json_omits_id() {
         let mut builder = DocBuilder::new();
         builder.append_i64("_id", 1).append_i32("a", 2).append_f64("b", 0.5).append_str("c", "d");
         builder.append_array("e", |e| {
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn numbered_documents_split_where_they_begin() {
+    fn concatenated_documents_split_correctly() {
         let documents = BenchDocuments::numbered();
         let mut random = LoadRandom::new(3);
         let mut out = Vec::new();

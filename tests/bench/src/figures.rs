@@ -1,25 +1,25 @@
-//! From windows to figures: medians over rounds, and medians of the ratios within each round.
+//! Benchmark statistics: medians over rounds, and medians of per-round ratios against baselines.
 //!
-//! Owns the arithmetic. A ratio is taken inside a round, between two windows that followed each other,
-//! and only then is the median taken: the machine changes more between rounds than within one.
+//! Each ratio is taken within a round, between consecutive measurement windows, because machine
+//! performance varies more between rounds than within one.
 
 use crate::histogram::Histogram;
 use crate::process::Disturbance;
 use std::time::Duration;
 
-/// A round in which others took more than this of the machine says little.
+/// A round is disturbed if other processes used more than this share of the CPU.
 const BACKGROUND_MAX: f64 = 0.12;
 const STEAL_MAX: f64 = 0.02;
 
-/// What one window gave, of the server or of a yardstick.
+/// The results of one measurement window, for the server or a baseline.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Window {
-    /// Documents a second where a request carries many.
+    /// Operations per second, or documents per second if a request carries several.
     pub(crate) per_second: f64,
     pub(crate) p50_us: f64,
     pub(crate) p99_us: f64,
     pub(crate) p999_us: f64,
-    /// None for what is no process of its own.
+    /// `None` if the target is not a separate process.
     pub(crate) process: Option<ProcessStats>,
 }
 
@@ -28,8 +28,7 @@ pub(crate) struct ProcessStats {
     pub(crate) cpu_us: f64,
     pub(crate) generator_cpu_us: f64,
     pub(crate) rss_mib: f64,
-    /// Bytes that the machine's disks wrote for each byte of a document that a request wrote; none for
-    /// reads.
+    /// Write amplification: disk bytes written per document byte. `None` for read workloads.
     pub(crate) written_per_byte: Option<f64>,
 }
 
@@ -50,11 +49,11 @@ impl Window {
     }
 }
 
-/// The windows of one round at one number of connections.
+/// The measurement windows of one round at one connection count.
 #[derive(Clone, Debug)]
 pub(crate) struct MeasuredRound {
     pub(crate) subject: Window,
-    /// Each yardstick by its name, in the same order in every round.
+    /// The baselines by name, in the same order in every round.
     pub(crate) yardsticks: Vec<(&'static str, Window)>,
     pub(crate) disturbances: Vec<Disturbance>,
 }
@@ -67,11 +66,11 @@ impl MeasuredRound {
     }
 }
 
-/// The figures of one workload at one number of connections.
+/// The statistics of one workload at one connection count.
 #[derive(Clone, Debug)]
 pub(crate) struct WorkloadStats {
     pub(crate) rounds: usize,
-    /// How many rounds the figures rest on when the others were disturbed.
+    /// Number of undisturbed rounds.
     pub(crate) quiet_rounds: usize,
     pub(crate) subject: Window,
     pub(crate) yardsticks: Vec<Yardstick>,
@@ -81,15 +80,15 @@ pub(crate) struct WorkloadStats {
 pub(crate) struct Yardstick {
     pub(crate) name: &'static str,
     pub(crate) window: Window,
-    /// The subject's throughput as a share of this one's.
+    /// The subject's throughput divided by this baseline's.
     pub(crate) throughput_ratio: f64,
-    /// The subject's processor time per operation as a multiple of this one's.
+    /// The subject's CPU time per operation divided by this baseline's.
     pub(crate) cpu_ratio: Option<f64>,
 }
 
 impl WorkloadStats {
-    /// Disturbed rounds are left out, unless fewer than half were quiet: then all count, and
-    /// [`WorkloadStats::is_disturbed`] says so.
+    /// Computes the statistics. Disturbed rounds are excluded if most rounds were quiet; otherwise
+    /// all are used and [`WorkloadStats::is_disturbed`] returns `true`.
     pub(crate) fn of(rounds: &[MeasuredRound]) -> WorkloadStats {
         let quiet: Vec<&MeasuredRound> = rounds.iter().filter(|round| round.is_quiet()).collect();
         let quiet_rounds = quiet.len();
@@ -156,7 +155,7 @@ fn median_window(windows: &[Window]) -> Window {
     }
 }
 
-/// The middle value, or the mean of the two middle ones.
+/// Returns the median; for an even count, the mean of the two middle values.
 fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
@@ -181,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ratio_is_the_median_of_ratios_and_not_the_ratio_of_medians() {
+    fn ratio_is_median_of_round_ratios() {
         let rounds = [round(10.0, 10.0, 0.0), round(30.0, 60.0, 0.0), round(20.0, 100.0, 0.0)];
         let figures = WorkloadStats::of(&rounds);
         assert_eq!(figures.subject.per_second, 20.0);
@@ -190,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn disturbed_rounds_are_left_out_while_most_are_quiet() {
+    fn disturbed_minority_of_rounds_is_excluded() {
         let rounds = [round(10.0, 10.0, 0.0), round(1.0, 10.0, 0.5), round(10.0, 10.0, 0.1)];
         let figures = WorkloadStats::of(&rounds);
         assert_eq!((figures.quiet_rounds, figures.subject.per_second), (2, 10.0));
@@ -198,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn when_most_rounds_are_disturbed_all_count_and_it_is_said() {
+    fn disturbed_majority_is_included_and_flagged() {
         let rounds = [round(10.0, 10.0, 0.0), round(1.0, 10.0, 0.5), round(2.0, 10.0, 0.5)];
         let figures = WorkloadStats::of(&rounds);
         assert_eq!((figures.quiet_rounds, figures.subject.per_second), (1, 2.0));
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_median_of_an_even_count_lies_between_the_middle_two() {
+    fn median_of_even_count_is_mean() {
         assert_eq!(median(vec![4.0, 1.0, 3.0, 2.0]), 2.5);
         assert!(median(Vec::new()).is_nan());
     }

@@ -1,14 +1,13 @@
-//! What a workload must reach, as ratios to yardsticks of the same run.
+//! Performance goals: ratios to baselines that are measured in the same run.
 //!
-//! Owns the comparison. A goal is about one number of connections; a run without it says nothing
-//! about the goal.
+//! A goal applies to one connection count, and is not evaluated if the run did not include it.
 
 use crate::figures::WorkloadStats;
 
-/// A ratio to reach.
+/// A target value relative to a baseline.
 pub(crate) struct Goal {
     pub(crate) connections: u16,
-    /// The yardstick's name.
+    /// The baseline's name.
     pub(crate) of: &'static str,
     pub(crate) compared: Compared,
     pub(crate) reach: f64,
@@ -16,13 +15,13 @@ pub(crate) struct Goal {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compared {
-    /// Operations a second: the more the better.
+    /// Ratio of operations per second; higher is better.
     Throughput,
-    /// The same, with the yardstick's best figure at any number of connections.
+    /// Ratio to the baseline's best throughput at any connection count.
     BestThroughput,
-    /// Processor time of the server for each operation: the less the better.
+    /// Ratio of server CPU time per operation; lower is better.
     Cpu,
-    /// Microseconds that the median lies above the yardstick's: the less the better.
+    /// Median latency above the baseline's, in microseconds; lower is better.
     Median,
 }
 
@@ -30,9 +29,9 @@ impl Compared {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Compared::Throughput => "throughput",
-            Compared::BestThroughput => "throughput, of its best",
+            Compared::BestThroughput => "throughput vs. its best",
             Compared::Cpu => "CPU per operation",
-            Compared::Median => "p50 above it, us",
+            Compared::Median => "added p50 latency, us",
         }
     }
 
@@ -44,10 +43,10 @@ impl Compared {
     }
 }
 
-/// A goal beside what was seen.
+/// A goal and its measured value.
 pub(crate) struct Judged<'a> {
     pub(crate) goal: &'a Goal,
-    /// None when the run had not what the goal is about.
+    /// `None` if the run did not measure it.
     pub(crate) seen: Option<f64>,
 }
 
@@ -96,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_best_of_a_yardstick_may_be_at_another_number_of_connections() {
+    fn best_throughput_spans_connection_counts() {
         let measured = [(8, figures(50.0, 40.0)), (64, figures(60.0, 20.0))];
         let goal = |compared, reach| Goal { connections: 64, of: "peer", compared, reach };
         let goals = [goal(Compared::Throughput, 2.0), goal(Compared::BestThroughput, 2.0)];
@@ -107,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_median_is_compared_by_its_distance() {
+    fn median_goal_compares_difference() {
         let goal = Goal { connections: 1, of: "peer", compared: Compared::Median, reach: 20.0 };
         let goals = [goal];
         let judged = judge(&goals, &[(1, figures(10_000.0, 12_500.0))]);
@@ -116,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_is_neither_reached_nor_missed() {
+    fn unmeasured_goal_has_no_verdict() {
         let goal =
             |connections, of| Goal { connections, of, compared: Compared::Throughput, reach: 1.0 };
         let goals = [goal(8, "peer"), goal(1, "other")];

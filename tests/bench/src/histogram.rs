@@ -1,13 +1,12 @@
-//! Counts of durations, exact to 1.6 percent.
+//! A log-linear latency histogram with a precision of 1.6 %.
 //!
-//! Owns the buckets: 64 to each power of two, so that recording is a shift and an add and takes the
-//! same small memory however long the run is.
+//! It has 64 buckets per power of two, so recording is cheap and memory use is constant.
 
 use std::time::Duration;
 
 const SUB_BITS: u32 = 6;
 const SUB_BUCKETS: usize = 1 << SUB_BITS;
-/// Durations of up to 64 bits of nanoseconds.
+/// Enough buckets for any `u64` number of nanoseconds.
 const BUCKETS: usize = (64 - SUB_BITS as usize + 1) * SUB_BUCKETS;
 
 #[derive(Clone, Debug)]
@@ -36,12 +35,12 @@ impl Histogram {
         self.total += other.total;
     }
 
-    /// How many durations were recorded.
+    /// Returns the number of recorded durations.
     pub(crate) fn total(&self) -> u64 {
         self.total
     }
 
-    /// The duration that `share` (0 to 1) of the recorded ones do not exceed.
+    /// Returns the quantile `share`, between 0 and 1.
     pub(crate) fn quantile(&self, share: f64) -> Duration {
         let wanted = ((self.total as f64 * share).ceil() as u64).max(1);
         let mut passed = 0;
@@ -63,7 +62,7 @@ fn bucket(nanos: u64) -> usize {
     shift as usize * SUB_BUCKETS + within
 }
 
-/// The largest value of a bucket.
+/// Returns the largest value in a bucket.
 fn upper_end(index: usize) -> u64 {
     let shift = (index / SUB_BUCKETS).saturating_sub(1);
     let within = index - shift * SUB_BUCKETS;
@@ -76,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_lies_in_its_bucket_within_the_promised_error() {
+    fn bucket_error_is_within_bound() {
         let mut value = 1u64;
         while value < 1 << 60 {
             let end = upper_end(bucket(value));
@@ -88,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_count_from_below() {
+    fn quantiles_use_nearest_rank() {
         let mut histogram = Histogram::new();
         (1..=50).for_each(|n| histogram.record(Duration::from_nanos(n)));
         assert_eq!(histogram.quantile(0.5), Duration::from_nanos(25));
@@ -97,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn added_histograms_count_together_and_an_empty_one_answers_zero() {
+    fn histograms_merge_and_empty_returns_zero() {
         let mut sum = Histogram::new();
         assert_eq!(sum.quantile(0.5), Duration::ZERO);
         let mut other = Histogram::new();

@@ -1,7 +1,5 @@
-//! The engine's and the log's own figures: called by one thread of ours, with the keys, sizes and
-//! settings that the server gives them.
-//!
-//! Owns a store of each dataset and the work that is measured on it.
+//! The in-process baseline: the storage engine and the log, called directly from one thread with
+//! the server's keys, sizes and settings.
 
 use crate::action::GROUP_DOCUMENTS;
 use crate::dataset::{Dataset, groups};
@@ -27,27 +25,27 @@ const SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 const ROWS: Space = Space(KeySpace::Rows.number());
 const COLLECTION: u32 = 1;
 
-/// The format and revision before each document of a row.
+/// The format byte and revision that precede the document in a row.
 const ROW_HEAD: [u8; 9] = [1, 0, 0, 0, 0, 0, 0, 0, 0];
 
-/// What is done at a time.
+/// One operation of the in-process baseline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MeasuredWork {
-    /// One get.
+    /// A point lookup.
     Get,
-    /// A seek and the hundred rows behind it.
+    /// A seek followed by reading a hundred rows.
     Range,
-    /// Gets of a hundred rows that lie far apart, in one call.
+    /// One multi-get of a hundred widely separated rows.
     MultiGet,
-    /// So many new rows: an entry of the log, synced, and a batch of the engine, not synced.
+    /// Inserts this many rows: one synced log entry and one unsynced engine batch.
     Commit(u16),
-    /// Every row, one after the other.
+    /// A full scan.
     Scan,
-    /// The same, counting by the value of a field.
+    /// A full scan that counts rows by the value of a field.
     ScanAndGroup(&'static str),
 }
 
-/// Stores that were filled once.
+/// One preloaded store per dataset.
 pub(crate) struct InProcess<'a> {
     directory: &'a Path,
     records: u64,
@@ -57,7 +55,7 @@ pub(crate) struct InProcess<'a> {
 
 struct Filled {
     engine: RocksEngine,
-    // Behind the engine, so that it is removed after the engine is closed.
+    // Declared after the engine, so that the directory is removed after the engine has closed.
     _directory: ScratchDirectory,
 }
 
@@ -66,7 +64,7 @@ impl<'a> InProcess<'a> {
         InProcess { directory, records, cache_bytes, filled: Vec::new() }
     }
 
-    /// Makes what `measure` needs.
+    /// Loads a dataset into a new store, unless it is already loaded.
     pub(crate) fn prepare(&mut self, dataset: Dataset) -> TestResult<()> {
         if self.filled.iter().any(|(own, _)| *own == dataset) {
             return Ok(());
@@ -89,7 +87,7 @@ impl<'a> InProcess<'a> {
         Ok(())
     }
 
-    /// Does the work for a while.
+    /// Repeats an operation for `duration`. Returns the latencies and the elapsed time.
     pub(crate) fn measure(
         &self,
         work: MeasuredWork,
@@ -102,13 +100,13 @@ impl<'a> InProcess<'a> {
         }
         let filled = self.filled.iter().find(|(own, _)| Some(*own) == dataset);
         let Some((_, filled)) = filled else {
-            return Err(TestFailure::new("nothing was prepared"));
+            return Err(TestFailure::new("the dataset was not loaded"));
         };
         let mut random = LoadRandom::new(seed);
         let mut keys = Vec::new();
         repeat(duration, || {
             let seen = one(&filled.engine, work, self.records, &mut random, &mut keys)?;
-            // Rows that are not there would be a figure of nothing.
+            // Timing lookups that find nothing would be meaningless.
             if seen == 0 { Err(TestFailure::new("no rows were found")) } else { Ok(()) }
         })
     }
@@ -169,7 +167,7 @@ fn one(
             seen = counts.values().sum();
         }
         MeasuredWork::Commit(_) => {
-            return Err(TestFailure::new("commits have a store of their own"));
+            return Err(TestFailure::new("commits are measured on a separate store"));
         }
     }
     Ok(seen)
@@ -187,7 +185,7 @@ fn scan(
     engine.scan(ROWS, range, Direction::Forward, &mut each).map_err(failure)
 }
 
-/// Appends and applies, in a new store.
+/// Measures appending to the log and applying to the engine, in a new store.
 fn commits(
     parent: &Path,
     cache_bytes: usize,
@@ -219,7 +217,7 @@ fn commits(
         let entry = Entry { index, term, timestamp, kind, payload };
         log.append(&[entry], None).map_err(failure)?;
         engine.write(&batch, Durability::Unsynced).map_err(failure)?;
-        // As a standalone does, which keeps a few files.
+        // Truncate the log regularly, as a single-node server does.
         if index.0.is_multiple_of(4096) {
             log.compact(LogIndex(index.0 - 2048)).map_err(failure)?;
         }
@@ -269,7 +267,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_of_work_finds_the_rows_that_it_looks_for() {
+    fn each_operation_finds_expected_rows() {
         let parent = std::env::temp_dir().join(format!("quire-engine-test-{}", std::process::id()));
         let mut in_process = InProcess::new(&parent, 500, 16 << 20);
         in_process.prepare(Dataset::Indexed).unwrap();

@@ -1,17 +1,16 @@
-//! Measures the server beside what the machine allows.
+//! `quire-bench`: benchmarks the server against baselines on the same machine.
 //!
-//! Owns the command line of the benchmark. Every figure of the server is taken in turns with its
-//! yardsticks, in one run on one machine, because a ratio of two such figures says something and a
-//! figure alone does not: it is the machine's, and the hour's.
+//! The server and its baselines are measured alternately in one run. Their ratios are meaningful,
+//! whereas absolute numbers depend on the machine and its current load.
 //!
 //! ```text
 //! generator (threads here) --OP_MSG--> quired          the subject: one process, or a set of three
-//!                          --OP_MSG--> another quired  another build, or other words at its start
-//!                          --OP_MSG--> canned server   the wire's ceiling, a process of its own
-//!                          --SQL-----> PostgreSQL      where it is installed
-//!                          --gRPC----> etcd            three nodes, where it is installed
+//!                          --OP_MSG--> another quired  another build, or other startup options
+//!                          --OP_MSG--> canned server   the network upper bound; a separate process
+//!                          --SQL-----> PostgreSQL      if installed
+//!                          --gRPC----> etcd            three nodes, if installed
 //! one thread here          ----------> the engine and the log, called without a server
-//!                          ----------> fdatasync in the same directory: the disk's ceiling
+//!                          ----------> fdatasync in the same directory: the disk upper bound
 //! ```
 
 mod action;
@@ -64,7 +63,7 @@ fn main() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            // Standard error may be closed; the exit code still tells.
+            // Standard error may be closed; the exit code still reports the failure.
             let _ = writeln!(std::io::stderr().lock(), "quire-bench: {failure}");
             ExitCode::FAILURE
         }

@@ -1,4 +1,4 @@
-//! What is measured that is no load, and the figures it gives.
+//! The interface for measurements other than load tests, such as memory use or startup time.
 
 use crate::options::BenchOptions;
 use quire_tests::TestResult;
@@ -6,13 +6,13 @@ use quire_tests::TestResult;
 pub(crate) trait Measure: Sync {
     fn name(&self) -> &'static str;
 
-    /// One line for the reader of the figures.
+    /// Returns a one-line description for the report.
     fn summary(&self) -> &'static str;
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>>;
 }
 
-/// One figure.
+/// One measured value, with its unit and an optional goal.
 pub(crate) struct Fact {
     pub(crate) what: String,
     pub(crate) value: f64,

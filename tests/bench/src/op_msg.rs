@@ -1,7 +1,8 @@
-//! Actions as stock drivers send them, and what a right answer to each looks like.
+//! Encodes benchmark actions as OP_MSG requests like those of the official drivers, and checks the
+//! replies.
 //!
-//! Owns the requests' form (`lsid`, document sequences, write concern) and the check of every reply,
-//! so that a server that answers quickly and wrongly gets no figure.
+//! Requests carry `lsid`, document sequences and a write concern. Every reply is checked, so that a
+//! fast but wrong server gets no result.
 
 use crate::action::{
     Analysis, BATCH_DOCUMENTS, BenchAction, GROUP_DOCUMENTS, GeoSurface, Ids, TransactionStep,
@@ -17,19 +18,19 @@ use quire_protocol::{MessageFlags, MsgRequest};
 
 pub(crate) const DATABASE: &str = "bench";
 
-/// More than any search finds, so that all of it comes at once.
+/// A batch size larger than any search result, so that no `getMore` is needed.
 const FOUND_MAX: i32 = 4 * GROUP_DOCUMENTS as i32;
 
-/// What an acknowledgement must stand on.
+/// The write concern of benchmark writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Concern {
-    /// This node's disk.
+    /// `{w: 1, j: true}`
     Journalled,
-    /// The disks of a majority.
+    /// `{w: "majority", j: true}`
     Majority,
 }
 
-/// Writes the requests of one connection.
+/// Encodes the requests of one connection.
 pub(crate) struct RequestWriter {
     stream: Stream,
     concern: Concern,
@@ -38,7 +39,7 @@ pub(crate) struct RequestWriter {
     with_object_ids: BenchDocuments,
     batch: Vec<u8>,
     next_object: u32,
-    /// The number of the last transaction.
+    /// The `txnNumber` of the latest transaction.
     transaction: i64,
 }
 
@@ -46,7 +47,7 @@ impl RequestWriter {
     pub(crate) fn new(stream: Stream, concern: Concern) -> RequestWriter {
         RequestWriter {
             random: stream.random(),
-            // The session had lower numbers in earlier windows.
+            // Start above the transaction numbers that this session used in earlier windows.
             transaction: i64::from(stream.window) << 32,
             stream,
             concern,
@@ -57,7 +58,7 @@ impl RequestWriter {
         }
     }
 
-    /// Appends a request.
+    /// Appends the request for an action to `out`.
     pub(crate) fn write(&mut self, action: BenchAction, request_id: i32, out: &mut Vec<u8>) {
         let request = |body: &DocBuf, sequences: &[(&str, &[RawDoc<'_>])], out: &mut Vec<u8>| {
             MsgRequest { request_id, flags: MessageFlags::NONE, body: body.as_raw(), sequences }
@@ -202,8 +203,8 @@ impl RequestWriter {
         self.command(analysis.command, analysis.dataset, analysis.fill)
     }
 
-    /// A command on a collection, with the session every driver sends: `fill` writes what follows
-    /// the command's name.
+    /// Builds a collection command with a session id. `fill` appends the fields after the command
+    /// name.
     fn command(&self, name: &str, dataset: Dataset, fill: impl FnOnce(&mut DocBuilder)) -> DocBuf {
         let mut builder = DocBuilder::new();
         builder.append_str(name, dataset.name());
@@ -215,7 +216,7 @@ impl RequestWriter {
 
     fn append_session(&self, builder: &mut DocBuilder) {
         let mut session = [0; 16];
-        // Version 4, variant 1.
+        // UUID version 4, variant 1.
         session[6] = 0x40;
         session[8] = 0x80;
         session[14..].copy_from_slice(&self.stream.connection.to_be_bytes());
@@ -224,7 +225,7 @@ impl RequestWriter {
         });
     }
 
-    /// A write in the order the statements stand.
+    /// Builds an ordered write command with the write concern.
     fn write_command(&self, name: &str, dataset: Dataset) -> DocBuf {
         self.command(name, dataset, |builder| {
             builder.append_bool("ordered", true);
@@ -258,8 +259,8 @@ impl RequestWriter {
         }
     }
 
-    /// Like a driver's: what is shared stands first and the counter last, so the ids of a connection
-    /// grow and those of different connections interleave by connection.
+    /// Generates an ObjectId with a fixed prefix and a trailing counter, as drivers do, so ids
+    /// ascend within each connection.
     fn object_id(&mut self) -> [u8; 12] {
         let mut id = [0; 12];
         id[..4].copy_from_slice(&self.stream.window.to_be_bytes());
@@ -287,13 +288,13 @@ fn statement(id: i64, operator: &str, fill: impl FnOnce(&mut DocBuilder)) -> Doc
     builder.finish()
 }
 
-/// What is wrong with the reply to an action, if anything is.
+/// Checks the reply to an action, and returns a description of the problem, if any.
 pub(crate) fn fault(action: BenchAction, reply: RawDoc<'_>) -> Option<&'static str> {
     match action {
         BenchAction::Find(_) => batch_fault(reply, 1),
         BenchAction::Group(_) => batch_fault(reply, GROUP_DOCUMENTS as usize),
         BenchAction::Analysis(analysis) => batch_fault(reply, analysis.documents_min),
-        // The last documents have fewer behind them, and what a search finds is chance.
+        // A range near the end returns fewer documents, and search results vary randomly.
         BenchAction::Range { .. } | BenchAction::SearchWords(_) | BenchAction::SearchCircle(..) => {
             batch_fault(reply, 1)
         }
@@ -311,7 +312,7 @@ pub(crate) fn fault(action: BenchAction, reply: RawDoc<'_>) -> Option<&'static s
     }
 }
 
-/// A reply without fault, as the canned server gives it.
+/// Returns a valid reply to an action, for the canned server.
 pub(crate) fn canned_reply(action: BenchAction) -> DocBuf {
     match action {
         BenchAction::Find(_) => canned_batch(1),
@@ -364,19 +365,19 @@ fn batch_fault(reply: RawDoc<'_>, least: usize) -> Option<&'static str> {
     }
     let cursor = reply.get("cursor").and_then(RawValue::as_document);
     let batch = cursor.and_then(|cursor| cursor.get("firstBatch")).and_then(RawValue::as_array);
-    // Looking for the last one that must be there is cheaper than counting all.
+    // Checking for the last required document is cheaper than counting them all.
     let is_full = least == 0 || batch.is_some_and(|batch| batch.nth(least - 1).is_some());
-    (!is_full).then_some("documents were not found")
+    (!is_full).then_some("the reply has too few documents")
 }
 
-/// What is wrong with the reply to a write that must have touched `n` documents.
+/// Checks the reply to a write that must have affected `n` documents.
 fn write_fault(reply: RawDoc<'_>, n: i64) -> Option<&'static str> {
     if !is_ok(reply) {
         Some("the command failed")
     } else if reply.get("writeErrors").is_some() || reply.get("writeConcernError").is_some() {
         Some("the write failed")
     } else if number(reply, "n") != Some(n) {
-        Some("another number of documents was written")
+        Some("an unexpected number of documents was written")
     } else {
         None
     }

@@ -1,4 +1,4 @@
-//! What a run of the benchmark was asked for.
+//! The options of a benchmark run.
 
 use crate::measure::Measure;
 use crate::workload::BenchWorkload;
@@ -8,22 +8,22 @@ use std::time::Duration;
 pub(crate) struct BenchOptions {
     pub(crate) workloads: Vec<&'static BenchWorkload>,
     pub(crate) measures: Vec<&'static dyn Measure>,
-    /// Instead of each workload's own, unless empty.
+    /// Connection counts that override each workload's own, unless empty.
     pub(crate) connections: Vec<u16>,
     pub(crate) rounds: u32,
-    /// How long one window is measured.
+    /// The length of one measurement window.
     pub(crate) window: Duration,
-    /// Documents of each loaded collection.
+    /// Number of documents in each loaded collection.
     pub(crate) records: u64,
-    /// Memory for blocks, of the server and of everything beside it.
+    /// The block cache size of the server and of every baseline.
     pub(crate) cache_gib: u8,
-    /// Where the server's data and the disk's yardsticks lie.
+    /// The directory for the server's data and the disk baselines.
     pub(crate) directory: PathBuf,
     pub(crate) quired: PathBuf,
-    /// Another build of the server, in turns with the first.
+    /// A second build of the server, measured alternately with the first.
     pub(crate) other: Option<PathBuf>,
     pub(crate) with_fail_points: bool,
     pub(crate) through_driver: bool,
-    /// Nothing but builds of the server.
+    /// Whether to skip all baselines.
     pub(crate) without_yardsticks: bool,
 }

@@ -1,16 +1,15 @@
-//! Which processors a server and its load run on.
+//! CPU pinning for the server and the load generator.
 //!
-//! Owns pinning. With a single connection one side always waits for the other, and waking it costs
-//! 30 us more on another processor than on the same one; where the scheduler puts the two is chance,
-//! and half of the figure. So a single connection is measured with both ends on the same processor,
-//! and more than one wherever the scheduler likes.
+//! With one connection, each side always waits for the other, and a cross-CPU wakeup costs 30 us
+//! more than a local one, which is half of the latency. So single-connection runs pin both sides to
+//! the same CPU. Other runs are not pinned.
 
 use quire_tests::{TestFailure, TestResult};
 use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::fs;
 
-/// The threads of a server's processes on one processor, until this is dropped.
+/// Pins all threads of a server's processes to one CPU until dropped.
 pub(crate) struct Pinned {
     process_ids: Vec<u32>,
     before: CpuSet,
@@ -29,7 +28,7 @@ impl Pinned {
         Ok(pinned)
     }
 
-    /// The processor, for the load's own thread.
+    /// Returns the CPU, for pinning the generator thread.
     pub(crate) fn processor(&self) -> CpuSet {
         self.processor
     }
@@ -38,13 +37,13 @@ impl Pinned {
 impl Drop for Pinned {
     fn drop(&mut self) {
         for process in &self.process_ids {
-            // A server that has ended has no threads to give back.
+            // Ignore the error: the server may have exited.
             let _ = place(*process, &self.before);
         }
     }
 }
 
-/// Moves the calling thread.
+/// Pins the calling thread to the given CPUs.
 pub(crate) fn place_this_thread(processors: &CpuSet) -> TestResult<()> {
     Ok(sched_setaffinity(None, processors).map_err(std::io::Error::from)?)
 }
@@ -53,17 +52,17 @@ fn place(process_id: u32, processors: &CpuSet) -> TestResult<()> {
     let tasks = format!("/proc/{process_id}/task");
     let tasks = match fs::read_dir(&tasks) {
         Ok(tasks) => tasks,
-        // A process of many may end between being listed and being moved.
+        // A process may exit between being listed and being pinned.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(TestFailure::during(&tasks)(error)),
     };
     for task in tasks {
         let name = task?.file_name();
         let number = name.to_str().and_then(|name| name.parse().ok());
-        // No number would mean ourselves.
+        // Skip invalid ids: `None` would pin the calling thread.
         let Some(thread) = number.and_then(Pid::from_raw) else { continue };
         match sched_setaffinity(Some(thread), processors) {
-            // A thread may end between being listed and being moved.
+            // A thread may exit between being listed and being pinned.
             Ok(()) | Err(rustix::io::Errno::SRCH) => {}
             Err(error) => return Err(std::io::Error::from(error).into()),
         }
@@ -76,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pinned_process_runs_on_one_processor_and_then_where_it_did() {
+    fn pinning_is_applied_and_restored() {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         let pid = Pid::from_child(&child);
         let count = || sched_getaffinity(Some(pid)).unwrap().count();

@@ -1,21 +1,22 @@
-//! The documents of the search for places: points spread evenly around the equator's beginning.
+//! The dataset for the geospatial workloads: points distributed uniformly around latitude and
+//! longitude zero.
 //!
-//! Owns where they lie, and circles that hold about a hundred of them. So near to the equator a circle on the
-//! sphere and one in the plane hold almost the same.
+//! Query circles contain about a hundred points. This close to the equator, planar and spherical
+//! circles contain almost the same ones.
 
 use crate::random::LoadRandom;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 
-/// The length of every document.
+/// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 76;
 
-/// How far they lie from the middle, in degrees to each side.
+/// The maximum absolute coordinate, in degrees.
 const REACH: f64 = 10.0;
 
-/// What a circle holds, on average.
+/// Average number of points in a query circle.
 const PLACES_PER_CIRCLE: f64 = 100.0;
 
-/// Where to look: degrees.
+/// A query circle, in degrees.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PlaceCircle {
     pub(crate) x: f64,
@@ -23,7 +24,7 @@ pub(crate) struct PlaceCircle {
     pub(crate) radius: f64,
 }
 
-/// The document number `id`.
+/// Generates document `id`.
 pub(crate) fn document(id: i64) -> DocBuf {
     let mut random = LoadRandom::new(id.cast_unsigned().wrapping_add(907));
     let (x, y) = (coordinate(&mut random), coordinate(&mut random));
@@ -36,7 +37,7 @@ pub(crate) fn document(id: i64) -> DocBuf {
     builder.finish()
 }
 
-/// A circle somewhere among so many places.
+/// Returns a random query circle for a dataset with `records` points.
 pub(crate) fn any_circle(random: &mut LoadRandom, records: u64) -> PlaceCircle {
     let area = 4.0 * REACH * REACH;
     let radius = (PLACES_PER_CIRCLE / records as f64 * area / std::f64::consts::PI).sqrt();
@@ -54,7 +55,7 @@ mod tests {
     use quire_bson::{DocumentLimits, validate};
 
     #[test]
-    fn every_document_is_valid_and_has_its_length() {
+    fn documents_are_valid_with_fixed_size() {
         for id in 0..500 {
             let document = document(id);
             let bytes = document.as_bytes();
@@ -64,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_holds_about_a_hundred_places() {
+    fn circle_contains_about_hundred_points() {
         let mut random = LoadRandom::new(7);
         let records: i64 = 20_000;
         let places: Vec<(f64, f64)> = (0..records)
@@ -83,7 +84,7 @@ mod tests {
             let PlaceCircle { x, y, radius } = any_circle(&mut random, records.cast_unsigned());
             seen += places.iter().filter(|(px, py)| (px - x).hypot(py - y) <= radius).count();
         }
-        // Some circles lie at the edge, where half of them is empty.
+        // Circles at the edge are partly empty.
         assert!((1000..2500).contains(&seen), "{seen}");
     }
 }

@@ -1,31 +1,32 @@
-//! What processes and the machine have used, from /proc.
+//! Reads the resource usage of processes and of the machine from `/proc`.
 //!
-//! Owns reading it. A figure that cannot be read is a failure, never a zero.
+//! A value that cannot be read is an error, never zero.
 
 use quire_tests::{TestFailure, TestResult};
 use std::fs;
 use std::time::Duration;
 
-/// What one process has used.
+/// The CPU time and memory of one process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ProcessUsage {
-    /// User and system time since it started.
+    /// User and system CPU time since the process started.
     pub(crate) cpu: Duration,
     pub(crate) rss_bytes: u64,
-    /// What of that is files and shared memory.
+    /// The part of the resident memory that is file-backed or shared.
     pub(crate) shared_bytes: u64,
 }
 
-/// What all processors together have done since the machine started, in ticks.
+/// The CPU time of all cores since boot, in clock ticks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MachineTicks {
-    /// Running processes; interrupts are left out, because the network's belong to our load.
+    /// Time spent running processes. Interrupts are excluded, since network interrupts belong to
+    /// the benchmark.
     processes: u64,
     steal: u64,
     total: u64,
 }
 
-/// How much of the machine others took, each a share from 0 to 1.
+/// The shares of CPU time, from 0 to 1, used by other processes and stolen by the hypervisor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Disturbance {
     pub(crate) background: f64,
@@ -37,10 +38,10 @@ pub(crate) fn usage(process_id: u32) -> TestResult<ProcessUsage> {
     let stat = fs::read_to_string(&path).map_err(TestFailure::during(&path))?;
     let path = format!("/proc/{process_id}/statm");
     let statm = fs::read_to_string(&path).map_err(TestFailure::during(&path))?;
-    let ticks = cpu_ticks(&stat).ok_or_else(|| TestFailure::new("no CPU times in /proc"))?;
+    let ticks = cpu_ticks(&stat).ok_or_else(|| TestFailure::new("cannot parse the CPU times in /proc/PID/stat"))?;
     let mut pages = statm.split(' ').skip(1).map_while(|pages| pages.parse::<u64>().ok());
     let (Some(resident), Some(shared)) = (pages.next(), pages.next()) else {
-        return Err(TestFailure::new("no memory in /proc"));
+        return Err(TestFailure::new("cannot parse /proc/PID/statm"));
     };
     let bytes = |pages: u64| pages.saturating_mul(rustix::param::page_size() as u64);
     Ok(ProcessUsage {
@@ -50,11 +51,11 @@ pub(crate) fn usage(process_id: u32) -> TestResult<ProcessUsage> {
     })
 }
 
-/// The memory of a process, and its share of what others have mapped too.
+/// Returns a process's proportional set size (PSS), which splits shared pages among their users.
 pub(crate) fn share_of_memory(process_id: u32) -> TestResult<u64> {
     let path = format!("/proc/{process_id}/smaps_rollup");
     let rollup = fs::read_to_string(&path).map_err(TestFailure::during(&path))?;
-    proportional_bytes(&rollup).ok_or_else(|| TestFailure::new("no share of memory in /proc"))
+    proportional_bytes(&rollup).ok_or_else(|| TestFailure::new("no Pss line in /proc/PID/smaps_rollup"))
 }
 
 fn proportional_bytes(smaps_rollup: &str) -> Option<u64> {
@@ -63,15 +64,15 @@ fn proportional_bytes(smaps_rollup: &str) -> Option<u64> {
     kib.checked_mul(1024)
 }
 
-/// Processor time to the nanosecond, of a process of one thread. The ticks of `usage` are too long for
-/// many processes that each do little.
+/// Returns the CPU time of a single-threaded process in nanoseconds. Clock ticks are too coarse for
+/// many mostly idle processes.
 pub(crate) fn fine_cpu(process_id: u32) -> Option<Duration> {
     let schedstat = fs::read_to_string(format!("/proc/{process_id}/schedstat")).ok()?;
     schedstat.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
 }
 
-/// What has been written to all disks of the machine since it started. A process's own count tells
-/// what it made dirty, which on file systems with large folios is up to a thousand times as much.
+/// Returns the bytes written to all disks since boot. The per-process counter reports dirtied pages
+/// instead, which with large folios can be a thousand times higher.
 pub(crate) fn disk_written_bytes() -> TestResult<u64> {
     let stats =
         fs::read_to_string("/proc/diskstats").map_err(TestFailure::during("/proc/diskstats"))?;
@@ -82,7 +83,8 @@ pub(crate) fn disk_written_bytes() -> TestResult<u64> {
     Ok(written_by(&stats, is_disk))
 }
 
-/// The tenth column counts sectors written; partitions and layers would count twice.
+/// Sums the sectors written (column 10) of physical disks. Partitions and virtual devices would
+/// count twice.
 fn written_by(diskstats: &str, is_disk: impl Fn(&str) -> bool) -> u64 {
     let sectors = diskstats.lines().filter_map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
@@ -93,13 +95,13 @@ fn written_by(diskstats: &str, is_disk: impl Fn(&str) -> bool) -> u64 {
     sectors.sum::<u64>().saturating_mul(512)
 }
 
-/// The processes that `parent` has started and that still are.
+/// Returns the running child processes of `parent`.
 pub(crate) fn children(parent: u32) -> TestResult<Vec<u32>> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc")? {
         let name = entry?.file_name();
         let Some(id) = name.to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
-        // It may have ended meanwhile.
+        // The process may have exited in the meantime.
         let Ok(stat) = fs::read_to_string(format!("/proc/{id}/stat")) else { continue };
         let its_parent = stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().nth(1));
         if its_parent.and_then(|its_parent| its_parent.parse().ok()) == Some(parent) {
@@ -109,7 +111,8 @@ pub(crate) fn children(parent: u32) -> TestResult<Vec<u32>> {
     Ok(found)
 }
 
-/// The user and system ticks of /proc/PID/stat. The process's name, in parentheses, may hold anything.
+/// Returns the user and system ticks from `/proc/PID/stat`. The name in parentheses may contain any
+/// character.
 fn cpu_ticks(stat: &str) -> Option<u64> {
     let (_, behind_name) = stat.rsplit_once(')')?;
     let mut fields = behind_name.split_whitespace().skip(11);
@@ -125,10 +128,11 @@ fn duration_of(ticks: u64) -> Duration {
 impl MachineTicks {
     pub(crate) fn now() -> TestResult<MachineTicks> {
         let stat = fs::read_to_string("/proc/stat").map_err(TestFailure::during("/proc/stat"))?;
-        parse_machine(&stat).ok_or_else(|| TestFailure::new("no processors in /proc/stat"))
+        parse_machine(&stat).ok_or_else(|| TestFailure::new("cannot parse the cpu line of /proc/stat"))
     }
 
-    /// What others did since `before`, while our own processes used `own`.
+    /// Returns the load caused by other processes since `before`. `own` is the benchmark's own CPU
+    /// time.
     pub(crate) fn disturbance_since(self, before: MachineTicks, own: Duration) -> Disturbance {
         let total = self.total.saturating_sub(before.total).max(1) as f64;
         let busy = duration_of(self.processes.saturating_sub(before.processes));
@@ -139,7 +143,7 @@ impl MachineTicks {
     }
 }
 
-/// user, nice, system, idle, iowait, irq, softirq, steal: the first line of /proc/stat.
+/// Parses the first line of `/proc/stat`: user, nice, system, idle, iowait, irq, softirq, steal.
 fn parse_machine(stat: &str) -> Option<MachineTicks> {
     let line = stat.lines().next()?.strip_prefix("cpu ")?;
     let ticks: Vec<u64> = line.split_whitespace().map_while(|t| t.parse().ok()).collect();
@@ -156,14 +160,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_ticks_are_found_behind_any_name() {
+    fn cpu_ticks_parse_with_any_process_name() {
         let stat = "42 (a (b) c) S 1 2 3 4 5 6 7 8 9 10 120 34 0 0 20 0 5 0 900 1000 30";
         assert_eq!(cpu_ticks(stat), Some(154));
         assert_eq!(cpu_ticks("42 (cut off) S 1 2"), None);
     }
 
     #[test]
-    fn the_machine_is_read_from_its_first_line() {
+    fn machine_ticks_parse_from_first_line() {
         let stat = "cpu  10 1 5 100 7 2 3 4 0 0\ncpu0 1 1 1 1\n";
         let wanted = MachineTicks { processes: 16, steal: 4, total: 132 };
         assert_eq!(parse_machine(stat), Some(wanted));
@@ -171,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn own_work_is_no_disturbance() {
+    fn own_cpu_time_is_not_disturbance() {
         let before = MachineTicks { processes: 0, steal: 0, total: 0 };
         let second = rustix::param::clock_ticks_per_second();
         let after = MachineTicks { processes: second, steal: second / 10, total: 2 * second };
@@ -181,27 +185,27 @@ mod tests {
     }
 
     #[test]
-    fn our_own_process_has_used_memory_and_is_its_parents_child() {
+    fn own_process_reports_memory_and_parent() {
         assert!(usage(std::process::id()).unwrap().rss_bytes > 100_000);
         let parent = std::os::unix::process::parent_id();
         assert!(children(parent).unwrap().contains(&std::process::id()));
     }
 
     #[test]
-    fn the_share_of_memory_is_told_from_its_parts() {
+    fn pss_is_parsed_from_rollup() {
         let rollup = "55-7f [rollup]\nRss:    900 kB\nPss:    310 kB\nPss_Anon:    9 kB\n";
         assert_eq!(proportional_bytes(rollup), Some(310 * 1024));
         assert_eq!(proportional_bytes("Rss: 900 kB\n"), None);
     }
 
     #[test]
-    fn sectors_of_disks_count_and_those_of_partitions_do_not() {
+    fn partition_sectors_are_not_counted() {
         let stats = "254 0 vda 9 9 9 9 9 9 100 9 9 9 9\n254 1 vda1 9 9 9 9 9 9 60 9 9 9 9\n";
         assert_eq!(written_by(stats, |name| name == "vda"), 51_200);
     }
 
     #[test]
-    fn a_process_of_one_thread_tells_its_time_to_the_nanosecond() {
+    fn schedstat_reports_nonzero_cpu_time() {
         if let Some(cpu) = fine_cpu(std::process::id()) {
             assert!(cpu > Duration::ZERO);
         }

@@ -1,12 +1,11 @@
-//! Random numbers that are the same in every run (SplitMix64).
-//!
-//! Owns all randomness of the benchmark, so that two runs send the same requests.
+//! A deterministic random number generator (SplitMix64), so that every benchmark run sends the same
+//! requests.
 
 #[derive(Clone, Debug)]
 pub(crate) struct LoadRandom(u64);
 
 impl LoadRandom {
-    /// Neighbouring seeds give unrelated sequences.
+    /// Creates a generator. Adjacent seeds produce unrelated sequences.
     pub(crate) fn new(seed: u64) -> LoadRandom {
         let mut random = LoadRandom(seed);
         random.next();
@@ -21,7 +20,7 @@ impl LoadRandom {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, or 0 when there is none below it.
+    /// Returns a number below `bound`, or 0 if `bound` is 0.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         self.next().checked_rem(bound).unwrap_or(0)
     }
@@ -32,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_gives_the_same_numbers_and_another_seed_others() {
+    fn sequence_depends_only_on_seed() {
         let three = |seed| {
             let mut random = LoadRandom::new(seed);
             [random.next(), random.next(), random.next()]
@@ -42,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_below_a_bound_reach_all_of_them() {
+    fn below_covers_whole_range() {
         let mut random = LoadRandom::new(1);
         let mut seen = [false; 10];
         for _ in 0..1000 {

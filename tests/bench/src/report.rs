@@ -1,7 +1,6 @@
-//! What the reader gets: a table, and one line of JSON for every figure.
+//! Benchmark output: a table, and one JSON line per metric.
 //!
-//! Owns both forms. The JSON lines start with `{` and stand on standard output beside the table, so
-//! that `grep '^{'` keeps them.
+//! Both go to standard output; `grep '^{'` selects the JSON lines.
 
 use crate::figures::{Window, WorkloadStats, Yardstick};
 use crate::goals::{Judged, judge};
@@ -19,9 +18,9 @@ pub(crate) fn begin(options: &BenchOptions) -> TestResult<()> {
     let seconds = options.window.as_secs_f64();
     writeln!(
         out,
-        "{} rounds of {seconds} s windows, {} documents, {processors} processors shared with the \
-         load; medians, and medians of each round's ratios; a single connection to a single process \
-         has server and load on one processor",
+        "{} rounds of {seconds} s windows, {} documents, {processors} CPUs shared with the load \
+         generator; values are medians, and ratios are medians of per-round ratios; \
+         single-connection runs pin server and generator to one CPU",
         options.rounds, options.records
     )?;
     let run = json!({
@@ -46,7 +45,7 @@ pub(crate) fn workload(workload: &BenchWorkload, measured: &Measured) -> TestRes
     writeln!(out, "\n{}: {}", workload.name, workload.summary)?;
     writeln!(
         out,
-        "{:>5}  {:<20} {:>10} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>8}  quired to it: ops/s, CPU",
+        "{:>5}  {:<20} {:>10} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>8}  quired / baseline: ops/s, CPU",
         "conns",
         "of",
         "ops/s",
@@ -66,7 +65,7 @@ pub(crate) fn workload(workload: &BenchWorkload, measured: &Measured) -> TestRes
         if figures.is_disturbed() {
             writeln!(
                 out,
-                "       DISTURBED: others used the machine in {} of {} rounds",
+                "       DISTURBED: other processes used the machine in {} of {} rounds",
                 figures.rounds - figures.quiet_rounds,
                 figures.rounds
             )?;
@@ -88,7 +87,7 @@ pub(crate) fn workload(workload: &BenchWorkload, measured: &Measured) -> TestRes
     Ok(())
 }
 
-/// What is no load: facts by themselves, some with a goal.
+/// Prints the results of a measurement other than a load test, with their goals.
 pub(crate) fn measure(measure: &dyn Measure, facts: &[Fact]) -> TestResult<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "\n{}: {}", measure.name(), measure.summary())?;
@@ -152,7 +151,7 @@ fn goal(out: &mut StdoutLock<'_>, judged: &Judged<'_>) -> TestResult<()> {
     };
     let (connections, of, name) = (goal.connections, goal.of, goal.compared.name());
     let (sign, reach) = (goal.compared.sign(), goal.reach);
-    writeln!(out, "       goal at {connections} of {of}: {name} {sign} {reach}: {seen}")?;
+    writeln!(out, "       goal at {connections} connections vs. {of}: {name} {sign} {reach}: {seen}")?;
     Ok(())
 }
 
@@ -171,7 +170,7 @@ fn json_of_goal(out: &mut StdoutLock<'_>, workload: &str, judged: &Judged<'_>) -
     Ok(())
 }
 
-/// The figures of a window by name.
+/// Returns a window's metrics by name.
 fn named(window: &Window) -> Vec<(&'static str, f64)> {
     let mut figures = vec![
         ("operations_per_second", window.per_second),

@@ -1,6 +1,5 @@
-//! The rounds of a run: subject and yardsticks in turns, at every number of connections.
-//!
-//! Owns the order of things, and what a window's figures are made of.
+//! Runs the benchmark rounds, alternating between the server and its baselines at each connection
+//! count, and computes each window's metrics.
 
 use crate::disk::{self, WritePattern};
 use crate::figures::{MeasuredRound, ProcessStats, Window, WorkloadStats};
@@ -16,13 +15,13 @@ use crate::workloads::{BenchWorkload, Beside};
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
-/// What a window takes before it counts.
+/// The warm-up time before each window.
 const WARM_UP: Duration = Duration::from_millis(300);
 
-/// What was measured of a workload.
+/// The results of one workload.
 pub(crate) struct Measured {
     pub(crate) by_connections: Vec<(u16, WorkloadStats)>,
-    /// Yardsticks that are not here, and why.
+    /// The baselines that are unavailable, with the reason.
     pub(crate) absent: Vec<(&'static str, &'static str)>,
 }
 
@@ -35,7 +34,7 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
             .map_err(|failure| TestFailure::new(format!("{}: {failure}", workload.name)))?;
         report::workload(workload, &measured)?;
     }
-    // What stands idle would still be in the way.
+    // Stop the idle servers, which would disturb the remaining measurements.
     drop(run);
     for measure in &options.measures {
         let facts = measure
@@ -49,18 +48,18 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
 struct Run<'a> {
     options: &'a BenchOptions,
     stage: BenchStage<'a>,
-    /// How many windows there were: no two send the same requests.
+    /// Number of windows so far. It seeds the requests, so that no two windows send the same ones.
     windows: u32,
 }
 
-/// Someone to be measured at every number of connections.
+/// A target that is measured at every connection count.
 struct Runner {
     name: &'static str,
     target: BenchTarget,
     workload: &'static BenchWorkload,
 }
 
-/// What a window's beginning and end are compared by.
+/// The resource counters that are sampled at the start and end of a window.
 struct Sample {
     server: Use,
     own: ProcessUsage,
@@ -69,7 +68,7 @@ struct Sample {
 }
 
 impl Run<'_> {
-    /// The figures of one workload at each number of connections.
+    /// Measures one workload at each connection count.
     fn measure(&mut self, workload: &'static BenchWorkload) -> TestResult<Measured> {
         let connections = match self.options.connections.as_slice() {
             [] => workload.connections.to_vec(),
@@ -90,18 +89,18 @@ impl Run<'_> {
         Ok(Measured { by_connections, absent: self.stage.absent(workload) })
     }
 
-    /// The yardsticks of a workload, unless nobody wants any.
+    /// Returns a workload's baselines, or none if baselines are disabled.
     fn beside(&self, workload: &BenchWorkload) -> &'static [Beside] {
         if self.options.without_yardsticks { &[] } else { workload.beside }
     }
 
-    /// The subject, which is the first, and all that takes turns with it.
+    /// Returns the targets to measure in turn, the subject first.
     fn runners(&mut self, workload: &'static BenchWorkload) -> TestResult<Vec<Runner>> {
         let mut runners: Vec<Runner> = Vec::new();
         for (name, target) in self.stage.contenders(workload)? {
             runners.push(Runner { name, target, workload });
         }
-        // It would have a session of its own.
+        // Transactions are excluded, because the driver would use its own session.
         if self.options.through_driver
             && !workload.is_transactional()
             && !workload.encrypts
@@ -124,7 +123,8 @@ impl Run<'_> {
         Ok(runners)
     }
 
-    /// The yardsticks of one thread, which serve every number of connections.
+    /// Measures the single-threaded baselines once per round. Their results apply to every
+    /// connection count.
     fn once_a_round(
         &mut self,
         workload: &BenchWorkload,
@@ -179,7 +179,7 @@ impl Run<'_> {
             disturbances.push(disturbance);
         }
         if windows.is_empty() {
-            return Err(TestFailure::new("there is no subject"));
+            return Err(TestFailure::new("there is no server to measure"));
         }
         let (_, subject) = windows.remove(0);
         windows.extend_from_slice(once);
@@ -223,11 +223,12 @@ impl Run<'_> {
     ) -> TestResult<Window> {
         let Driven { latencies, took, before, after } = driven;
         if latencies.total() == 0 {
-            return Err(TestFailure::new("not one request was answered within the window"));
+            return Err(TestFailure::new("no request was answered within the window"));
         }
         let documents = workload.documents_per_operation(self.options.records);
         let mut window = Window::new(latencies, *took, documents);
-        // What is counted goes on to its end, behind the second look at the clocks.
+        // Requests may finish after the final sample, so scale the counters to the full elapsed
+        // time.
         let longer = took.as_secs_f64() / self.options.window.as_secs_f64();
         let count = latencies.total() as f64;
         let per_document =

@@ -1,6 +1,4 @@
-//! Directories that are gone when the benchmark is.
-//!
-//! Owns what the benchmark leaves on disk, also the leavings of one that was killed.
+//! Temporary directories for the benchmark, including cleanup after a killed run.
 
 use quire_tests::{TestFailure, TestResult};
 use std::fs;
@@ -8,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 const PREFIX: &str = "quire-bench-";
 
-/// A directory that is removed with everything in it.
+/// A directory that is removed recursively on drop.
 pub(crate) struct ScratchDirectory {
     path: PathBuf,
 }
 
 impl ScratchDirectory {
-    /// An empty directory in `parent`, named by our process.
+    /// Creates an empty directory in `parent`, named after this process's id.
     pub(crate) fn new(parent: &Path, purpose: &str) -> TestResult<ScratchDirectory> {
         fs::create_dir_all(parent)
             .map_err(TestFailure::during(format!("creating {}", parent.display())))?;
@@ -35,12 +33,12 @@ impl ScratchDirectory {
 
 impl Drop for ScratchDirectory {
     fn drop(&mut self) {
-        // What cannot be removed now is removed by the next run.
+        // If removal fails, the next run removes the directory.
         let _ = fs::remove_dir_all(&self.path);
     }
 }
 
-/// Removes what processes left that are no more.
+/// Removes the directories of benchmark processes that no longer exist.
 fn remove_leavings(parent: &Path) -> TestResult<()> {
     for entry in fs::read_dir(parent)? {
         let path = entry?.path();

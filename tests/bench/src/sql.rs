@@ -1,6 +1,5 @@
-//! Actions as PostgreSQL is asked for them: prepared statements on tables of an `id` and a `jsonb`.
-//!
-//! Owns the statements, their values, and how many rows a right answer has.
+//! Benchmark actions as PostgreSQL prepared statements, with their parameters and expected row
+//! counts.
 
 use crate::action::{
     BATCH_DOCUMENTS, BenchAction, GROUP_DOCUMENTS, GeoSurface, Ids, TransactionStep,
@@ -10,17 +9,17 @@ use crate::random::LoadRandom;
 use crate::stream::Stream;
 use crate::{articles, business};
 
-/// Object identifiers of PostgreSQL's types.
+/// PostgreSQL type OIDs.
 const BIGINT: u32 = 20;
 const JSONB: u32 = 3802;
 const TEXTS: u32 = 1009;
 const TEXT: u32 = 25;
 const FLOAT: u32 = 701;
 
-/// The table that inserts go to which begin with nothing.
+/// The initially empty table of the insert workloads.
 pub(crate) const INSERTED: &str = "inserted";
 
-/// A statement to prepare.
+/// The text and parameter types of a prepared statement.
 pub(crate) struct SqlStatement {
     pub(crate) text: String,
     pub(crate) types: Vec<u32>,
@@ -31,16 +30,16 @@ pub(crate) enum SqlValue {
     Text(Vec<u8>),
 }
 
-/// What a right answer has.
+/// The expected result of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ExpectedAnswer {
-    /// So many rows at the least.
+    /// At least this many rows are returned.
     Rows(usize),
-    /// So many rows changed.
+    /// Exactly this many rows are changed.
     Changed(u64),
 }
 
-/// The statement that an action takes.
+/// Returns the statement for an action.
 pub(crate) fn statement(action: BenchAction) -> SqlStatement {
     let (text, types): (String, Vec<u32>) = match action {
         BenchAction::Find(_) => ("select d from documents where id = $1".into(), vec![BIGINT]),
@@ -82,7 +81,7 @@ pub(crate) fn statement(action: BenchAction) -> SqlStatement {
     SqlStatement { text, types }
 }
 
-/// Distances on the plane in both cases: without an extension there are no others.
+/// Uses planar distance for both surfaces, since spherical distance needs an extension.
 fn within_circle(surface: GeoSurface) -> String {
     let table = match surface {
         GeoSurface::Plane => "places",
@@ -101,7 +100,7 @@ fn increment(table: &str) -> String {
     )
 }
 
-/// Which of a connection's prepared statements an action takes.
+/// Returns the index of an action's prepared statement.
 pub(crate) fn place(action: BenchAction) -> usize {
     match action {
         BenchAction::Find(_) => 0,
@@ -138,7 +137,7 @@ pub(crate) fn expected(action: BenchAction) -> ExpectedAnswer {
     }
 }
 
-/// Makes the values of one connection's statements.
+/// Generates the statement parameters for one connection.
 pub(crate) struct StatementValues {
     stream: Stream,
     random: LoadRandom,
@@ -151,7 +150,7 @@ impl StatementValues {
         StatementValues {
             random: stream.random(),
             documents: BenchDocuments::numbered(),
-            // As those of `op_msg`: numbers of a connection grow, and no two streams share one.
+            // As with the OP_MSG ids: ascending within a connection, and unique across streams.
             next_object: i64::from(stream.window) << 40 | i64::from(stream.connection) << 24,
             stream,
         }
@@ -213,7 +212,7 @@ impl StatementValues {
     }
 }
 
-const _: () = assert!(BATCH_DOCUMENTS as usize * 2 <= u16::MAX as usize, "parameters are counted");
+const _: () = assert!(BATCH_DOCUMENTS as usize * 2 <= u16::MAX as usize, "PostgreSQL allows at most 65,535 parameters");
 
 #[cfg(test)]
 mod tests {
@@ -223,7 +222,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn every_action_has_as_many_values_as_its_statement_takes() {
+    fn parameter_counts_match_statements() {
         let store = crate::stream::Store::new(5000, Arc::new(Zipf::new(5000)));
         let stream = Stream { window: 1, connection: 1, store };
         for workload in workloads::ALL {

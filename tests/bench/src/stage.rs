@@ -1,8 +1,7 @@
-//! What runs while a run goes on: the subject in its forms, and the yardsticks.
+//! The benchmark environment: starts, loads and stops the servers under test and the baselines.
 //!
-//! Owns when each is started, filled and ended. What only reads, or changes what is there, shares one
-//! server; what makes a store grow gets an empty one every round, so that compaction of an earlier
-//! round is not paid in a later one.
+//! Workloads that read or update existing data share one server. Workloads that grow the store get
+//! an empty server each round, so that no round pays for the compactions of an earlier one.
 
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
@@ -27,17 +26,17 @@ use std::time::Duration;
 pub(crate) struct BenchStage<'a> {
     options: &'a BenchOptions,
     zipf: Arc<Zipf>,
-    /// The subject, which is the first, and what differs from it.
+    /// The server variants to measure, by name. The first is the subject.
     launches: Vec<(&'static str, ServerLaunch)>,
-    /// For workloads with documents before them, one of each launch.
+    /// Servers for workloads on a loaded dataset, one per variant.
     filled: Vec<Subject>,
-    /// For those that begin with none.
+    /// Servers for workloads that start with an empty store.
     growing: Vec<Subject>,
     sets: Vec<Subject>,
-    /// For those over TLS, which take turns with the others.
+    /// Servers for the TLS workloads.
     encrypted: Vec<Subject>,
     certificates: TestCertificates,
-    /// Gives the answers of the workload that runs.
+    /// The canned-reply server for the current workload.
     wire: Option<CannedServer>,
     postgres: Option<Peer<Postgres>>,
     etcd: Option<Peer<Etcd>>,
@@ -62,7 +61,7 @@ struct Peer<P> {
     loaded: Vec<Dataset>,
 }
 
-/// Which of the subject's forms a workload needs.
+/// The kind of deployment that a workload needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
     Filled,
@@ -75,7 +74,8 @@ impl Form {
     fn of(workload: &BenchWorkload) -> Form {
         match (workload.members, workload.dataset) {
             _ if workload.encrypts => Form::Encrypted,
-            // The second collection would take a part of the cache from the workloads behind it.
+            // Use a separate server: the second collection would take cache space from later
+            // workloads.
             (1, Some(_)) if workload.is_transactional() => Form::Set,
             (1, Some(_)) => Form::Filled,
             (1, None) => Form::Growing,
@@ -114,7 +114,7 @@ impl<'a> BenchStage<'a> {
         }
     }
 
-    /// Takes away what a round of this workload must not find.
+    /// Removes the data that earlier rounds inserted.
     pub(crate) fn begin_round(&mut self, workload: &BenchWorkload) -> TestResult<()> {
         self.growing.clear();
         if let (true, Some(postgres)) = (workload.grows(), &mut self.postgres) {
@@ -123,7 +123,7 @@ impl<'a> BenchStage<'a> {
         Ok(())
     }
 
-    /// Ends what the next workload would not use.
+    /// Stops the servers that are specific to the finished workload.
     pub(crate) fn end_workload(&mut self) {
         self.growing.clear();
         self.sets.clear();
@@ -132,7 +132,7 @@ impl<'a> BenchStage<'a> {
         self.etcd = None;
     }
 
-    /// Yardsticks of a workload that are not on this machine.
+    /// Returns the workload's baselines that are not installed.
     pub(crate) fn absent(&self, workload: &BenchWorkload) -> Vec<(&'static str, &'static str)> {
         let wants = |wanted: fn(&Beside) -> bool| workload.beside.iter().any(wanted);
         let mut absent = Vec::new();
@@ -145,7 +145,7 @@ impl<'a> BenchStage<'a> {
         absent
     }
 
-    /// The subject and what differs from it, ready for a workload.
+    /// Returns a target for each server variant, started and loaded for the workload.
     pub(crate) fn contenders(
         &mut self,
         workload: &BenchWorkload,
@@ -159,7 +159,7 @@ impl<'a> BenchStage<'a> {
             .collect()
     }
 
-    /// The subject alone.
+    /// Returns the target for the subject alone.
     pub(crate) fn subject(&mut self, workload: &BenchWorkload) -> TestResult<Option<BenchTarget>> {
         self.ensure(workload)?;
         self.form(Form::of(workload)).first().map(Subject::target).transpose()
@@ -225,7 +225,7 @@ impl<'a> BenchStage<'a> {
         Store::new(self.options.records, self.zipf.clone())
     }
 
-    /// A server that always gives the answer to this workload's first request.
+    /// Returns a canned server that always sends the reply to this workload's first request.
     pub(crate) fn wire(&mut self, workload: &BenchWorkload) -> TestResult<BenchTarget> {
         let running = match self.wire.take() {
             Some(running) => running,
@@ -327,7 +327,8 @@ impl Subject {
             let target = self.target()?;
             let mut client = BenchClient::connect(target.address)?;
             client.load(dataset, records)?;
-            // As PostgreSQL has its checkpoint: what loading leaves in memory is no workload's to write.
+            // Flush, like PostgreSQL's checkpoint, so that the workload does not pay for writing
+            // the loaded data.
             client.command("admin", doc! { "fsync": 1 })?;
             settle(&target.processes)?;
             self.loaded.push(dataset);

@@ -1,31 +1,34 @@
-//! Which of all streams of requests one is, and what those of one store have in common.
+//! The identity of each connection's request stream, and the key distributions over a target's
+//! documents.
 //!
-//! Owns how `_id`s are given out: two streams never write the same one.
+//! `_id`s are allocated so that no two streams insert the same one.
 
 use crate::random::LoadRandom;
 use crate::zipf::Zipf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How far behind the newest document a reader stays: those in between may be on their way.
+/// Readers stay this many documents below the newest `_id`, since newer inserts may still be in
+/// flight.
 const IN_FLIGHT_MAX: u64 = 1000;
 
-/// One connection of one window.
+/// The request stream of one connection in one window.
 #[derive(Clone)]
 pub(crate) struct Stream {
-    /// Counts the windows of a run.
+    /// The index of the window within the run.
     pub(crate) window: u32,
     pub(crate) connection: u16,
     pub(crate) store: Arc<Store>,
 }
 
-/// What one server, or yardstick, holds.
+/// The range of `_id`s that one server or baseline holds.
 pub(crate) struct Store {
-    /// How many documents each loaded collection has.
+    /// Number of documents in each loaded collection.
     pub(crate) records: u64,
-    /// The next number behind those that were loaded.
+    /// The next `_id` to insert.
     tail: AtomicU64,
-    /// The same of orders, which are in another collection: readers of the newest documents must find no gap.
+    /// The next `_id` for orders. It is a separate counter, so that readers of recent documents
+    /// find no gaps.
     tail_of_orders: AtomicU64,
     zipf: Arc<Zipf>,
 }
@@ -44,12 +47,12 @@ impl Store {
         self.tail_of_orders.fetch_add(1, Ordering::Relaxed).cast_signed()
     }
 
-    /// Any of the loaded documents.
+    /// Returns a uniformly chosen loaded `_id`.
     pub(crate) fn uniform(&self, random: &mut LoadRandom) -> i64 {
         random.below(self.records).cast_signed()
     }
 
-    /// One of the loaded documents, a few of them much more often than the rest. Those few lie far
+    /// Returns a loaded `_id` from a scrambled Zipfian distribution, in which the hot keys are far
     /// apart.
     pub(crate) fn popular(&self, random: &mut LoadRandom) -> i64 {
         let rank = self.zipf.rank(random);
@@ -58,7 +61,7 @@ impl Store {
         (mixed ^ (mixed >> 29)).checked_rem(self.records).unwrap_or(0).cast_signed()
     }
 
-    /// One of the documents that were written last, more often the newer it is.
+    /// Returns an `_id` from a Zipfian distribution that favours the latest inserts.
     pub(crate) fn recent(&self, random: &mut LoadRandom) -> i64 {
         let newest = self.tail.load(Ordering::Relaxed).saturating_sub(IN_FLIGHT_MAX);
         newest.saturating_sub(self.zipf.rank(random).saturating_add(1)).cast_signed()
@@ -76,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readers_meet_only_documents_that_are_there() {
+    fn key_distributions_return_existing_ids() {
         let store = Store::new(5000, Arc::new(Zipf::new(5000)));
         let mut random = LoadRandom::new(1);
         for _ in 0..1000 {

@@ -1,6 +1,6 @@
-//! Whom a window's load goes to, and which processes do its work.
+//! The target of a measurement window: its address, protocol and processes.
 //!
-//! Owns nothing that runs: who started the processes ends them.
+//! A target does not own its processes.
 
 use crate::process::{self, ProcessUsage};
 use crate::stream::Store;
@@ -16,17 +16,17 @@ pub(crate) struct BenchTarget {
     pub(crate) processes: TargetProcesses,
     pub(crate) language: Language,
     pub(crate) store: Arc<Store>,
-    /// Whether all of it can be put on one processor beside a single connection.
+    /// Whether the target can be pinned to one CPU for single-connection runs.
     pub(crate) is_pinnable: bool,
 }
 
-/// What is spoken.
+/// The protocol that a target speaks.
 #[derive(Clone, Debug)]
 pub(crate) enum Language {
     OpMsg,
     /// OP_MSG over TLS.
     Encrypted(Arc<ClientConfig>),
-    /// OP_MSG too, by the stock Rust driver.
+    /// OP_MSG through the official Rust driver.
     Driver,
     Postgres,
     Etcd,
@@ -35,7 +35,7 @@ pub(crate) enum Language {
 #[derive(Clone, Debug)]
 pub(crate) enum TargetProcesses {
     These(Vec<u32>),
-    /// A process and its children, as they are at each look.
+    /// A process and its children, listed again for each sample.
     Family(u32),
 }
 
@@ -51,7 +51,7 @@ impl TargetProcesses {
         }
     }
 
-    /// What all of them have used, each by itself.
+    /// Samples the resource usage of each process.
     pub(crate) fn usage(&self) -> TestResult<Use> {
         let is_family = matches!(self, TargetProcesses::Family(_));
         let mut each = Vec::new();
@@ -62,7 +62,7 @@ impl TargetProcesses {
                     each.push((id, ProcessUsage { cpu, ..usage }));
                 }
                 Ok(usage) => each.push((id, usage)),
-                // A child may end between being listed and being looked at.
+                // A child may exit between being listed and being sampled.
                 Err(_) if is_family => {}
                 Err(failure) => return Err(failure),
             }
@@ -71,14 +71,14 @@ impl TargetProcesses {
     }
 }
 
-/// What processes have used, each by itself: some of a family end, and others begin.
+/// The resource usage per process, since children may start and exit between samples.
 pub(crate) struct Use {
     each: Vec<(u32, ProcessUsage)>,
     is_family: bool,
 }
 
 impl Use {
-    /// The processor time of those that still are, since `before`.
+    /// Returns the CPU time that the current processes have used since `before`.
     pub(crate) fn cpu_since(&self, before: &Use) -> Duration {
         let earlier = |id: u32| before.each.iter().find(|(own, _)| *own == id);
         let since = self.each.iter().map(|(id, usage)| {
@@ -87,7 +87,7 @@ impl Use {
         since.sum()
     }
 
-    /// Members of a family share memory, which counts once.
+    /// Returns the total resident memory. Memory shared within a process tree counts once.
     pub(crate) fn rss_bytes(&self) -> u64 {
         let shared = |usage: &ProcessUsage| if self.is_family { usage.shared_bytes } else { 0 };
         let own = self.each.iter().map(|(_, usage)| usage.rss_bytes.saturating_sub(shared(usage)));
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn who_ended_or_began_meanwhile_does_not_spoil_the_sum() {
+    fn usage_tolerates_started_and_exited_children() {
         let before = Use { each: vec![using(1, 5, 0, 0), using(2, 9, 0, 0)], is_family: true };
         let after = Use { each: vec![using(1, 7, 50, 40), using(3, 1, 60, 45)], is_family: true };
         assert_eq!(after.cpu_since(&before), Duration::from_secs(3));

@@ -1,7 +1,4 @@
-//! What a workload is.
-//!
-//! Owns what one consists of: its actions, what lies there before, what is measured beside it, and what it must
-//! reach.
+//! The definition of a benchmark workload: its actions, dataset, baselines and goals.
 
 use crate::action::Actions;
 use crate::dataset::Dataset;
@@ -11,49 +8,49 @@ use crate::stream::Stream;
 
 pub(crate) struct BenchWorkload {
     pub(crate) name: &'static str,
-    /// One line for the reader of the figures; it ends with what an answer promises.
+    /// A one-line description for the report, ending with the consistency or durability guarantee.
     pub(crate) summary: &'static str,
-    /// The numbers of connections it is measured with, unless others are asked for.
+    /// The default connection counts.
     pub(crate) connections: &'static [u16],
-    /// How many nodes the server has; more than one acknowledge by majority.
+    /// Number of nodes. With more than one, writes use majority write concern.
     pub(crate) members: usize,
-    /// Whether requests go over TLS.
+    /// Whether requests use TLS.
     pub(crate) encrypts: bool,
-    /// What is there before. Without it the store begins empty and grows, so that each round of a
-    /// single node needs a new one.
+    /// The preloaded dataset. Without one the store starts empty and grows, so a single node is
+    /// restarted each round.
     pub(crate) dataset: Option<Dataset>,
     pub(crate) actions: fn(Stream) -> Box<dyn Actions>,
     pub(crate) counted: Counted,
-    /// How much one request must bring to disk before it is answered; 0 for a read.
+    /// Bytes that one request must make durable before its reply; 0 for reads.
     pub(crate) durable_bytes: usize,
     pub(crate) beside: &'static [Beside],
     pub(crate) goals: &'static [Goal],
 }
 
-/// How many documents one request reads or writes: figures are for each of them.
+/// The unit in which a workload's metrics are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Counted {
-    /// As one, however many it brings.
+    /// Per request, regardless of the number of documents.
     Request,
-    /// As one, of several requests.
+    /// Per transaction, which consists of several requests.
     Transaction,
     Documents(u64),
-    /// All documents of the collection.
+    /// Per document of the collection.
     Collection,
 }
 
-/// What is measured in turns with the server.
+/// A baseline that is measured alternately with the server.
 pub(crate) enum Beside {
-    /// A server that always gives the same answer.
+    /// The canned-reply server: the network upper bound.
     Wire,
     Postgres,
-    /// Three nodes of it.
+    /// A three-node etcd cluster.
     Etcd,
-    /// The engine, and the log where something is written, called by one thread of ours.
+    /// The storage engine, and for writes the log, called directly from one thread.
     InProcess(MeasuredWork),
-    /// `fdatasync` of the same bytes.
+    /// `fdatasync` of the same number of bytes.
     Disk,
-    /// The server itself with another workload, under that one's name.
+    /// The server itself running another workload, reported under that workload's name.
     Own(&'static BenchWorkload),
 }
 
@@ -62,7 +59,7 @@ impl BenchWorkload {
         self.dataset.is_none()
     }
 
-    /// Transactions write to a second collection.
+    /// Returns the datasets to load. Transactions also write to a second collection.
     pub(crate) fn datasets(&self) -> impl Iterator<Item = Dataset> {
         let second = self.is_transactional().then_some(Dataset::Second);
         self.dataset.into_iter().chain(second)
@@ -82,7 +79,7 @@ impl BenchWorkload {
 }
 
 impl Beside {
-    /// What it is called in tables; the disk's yardstick has two manners.
+    /// Returns the baseline's names in the report. The disk baseline has one per write pattern.
     pub(crate) fn names(&self) -> &'static [&'static str] {
         match self {
             Beside::Wire => &["wire"],

@@ -1,7 +1,6 @@
-//! Ranks of which the first are much more frequent than the last, as YCSB draws them.
+//! The Zipfian distribution that YCSB uses, with exponent 0.99.
 //!
-//! Owns the distribution: the method of Gray and others ("Quickly generating billion-record synthetic
-//! databases", 1994) with YCSB's exponent of 0.99.
+//! Uses the method of Gray et al., "Quickly generating billion-record synthetic databases" (1994).
 
 use crate::random::LoadRandom;
 
@@ -22,9 +21,9 @@ impl Zipf {
         Zipf { count, zeta, alpha, eta: (1.0 - tail) / (1.0 - zeta_of(2) / zeta) }
     }
 
-    /// A rank from 0 on.
+    /// Draws a zero-based rank.
     pub(crate) fn rank(&self, random: &mut LoadRandom) -> u64 {
-        // 53 bits are what a float holds exactly.
+        // Use 53 bits, the precision of a double.
         let uniform = (random.next() >> 11) as f64 / (1u64 << 53) as f64;
         let scaled = uniform * self.zeta;
         if scaled < 1.0 {
@@ -43,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_ranks_have_the_share_that_the_exponent_gives_them() {
+    fn top_ranks_have_expected_share() {
         let zipf = Zipf::new(1000);
         let mut random = LoadRandom::new(5);
         let mut first_ten = 0;
@@ -52,7 +51,7 @@ mod tests {
             assert!(rank < 1000);
             first_ten += u32::from(rank < 10);
         }
-        // The sum of the first ten terms over that of all is 0.386.
+        // The first ten terms are 0.386 of the total.
         assert!((36_000..41_000).contains(&first_ten), "{first_ten}");
     }
 }

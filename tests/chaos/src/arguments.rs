@@ -1,6 +1,4 @@
-//! The command line.
-//!
-//! Owns the flags and their defaults.
+//! The command-line options of `quire-chaos`.
 
 use quire_chaos::{Chaos, Failover, TestFailure, TestResult};
 use std::path::PathBuf;
@@ -58,8 +56,8 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
             _ => {}
         }
         let value =
-            arguments.next().ok_or_else(|| TestFailure::new(format!("{flag}: no value")))?;
-        let refused = || TestFailure::new(format!("{flag}: {value} is not possible; see --help"));
+            arguments.next().ok_or_else(|| TestFailure::new(format!("{flag} requires a value")))?;
+        let refused = || TestFailure::new(format!("invalid value for {flag}: {value}; see --help"));
         match flag.as_str() {
             "--quired" => chaos.quired = PathBuf::from(value),
             "--directory" => chaos.directory = PathBuf::from(value),
@@ -72,7 +70,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
                 let number = value.parse().ok().filter(|rounds| (1..=10_000).contains(rounds));
                 rounds = number.ok_or_else(refused)?;
             }
-            _ => return Err(TestFailure::new(format!("{flag}: no such flag; see --help"))),
+            _ => return Err(TestFailure::new(format!("unknown option {flag}; see --help"))),
         }
     }
     let Chaos { quired, directory, .. } = chaos.clone();
@@ -80,7 +78,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
         "chaos" => ChaosInvocation::Chaos(chaos),
         "failover" => ChaosInvocation::Failover(Failover { quired, directory, rounds, with_etcd }),
         "--help" | "-h" | "help" => return Ok(ChaosInvocation::Help),
-        _ => return Err(TestFailure::new(format!("{programme}: no such programme; see --help"))),
+        _ => return Err(TestFailure::new(format!("unknown programme '{programme}'; expected 'chaos' or 'failover'"))),
     };
     Ok(invocation)
 }
@@ -94,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_is_taken() {
+    fn flags_are_parsed() {
         let Ok(ChaosInvocation::Chaos(chaos)) =
             parsed("chaos --forgetful --quired q --seconds 60 --seed 7")
         else {
@@ -109,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_arguments_are_rejected() {
         for line in ["", "dance", "chaos --seconds 0", "chaos --seed", "failover --rounds x"] {
             assert!(parsed(line).is_err(), "{line}");
         }

@@ -1,7 +1,7 @@
-//! A replica set of three processes on this machine, with or without proxies in front of them.
+//! A replica set of three local processes, optionally behind proxies.
 //!
-//! Owns its nodes and how it comes together. Members know each other by the addresses of the proxies
-//! when there are any, so that what is cut between them is really cut.
+//! With proxies, the configuration contains the proxy addresses, so that partitions affect the
+//! traffic between members.
 
 use crate::member::{ClusterMember, MemberAnswer, MemberHello};
 use crate::node::{ChaosNode, NodeLaunch};
@@ -18,27 +18,27 @@ mod members;
 pub(crate) use crate::proxy::NODES;
 pub(crate) use disks::NodeDiskFault;
 
-/// The set's name.
+/// The replica set name.
 pub(crate) const SET: &str = "chaos";
 
-/// How long a healthy set may need to become whole: generous, for a machine may be busy.
+/// Timeout for the replica set to become healthy, generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<ChaosNode>,
     pub(crate) members: Vec<ClusterMember>,
-    /// The ports in the set's configuration.
+    /// The ports in the replica set configuration.
     public_ports: Vec<u16>,
     links: ProxyLinks,
     processes: NodeProcesses,
     security: Option<ClusterSecurity>,
-    /// Nodes whose disks are told to fail.
+    /// The nodes on which the disk fail point is enabled.
     failing_disks: [bool; NODES],
-    /// The configuration is not the one that the set began with.
+    /// Whether the configuration differs from the initial one.
     is_reconfigured: bool,
 }
 
-/// Whether others reach the nodes through proxies.
+/// Whether the nodes are reached directly or through proxies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Network {
     Direct,
@@ -46,7 +46,7 @@ pub(crate) enum Network {
 }
 
 impl Cluster {
-    /// Starts three nodes with these server parameters, and makes them a set.
+    /// Starts three nodes with these server parameters and initiates the replica set.
     pub(crate) async fn start(
         binary: &Path,
         directory: &Path,
@@ -109,7 +109,7 @@ impl Cluster {
         &self.public_ports
     }
 
-    /// Starts one node unless it runs.
+    /// Starts a node unless it is running.
     pub(crate) async fn start_node(&mut self, node: usize) -> TestResult<()> {
         self.nodes[node].start().await?;
         self.processes.set(node, self.nodes[node].process_id());
@@ -133,7 +133,7 @@ impl Cluster {
         self.nodes[node].lose_the_disk()
     }
 
-    /// Undoes everything that was inflicted.
+    /// Heals all injected faults.
     pub(crate) async fn heal(&mut self) -> TestResult<()> {
         self.links.heal();
         for node in &self.nodes {
@@ -144,7 +144,7 @@ impl Cluster {
         self.restore_members().await
     }
 
-    /// What each member says of itself, if it says anything.
+    /// Returns each member's `hello` reply, or `None` if it does not answer.
     pub(crate) async fn hellos(&self) -> Vec<Option<MemberHello>> {
         let asked: Vec<_> = self
             .members
@@ -164,13 +164,14 @@ impl Cluster {
         said
     }
 
-    /// The member that is the primary; of several that say so, the one of the last election.
+    /// Returns the current primary. If several members claim the role, returns the most recently
+    /// elected one.
     pub(crate) async fn primary_now(&self) -> Option<usize> {
         newest_primary(&self.hellos().await)
     }
 
-    /// Waits until there is one primary, the others are secondaries, and all have applied what is
-    /// written now.
+    /// Waits until there is one primary, two secondaries, and a write is acknowledged by all three.
+    /// Returns the primary.
     pub(crate) async fn wait_until_whole(&self) -> TestResult<usize> {
         let patience = Instant::now() + PATIENCE;
         loop {
@@ -185,7 +186,8 @@ impl Cluster {
                 Ok(primary) => return Ok(primary),
                 Err(failure) if Instant::now() > patience => {
                     let told = self.statuses().await;
-                    let what = format!("the set does not become whole: {failure}\n{told}");
+                    let what = format!("timed out waiting for the replica set to become healthy: \
+                         {failure}\n{told}");
                     return Err(TestFailure::new(what));
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(30)).await,
@@ -193,7 +195,7 @@ impl Cluster {
         }
     }
 
-    /// What each member says of all of them.
+    /// Returns each member's `replSetGetStatus` output.
     async fn statuses(&self) -> String {
         let mut told = Vec::new();
         for member in &self.members {
@@ -223,19 +225,19 @@ impl Cluster {
         }
     }
 
-    /// Which nodes have ended though nobody ended them.
+    /// Describes the nodes that exited unexpectedly.
     pub(crate) fn deaths(&mut self) -> TestResult<Vec<String>> {
         let mut found = Vec::new();
         for node in &mut self.nodes {
             if let Some(status) = node.ended_by_itself()? {
-                found.push(format!("{} ended by itself: {status}", node.name()));
+                found.push(format!("{} exited unexpectedly: {status}", node.name()));
             }
         }
         Ok(found)
     }
 }
 
-/// A port for every node.
+/// Returns a free port for each node.
 fn free_ports() -> Vec<u16> {
     (0..NODES).map(|_| free_port()).collect()
 }

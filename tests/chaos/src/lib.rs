@@ -1,13 +1,12 @@
-//! Three real processes as a replica set, used by stock clients while things happen to them.
+//! Fault injection tests on a replica set of three real processes.
 //!
-//! Owns two programmes: chaos, which looks for writes that are lost, doubled or seen out of order, and
-//! failover, which measures how long nobody can write. Both start the binary that ships and reach it
-//! as applications do, through the stock driver.
+//! `chaos` looks for lost, duplicated or reordered writes. `failover` measures how long writes are
+//! unavailable. Both run the production binary and connect through the official driver.
 //!
 //! ```text
-//! workers --driver--> proxy --> node        chaos: proxies hold bytes where a way is cut
+//! workers --driver--> proxy --> node        chaos: proxies stall bytes on partitioned links
 //!                       ^  |
-//!                       |  +--> ...         members know each other by the proxies' addresses
+//!                       |  +--> ...         members address each other through the proxies
 //!                     nodes
 //! ```
 
@@ -26,17 +25,17 @@ pub use chaos::{Chaos, ChaosReport};
 pub use failover::{Failover, FailoverStats};
 pub use quire_tests::{TestFailure, TestResult};
 
-/// Runs a programme to its end on a runtime of its own.
+/// Runs a test programme to completion on a new runtime.
 pub fn block_on<T>(programme: impl Future<Output = TestResult<T>>) -> TestResult<T> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let outcome = runtime.block_on(async {
         tokio::select! {
             outcome = programme => outcome,
-            // Whoever interrupts a run does not want its processes to go on.
+            // On Ctrl-C, drop the programme so that its processes are killed.
             _ = tokio::signal::ctrl_c() => Err(TestFailure::new("interrupted")),
         }
     });
-    // Proxies and monitors never end by themselves.
+    // Proxy and monitor tasks never finish on their own.
     runtime.shutdown_background();
     outcome
 }

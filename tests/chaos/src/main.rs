@@ -1,7 +1,7 @@
-//! The command: runs a programme and says what came of it.
+//! The `quire-chaos` command, which runs the chaos or failover test.
 //!
-//! Owns the exit code: 0 nothing was found and all promises were held, 1 something was found, 2 the
-//! harness itself failed, 3 the run was too small to show anything.
+//! Exit codes: 0 if the test passed, 1 if it found a problem or missed a goal, 2 if the harness
+//! failed, 3 if the run had insufficient coverage.
 
 mod arguments;
 
@@ -15,7 +15,7 @@ const FOUND: u8 = 1;
 const HARNESS: u8 = 2;
 const TOO_SMALL: u8 = 3;
 
-/// What a run of full length must have seen.
+/// Runs at least this long must meet the higher coverage requirements below.
 const FULL_LENGTH: Duration = Duration::from_secs(600);
 const TIMES_EACH: u32 = 3;
 const OPERATIONS: u64 = 10_000;
@@ -24,7 +24,7 @@ fn main() -> ExitCode {
     match run() {
         Ok(code) => code,
         Err(failure) => {
-            // Standard error may be closed; the exit code still tells.
+            // Standard error may be closed; the exit code still reports the failure.
             let _ = writeln!(std::io::stderr().lock(), "quire-chaos: {failure}");
             ExitCode::from(HARNESS)
         }
@@ -53,7 +53,7 @@ fn run() -> TestResult<ExitCode> {
                 if chaos.time >= FULL_LENGTH { (TIMES_EACH, OPERATIONS) } else { (1, 100) };
             match report.shortfall(times, operations) {
                 Some(shortfall) => {
-                    writeln!(out, "TOO SMALL to show anything: {shortfall}")?;
+                    writeln!(out, "INSUFFICIENT COVERAGE: {shortfall}")?;
                     Ok(ExitCode::from(TOO_SMALL))
                 }
                 None => Ok(ExitCode::SUCCESS),

@@ -1,7 +1,6 @@
-//! Speaking to one member of the set, whatever the others say.
+//! The harness's direct connection to one replica set member.
 //!
-//! Owns direct connections of the harness itself. They go to the node's own port, past its proxy: the
-//! harness sees what is there even while nobody else can.
+//! It bypasses the proxy, so the harness can inspect a partitioned node.
 
 use crate::security::ClusterSecurity;
 use mongodb::Client;
@@ -11,7 +10,7 @@ use mongodb::options::{ClientOptions, ServerAddress};
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
-/// How long one command may take.
+/// Timeout for one command.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
@@ -20,19 +19,19 @@ pub(crate) struct ClusterMember {
     port: u16,
 }
 
-/// How a command was answered.
+/// A member's reply to a command.
 pub(crate) enum MemberAnswer {
     Ok(Document),
-    /// With code and message.
+    /// The command failed with this code and message.
     Refused(i32, String),
 }
 
-/// What a member says of itself.
+/// The relevant fields of a member's `hello` reply.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberHello {
     pub(crate) primary: bool,
     pub(crate) secondary: bool,
-    /// Which of two that take themselves for the primary is the newer one.
+    /// The `electionId`, which orders members that both claim to be primary.
     election: Option<[u8; 12]>,
 }
 
@@ -54,7 +53,7 @@ impl ClusterMember {
             security.configure_harness(&mut options);
         }
         let client =
-            Client::with_options(options).map_err(TestFailure::during("a direct client"))?;
+            Client::with_options(options).map_err(TestFailure::during("creating a direct client"))?;
         Ok(ClusterMember { client, port })
     }
 
@@ -62,7 +61,8 @@ impl ClusterMember {
         &self.client
     }
 
-    /// Runs a command that is answered, by whatever.
+    /// Runs a command and returns its reply or command error. Fails only on a network error or
+    /// timeout.
     pub(crate) async fn answer(
         &self,
         database: &str,
@@ -108,7 +108,7 @@ impl ClusterMember {
 }
 
 impl MemberHello {
-    /// Larger for a later election.
+    /// Returns the election id, which is larger for a later election.
     pub(crate) fn election(&self) -> [u8; 12] {
         self.election.unwrap_or_default()
     }

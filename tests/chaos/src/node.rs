@@ -1,7 +1,6 @@
-//! One `quired` process that is started, killed, paused and started again on the same data.
+//! A `quired` process that can be started, killed, paused and restarted on the same data.
 //!
-//! Owns the process: whatever becomes of a run, it does not outlive its [`ChaosNode`]. Its log goes to a
-//! file, all its lives one behind the other.
+//! The process is killed when its [`ChaosNode`] is dropped. All its runs append to one log file.
 
 use quire_tests::{TestFailure, TestResult};
 use rustix::process::{Pid, Signal, kill_process};
@@ -11,25 +10,25 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long starting or ending in order may take.
+/// Timeout for startup and for a clean shutdown.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The log's line that says that clients may come.
+/// Identifies the "Waiting for connections" log message.
 const WAITING: &str = "\"id\":23016,";
 
-/// What lines about errors and fatal conditions look like; a defect of the server is among them.
+/// Identifies log lines with severity error or fatal, which include panics.
 const BAD: [&str; 2] = ["\"s\":\"E\"", "\"s\":\"F\""];
 
-/// Errors that a disk without room explains: in the log, in what is applied from it, and in a copy of
-/// the state.
+/// Ids of the errors that a full disk is expected to cause: in the log, the data store and
+/// snapshots.
 const EXPLAINED: [&str; 4] =
     ["\"id\":7100002,", "\"id\":7100004,", "\"id\":7200013,", "\"id\":7200015,"];
 
-/// How a node is started.
+/// The binary and flags with which a node is started.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeLaunch {
     pub(crate) binary: PathBuf,
-    /// The flags of each start, without port and data.
+    /// The flags for every start, except the port and data directory.
     pub(crate) flags: Vec<String>,
 }
 
@@ -42,7 +41,7 @@ pub(crate) struct ChaosNode {
 }
 
 impl ChaosNode {
-    /// A node that was not started yet.
+    /// Creates a node without starting it.
     pub(crate) fn new(
         launch: &NodeLaunch,
         port: u16,
@@ -63,7 +62,7 @@ impl ChaosNode {
         self.child.is_some()
     }
 
-    /// Starts it unless it runs, and waits until clients may come.
+    /// Starts the node unless it is running, and waits until it accepts connections.
     pub(crate) async fn start(&mut self) -> TestResult<()> {
         if self.is_started() {
             return Ok(());
@@ -91,17 +90,17 @@ impl ChaosNode {
                 return Ok(());
             }
             if let Some(status) = self.ended_by_itself()? {
-                let what = format!("{} ended at its start with {status}", self.name());
+                let what = format!("{} exited during startup with {status}", self.name());
                 return Err(TestFailure::new(format!("{what}:\n{said}")));
             }
             if Instant::now() > patience {
-                return Err(TestFailure::new(format!("{} does not start:\n{said}", self.name())));
+                return Err(TestFailure::new(format!("timed out waiting for {} to start:\n{said}", self.name())));
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
 
-    /// How it ended, when nobody ended it.
+    /// Returns the exit status if the process has exited without being killed by the harness.
     pub(crate) fn ended_by_itself(&mut self) -> TestResult<Option<ExitStatus>> {
         match &mut self.child {
             Some(child) => Ok(child.try_wait()?),
@@ -109,7 +108,7 @@ impl ChaosNode {
         }
     }
 
-    /// Ends it as a crash does.
+    /// Kills the process, simulating a crash.
     pub(crate) fn kill(&mut self) -> TestResult<()> {
         if let Some(mut child) = self.child.take() {
             child.kill()?;
@@ -118,7 +117,7 @@ impl ChaosNode {
         Ok(())
     }
 
-    /// Ends it as a crash does, and takes its disk away.
+    /// Kills the process and deletes its data.
     pub(crate) fn lose_the_disk(&mut self) -> TestResult<()> {
         self.kill()?;
         fs::remove_dir_all(&self.data)?;
@@ -126,12 +125,12 @@ impl ChaosNode {
         Ok(())
     }
 
-    /// Asks it to end, as a supervisor does.
+    /// Sends SIGTERM.
     pub(crate) fn ask_to_end(&self) -> TestResult<()> {
         self.signal(Signal::TERM)
     }
 
-    /// Waits for the end that was asked for.
+    /// Waits for the process to exit after SIGTERM.
     pub(crate) async fn wait_for_end(&mut self) -> TestResult<ExitStatus> {
         let patience = Instant::now() + PATIENCE;
         loop {
@@ -140,7 +139,7 @@ impl ChaosNode {
                 return Ok(status);
             }
             if self.child.is_none() || Instant::now() > patience {
-                return Err(TestFailure::new(format!("{} does not end when asked", self.name())));
+                return Err(TestFailure::new(format!("{} did not exit after SIGTERM", self.name())));
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
@@ -162,7 +161,7 @@ impl ChaosNode {
         }
     }
 
-    /// Errors in its log, of all its lives, that no fault explains.
+    /// Returns the errors in the node's log, from all its runs, that no injected fault explains.
     pub(crate) fn complaints(&self) -> TestResult<Vec<String>> {
         let said = self.said_since(0)?;
         Ok(said
@@ -193,7 +192,7 @@ fn is_bad(line: &str) -> bool {
 
 impl Drop for ChaosNode {
     fn drop(&mut self) {
-        // Its data is thrown away or read by people; either way nobody waits for it any more.
+        // The data is either discarded or inspected by hand, so no clean shutdown is needed.
         let _ = self.kill();
     }
 }
@@ -203,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_complaints_unless_a_full_disk_explains_them() {
+    fn only_unexplained_errors_are_reported() {
         let line = |severity: &str, id: u32| {
             format!("{{\"t\":{{}},\"s\":\"{severity}\",\"c\":\"REPL\",\"id\":{id},\"msg\":\"m\"}}")
         };

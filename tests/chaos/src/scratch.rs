@@ -1,6 +1,4 @@
-//! Where a run leaves its data and logs.
-//!
-//! Owns the directory: it is removed after a run that found nothing, and kept after any other.
+//! The directory for a run's data and logs. It is removed if the run passes and kept otherwise.
 
 use quire_tests::{TestFailure, TestResult};
 use std::fs;
@@ -12,7 +10,7 @@ pub(crate) struct Scratch {
 }
 
 impl Scratch {
-    /// An empty directory in `parent`.
+    /// Creates an empty directory in `parent`.
     pub(crate) fn new(parent: &Path, purpose: &str) -> TestResult<Scratch> {
         let path = parent.join(format!("{purpose}-{}", std::process::id()));
         if path.exists() {
@@ -20,7 +18,7 @@ impl Scratch {
         }
         fs::create_dir_all(&path)
             .map_err(TestFailure::during(format!("creating {}", path.display())))?;
-        // Until somebody says that nothing was found, it may be needed.
+        // Keep the directory unless the run is marked as passed.
         Ok(Scratch { path, keep: true })
     }
 
@@ -36,7 +34,7 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if !self.keep {
-            // Leavings of a test are not worth a failure.
+            // A failed cleanup should not fail the test.
             let _ = fs::remove_dir_all(&self.path);
         }
     }

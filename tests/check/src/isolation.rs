@@ -1,25 +1,23 @@
-//! Decides whether what transactions saw can have come from snapshots of one copy of the data: snapshot
-//! isolation.
+//! A snapshot isolation checker for list-append histories, after Elle and Adya.
 //!
-//! Owns the check of whole histories. Transactions append values to lists, each value once, and read lists; so
-//! what is there in the end tells in which order all versions came, and each read which version it saw. That is
-//! how Elle finds the dependencies by which Adya defines isolation.
+//! Transactions append unique values to lists and read lists. The final lists therefore give the
+//! version order, and each read identifies the version that it saw.
 //!
-//! A transaction has two moments: at its snapshot it sees all that was committed before, at its commit it takes
-//! effect. Much tells which of two moments came first:
+//! Each transaction has two events: its snapshot, which sees all earlier commits, and its commit.
+//! The history orders these events:
 //!
-//! | a transaction | then this | came before that |
+//! | if a transaction | then this event | precedes this one |
 //! |---|---|---|
-//! | wrote the next version of a list | the commit before it | its snapshot |
-//! | saw a version | the commit that made it | its snapshot |
-//! | did not see a version | its snapshot | the commit that made it |
-//! | follows another in a session, or has to see the newest | that one's commit | its snapshot |
-//! | comes behind another in a change stream | that one's commit | its commit |
+//! | wrote the next version of a list | the previous version's commit | its snapshot |
+//! | saw a version | that version's commit | its snapshot |
+//! | did not see a version | its snapshot | that version's commit |
+//! | follows another in a session, or must see the newest state | the other's commit | its snapshot |
+//! | follows another in a change stream | the other's commit | its commit |
 //!
-//! Where that goes round in a circle, no order of moments explains the history, and without one there is such an
-//! order. Two that each write what the other has only read (write skew) make no circle, as snapshot isolation has it.
+//! The history satisfies snapshot isolation exactly if this graph has no cycle. Write skew forms no
+//! cycle, and is allowed.
 //!
-//! Time and memory grow with what was recorded, and with it alone.
+//! Time and memory depend only on the size of the history.
 
 mod anomaly;
 mod circle;
@@ -43,11 +41,11 @@ use std::collections::BTreeMap;
 use streams::told_transactions;
 use versions::Versions;
 
-/// So many anomalies of lists, reads and streams are worth telling.
+/// Maximum number of list, read and stream anomalies to report.
 const FOUND_MAX: usize = 10;
 
-/// What snapshot isolation does not allow in a history that left these lists behind, by their keys. Of circles
-/// there is one at the most: others mostly come of the same.
+/// Returns the violations of snapshot isolation in a history, given the final lists by key. At most
+/// one cycle is reported, since others usually have the same cause.
 pub fn anomalies(
     history: &[ObservedTransaction],
     end: &BTreeMap<i64, Vec<i64>>,

@@ -1,7 +1,7 @@
-//! Decides from what clients saw whether a server kept its promises.
+//! Consistency checkers for client histories: linearizability and snapshot isolation.
 //!
-//! Owns one checker for each promise; they know no server, no clock and no driver, so that the simulator and
-//! the tests of real processes share them.
+//! They depend on no server, clock or driver, so the simulator and the process-level tests share
+//! them.
 
 mod isolation;
 mod linearizability;

@@ -1,11 +1,10 @@
-//! Decides whether what clients saw can have come from one copy of the data: linearizability.
+//! Linearizability checker.
 //!
-//! Owns the search and the models it runs over. A history is linearizable when every operation
-//! can be given one moment between its call and its answer such that the operations, taken in the
-//! order of these moments, behave as they would one after another.
+//! A history is linearizable if each operation can be assigned a point between its call and its
+//! response such that the operations, in that order, form a valid sequential execution.
 //!
-//! An operation whose outcome nobody knows (its client got an error of the network, or gave up) has no
-//! answer: it may take effect at any time after its call, or never.
+//! An operation with an unknown outcome (network error or timeout) has no response: it may take
+//! effect at any time after its call, or never.
 
 mod history;
 mod model;

@@ -64,7 +64,7 @@ impl Host for StillHost {
     }
 
     fn ask(&self, host: String, _: DocBuf) -> BoxedFuture<'static, Result<DocBuf, String>> {
-        Box::pin(async move { Err(format!("nobody answers at {host}")) })
+        Box::pin(async move { Err(format!("no server is listening at {host}")) })
     }
 
     fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>> {

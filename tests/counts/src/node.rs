@@ -61,7 +61,7 @@ impl CountedNode {
             .map_err(|rejected| format!("{rejected:?}"))?;
         // Pinned where it is made: it is large, and a move would count as a copy of all of it.
         let response = drive(pin!(run(&self.server, &self.client, &request)));
-        let Response::Answer(answer) = response else { return Err("no answer".to_owned()) };
+        let Response::Answer(answer) = response else { return Err("timed out waiting for a handshake reply".to_owned()) };
         self.reply.clear();
         let open = OpenReply::begin(&mut self.reply, request.reply_to(), 1, answer.more);
         self.reply.extend_from_slice(answer.body.as_bytes());
@@ -100,7 +100,7 @@ impl Wake for Unpark {
     }
 }
 
-/// Drives one future on this thread.
+/// Runs a future to completion on the current thread.
 fn drive<T>(mut future: Pin<&mut impl Future<Output = T>>) -> T {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let mut context = Context::from_waker(&waker);

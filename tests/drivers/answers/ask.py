@@ -1,7 +1,7 @@
-"""Asks the server the questions whose answers were recorded from MongoDB: ask.py FOLDER.
+"""Compares the server's answers with answers recorded from MongoDB. Usage: ask.py FOLDER
 
-The folder is no part of this repository, and brings the program that asks (run.py). What differs has to be
-decided in tests/answers/decided.json, and what is decided there has to differ.
+The folder is outside this repository and provides the runner (run.py). The differences must
+match those listed in tests/answers/decided.json exactly.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ sys.path.insert(0, str(TESTS / "drivers" / "python"))
 
 from quired import Quired  # noqa: E402
 
-# What the server shows unless it is told otherwise, and what gave the answers.
+# The default emulated version, and the version that the answers were recorded from.
 VERSIONS = ["8.0", "8.2"]
 
 
@@ -24,7 +24,8 @@ def is_as_decided(folder: Path, version: str) -> bool:
     flags = ["--standalone", "--storageEngine", "inMemory", "--emulateVersion", version]
     with tempfile.TemporaryDirectory() as scratch, Quired(*flags) as server:
         failed = Path(scratch) / "failed.jsonl"
-        # One after the other: some cases ask about the whole server. It fails whenever an answer differs.
+        # Run serially, because some cases inspect the whole server. The runner exits non-zero on
+        # any difference.
         ask = [sys.executable, folder / "run.py", "--uri", server.uri, "--jobs", "1", "--failed", failed]
         told = subprocess.run(ask, stdout=subprocess.PIPE, text=True, check=False).stdout
         print(f"as {version}: passed, failed and unjudged of", *told.splitlines()[-1:], flush=True)

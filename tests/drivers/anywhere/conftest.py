@@ -1,4 +1,4 @@
-"""Lets the tests here stand on what those of the Python driver stand on."""
+"""Makes the Python driver tests' helpers importable."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A port that leads to another one, as a container's or a tunnel's does."""
+"""A TCP proxy that emulates a container port mapping or a tunnel."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from contextlib import suppress
 
 
 class Proxy:
-    """Carries connections to a port of this machine until it is closed."""
+    """Forwards connections to a local port until closed."""
 
     def __init__(self, target: int) -> None:
         self.target = target
-        # From which ports it has called the server.
+        # Source ports of the proxy's connections to the server.
         self.callers: set[int] = set()
         self._listener = socket.create_server(("127.0.0.1", 0))
         threading.Thread(target=self._accept, daemon=True).start()
@@ -22,7 +22,7 @@ class Proxy:
         return self._listener.getsockname()[1]
 
     def _accept(self) -> None:
-        # It ends with the listener.
+        # Closing the listener ends the loop.
         with suppress(OSError):
             while True:
                 client, _ = self._listener.accept()

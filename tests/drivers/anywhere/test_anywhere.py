@@ -1,8 +1,7 @@
-"""Every client has transactions and change streams on a server without a replica set.
+"""Transactions and change streams work with every client on a server started without --replSet.
 
-A table: each client of `clients/` commits a transaction and hears of it by a change stream, by each
-way that leads to a server. Three clients are there wherever the other suites are; QUIRE_CLIENTS
-names more (see tests/drivers/run).
+Each client in `clients/` commits a transaction and observes it on a change stream, over each
+kind of address. Three clients always run; QUIRE_CLIENTS adds more (see tests/drivers/run).
 """
 
 from __future__ import annotations
@@ -26,7 +25,8 @@ from quired import Quired
 
 HERE = Path(__file__).parent / "clients"
 
-# What each client needs is where its variable says; the place is put for {}.
+# Per client: the environment variable that locates it, and its command, with {} replaced by the
+# variable's value.
 CLIENTS = {
     "PyMongo": ("PATH", [sys.executable, f"{HERE}/client.py"]),
     "Node": ("NODE_PATH", ["node", f"{HERE}/client.js"]),
@@ -38,13 +38,13 @@ CLIENTS = {
 }
 PRESENT = [name for name, (variable, _) in CLIENTS.items() if variable in os.environ]
 
-# For a socket file the driver wants another package.
+# The Java driver needs an extra package for Unix sockets.
 NOT_OFFERED = {("Java", "a socket file")}
 
 
 @dataclass
 class Place:
-    """Where a client is sent, and the port in between, if it has to stay there."""
+    """A server address, and the proxy that the client must not bypass, if any."""
 
     address: str
     proxy: Proxy | None = None
@@ -52,8 +52,8 @@ class Place:
 
 @pytest.fixture(scope="module")
 def local() -> Iterator[Quired]:
-    """Only this machine reaches it."""
-    # Some drivers look for a socket file by its path in small letters.
+    """A server bound to loopback and a Unix socket."""
+    # Some drivers lowercase the socket path.
     sockets = tempfile.mkdtemp(prefix="quire-test-")
     listen = ("--bind_ip", "127.0.0.1", "--unixSocketPrefix", sockets)
     with Quired(listen=listen) as server:
@@ -63,7 +63,7 @@ def local() -> Iterator[Quired]:
 
 @pytest.fixture(scope="module")
 def remote() -> Iterator[Quired]:
-    """Others reach it too, by ways that it does not know."""
+    """A server bound to all interfaces, which cannot know its clients' addresses for it."""
     with Quired(listen=("--bind_ip_all", "--nounixsocket")) as server:
         yield server
 
@@ -85,14 +85,14 @@ PLACES = ["127.0.0.1", "localhost", "a port in front", "a mapped port", "a socke
 
 
 def callers(server: Quired) -> set[int]:
-    """The ports from which clients have come."""
+    """Returns the source ports of the connections that the server accepted."""
     accepted = [json.loads(line) for line in list(server.lines) if '"id":22943,' in line]
     return {int(line["attr"]["remote"].rsplit(":", 1)[1]) for line in accepted}
 
 
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("client", PRESENT)
-def test_a_client_commits_and_watches(
+def test_client_commits_and_watches(
     client: str, place: str, places: dict[str, Place], remote: Quired, tmp_path: Path
 ) -> None:
     if (client, place) in NOT_OFFERED:
@@ -103,7 +103,7 @@ def test_a_client_commits_and_watches(
         before.drop_database("anywhere")
     variable, words = CLIENTS[client]
     command = [word.replace("{}", os.environ[variable]) for word in words]
-    # The shell keeps settings and logs at home, and nothing may leave this machine.
+    # Isolate mongosh's home directory and disable telemetry.
     quiet = {"HOME": str(tmp_path), "MONGOSH_FORCE_DISABLE_TELEMETRY_FOR_TESTING": "1"}
     done = subprocess.run(
         [*command, uri],
@@ -119,8 +119,8 @@ def test_a_client_commits_and_watches(
         assert callers(remote) <= there.proxy.callers, "it went past the port that it was given"
 
 
-def test_a_client_finds_a_server_that_begins_anew() -> None:
-    """As one in a container does that was made again, while the application goes on."""
+def test_client_reconnects_to_recreated_server() -> None:
+    """Emulates a container that is recreated with empty data while the application keeps running."""
     with Quired() as server:
         for _ in range(3):
             server.stop()

@@ -1,4 +1,4 @@
-"""The server that the models are kept in."""
+"""Server fixture for the Beanie tests."""
 
 from __future__ import annotations
 

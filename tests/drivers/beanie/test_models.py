@@ -1,4 +1,4 @@
-"""Beanie's documents with the indexes that its tutorial declares: on text, and on places."""
+"""Beanie models with the text and geospatial indexes from its tutorial."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from quired import Quired
 
 
 class Note(Document):
-    """One text index, declared at its field."""
+    """A text index declared on a field."""
 
     body: Annotated[str, Indexed(index_type=pymongo.TEXT)]
 
 
 class Article(Document):
-    """One text index over two fields that weigh differently, declared in the settings."""
+    """A weighted text index on two fields, declared in the settings."""
 
     title: str
     body: str
@@ -56,7 +56,7 @@ class Place(Document):
 
 
 def run(server: Quired, program: Callable[[], Awaitable[None]]) -> None:
-    """Runs it as a program does: with its models known, and twice, as one that is started again."""
+    """Initialises Beanie twice, as after an application restart, then runs `program`."""
 
     async def whole() -> None:
         async with AsyncMongoClient(server.uri) as client:
@@ -67,7 +67,7 @@ def run(server: Quired, program: Callable[[], Awaitable[None]]) -> None:
     asyncio.run(whole())
 
 
-def test_words_are_found_in_any_form(server: Quired) -> None:
+def test_text_search_stems_and_folds(server: Quired) -> None:
     async def program() -> None:
         for body in ["Coffee and cakes", "No cake today", "Tea", "Café au lait"]:
             await Note(body=body).insert()
@@ -83,7 +83,7 @@ def test_words_are_found_in_any_form(server: Quired) -> None:
     run(server, program)
 
 
-def test_the_best_match_comes_first(server: Quired) -> None:
+def test_text_score_ranks_by_weight(server: Quired) -> None:
     async def program() -> None:
         await Article(title="Gardens", body="Roses, and a whale of stone", year=1999).insert()
         await Article(title="The whale", body="It lives in the sea", year=2001).insert()
@@ -100,7 +100,7 @@ def test_the_best_match_comes_first(server: Quired) -> None:
     run(server, program)
 
 
-def test_places_are_found_by_where_they_are(server: Quired) -> None:
+def test_geospatial_operators(server: Quired) -> None:
     async def program() -> None:
         for name, at in {
             "Vienna": (16.37, 48.21),

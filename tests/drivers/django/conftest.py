@@ -1,6 +1,6 @@
-"""A Django project whose database is the server, migrated as a newcomer does it.
+"""Fixture for a Django project backed by the server, with migrations applied.
 
-With LIBRARY_ATOMIC every request is a transaction.
+With LIBRARY_ATOMIC set, every request runs in a transaction.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ APPS = ["admin", "auth", "contenttypes", "library"]
 
 @pytest.fixture(scope="session")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """Where the project is. Its server runs, its collections are there, and Django is set up in here."""
+    """Starts the server, runs the migrations, sets up Django and yields the project directory."""
     place = tmp_path_factory.mktemp("django") / "site"
     shutil.copytree(HERE / "site", place)
     (place / "migrations_of").mkdir()
@@ -44,7 +44,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 def manage(site: Path, *command: str) -> str:
-    """What `manage.py` prints; it fails with all of that."""
+    """Runs `manage.py` and returns its output. Fails with the output on a non-zero exit code."""
     asked = [sys.executable, "manage.py", *command]
     told = subprocess.run(asked, cwd=site, capture_output=True, text=True, check=False)
     assert told.returncode == 0, f"{command}:\n{told.stdout}{told.stderr}"

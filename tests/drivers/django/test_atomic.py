@@ -1,11 +1,11 @@
-"""What a project gains that has every request in a transaction."""
+"""Django with a transaction per request."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
 
-def test_a_request_takes_effect_whole_or_not_at_all(site: Path) -> None:
+def test_request_is_atomic(site: Path) -> None:
     from django.db import connection
     from django.test import Client
     from library.models import Author

@@ -1,4 +1,4 @@
-"""What a project with users, an admin page and related models asks of its database."""
+"""Django authentication, admin site and related models."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ def books(site: Path) -> type:
     return Book
 
 
-def test_nothing_is_left_to_migrate(site: Path) -> None:
+def test_no_pending_migrations(site: Path) -> None:
     assert "No changes detected" in manage(site, "makemigrations", "--check", "--dry-run")
     assert "[ ]" not in manage(site, "showmigrations")
 
 
-def test_a_user_logs_in_and_out(site: Path) -> None:
+def test_user_logs_in_and_out(site: Path) -> None:
     from django.contrib.auth import get_user_model
     from django.test import Client
 
@@ -46,7 +46,7 @@ def test_a_user_logs_in_and_out(site: Path) -> None:
     assert browser.get("/admin/").status_code == 302
 
 
-def test_permissions_come_by_way_of_groups(site: Path) -> None:
+def test_group_grants_permissions(site: Path) -> None:
     from django.contrib.auth.models import Group, Permission, User
 
     readers = Group.objects.create(name="readers")
@@ -58,7 +58,7 @@ def test_permissions_come_by_way_of_groups(site: Path) -> None:
     assert not user.has_perm("library.delete_book")
 
 
-def test_models_are_joined(books: type) -> None:
+def test_related_models_are_joined(books: type) -> None:
     from django.db.models import Count, Max
     from library.models import Author
 
@@ -79,7 +79,7 @@ def test_models_are_joined(books: type) -> None:
     assert wrote.count() == 2
 
 
-def test_the_admin_page_lists_searches_and_changes(books: type) -> None:
+def test_admin_lists_searches_and_edits(books: type) -> None:
     from django.contrib.auth import get_user_model
     from django.test import Client
 
@@ -101,7 +101,7 @@ def test_the_admin_page_lists_searches_and_changes(books: type) -> None:
     assert browser.get(f"/admin/library/book/{book.pk}/delete/").status_code == 200
 
 
-def test_what_is_deleted_takes_along_what_hangs_on_it(books: type) -> None:
+def test_delete_cascades(books: type) -> None:
     from library.models import Author
 
     author = Author.objects.create(name="Anonymous")
@@ -110,7 +110,7 @@ def test_what_is_deleted_takes_along_what_hangs_on_it(books: type) -> None:
     assert not books.objects.filter(title="Beowulf").exists()
 
 
-def test_a_dump_of_all_models_can_be_read_again(books: type, site: Path) -> None:
+def test_dumpdata_round_trips(books: type, site: Path) -> None:
     manage(site, "dumpdata", "library", "--output", str(site / "library.json"))
     books.objects.all().delete()
     manage(site, "loaddata", "library.json")

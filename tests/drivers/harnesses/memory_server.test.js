@@ -1,4 +1,4 @@
-// mongodb-memory-server, which 4 million downloads a month start their servers with, told where the binary is.
+// Starts the server through mongodb-memory-server, using its systemBinary option.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -22,7 +22,7 @@ describe('mongodb-memory-server', () => {
 
   afterEach(() => {
     console.warn = warn;
-    // Another version than it was asked for, or a server that does not shut down in order.
+    // The library warns about a version mismatch or an unclean shutdown.
     assert.deepEqual(warnings, []);
   });
 

@@ -1,5 +1,6 @@
-// mongo-orchestration, by which the suites of MongoDB's drivers start their servers, asked over HTTP as they ask it.
-// It looks for a program called mongod, starts it without access control, adds a user, and starts it again with it.
+// Starts the server through the HTTP API of mongo-orchestration, as MongoDB's driver test suites
+// do. It runs a binary named mongod without access control, adds a user, and restarts it with
+// access control.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -15,7 +16,7 @@ const { MongoClient } = require('mongodb');
 
 const python = process.env.QUIRE_ORCHESTRATION;
 
-// As the drivers ask for them.
+// The parameters that the driver test suites use.
 const procParams = { ipv6: true, bind_ip: 'localhost,::1', logappend: true, journal: true };
 const user = { login: 'bob', password: 'pwd123', auth_key: 'secret' };
 
@@ -42,7 +43,7 @@ describe('mongo-orchestration', () => {
   });
 
   after(async () => {
-    // It ends its servers first.
+    // mongo-orchestration stops its servers before exiting.
     orchestration.kill();
     await once(orchestration, 'exit');
     fs.rmSync(directory, { recursive: true });

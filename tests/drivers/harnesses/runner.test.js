@@ -1,4 +1,5 @@
-// mongodb-runner, by which MongoDB's own tools and drivers start theirs. It looks for a program called mongod.
+// Starts the server through mongodb-runner, which MongoDB's tools and drivers use. It runs a binary
+// named mongod.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -12,7 +13,7 @@ const tmpDir = fs.mkdtempSync(path.join(os.tmpdir(), 'quire-test-'));
 fs.symlinkSync(process.env.QUIRE_BIN, path.join(tmpDir, 'mongod'));
 after(() => fs.rmSync(tmpDir, { recursive: true }));
 
-// It marks each member of a set in its database `local`, and looks for the mark of its own.
+// The runner writes a marker to each member's `local` database and reads it back.
 for (const [topology, options] of [
   ['standalone', {}],
   ['replset', { secondaries: 2 }],

@@ -1,4 +1,4 @@
-// The stock shell, as people and scripts use it: what it sends by itself, and what it shows.
+// Tests with the official mongosh: its startup commands, helpers and output.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -21,10 +21,10 @@ after(async () => {
   fs.rmSync(home, { recursive: true, force: true });
 });
 
-/** Runs the shell; `input` is what somebody would type. */
+/** Runs mongosh with `input` on stdin. */
 async function shell(flags, input = '', at = server) {
   const child = spawn(process.env.QUIRE_MONGOSH, [at.uriOf('shell'), ...flags], {
-    // The shell keeps settings and logs at home, and nothing may leave this machine.
+    // Isolate mongosh's home directory and disable telemetry.
     env: { ...process.env, HOME: home, MONGOSH_FORCE_DISABLE_TELEMETRY_FOR_TESTING: '1' },
     timeout: 30_000,
   });
@@ -38,7 +38,7 @@ async function shell(flags, input = '', at = server) {
   return { code, output, errors };
 }
 
-/** Evaluates a script and gives what its last expression is, as JSON. */
+/** Evaluates a script and returns the value of its last expression, parsed from JSON. */
 async function evaluate(script) {
   const { code, output, errors } = await shell(['--quiet', '--json=relaxed', '--eval', script]);
   assert.equal(code, 0, `${errors}\n${output}`);

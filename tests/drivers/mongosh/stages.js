@@ -1,4 +1,5 @@
-// For each stage what somebody would type first, over three orders of two customers, and what comes.
+// An example pipeline and its expected result for each aggregation stage, over three orders of two
+// customers.
 'use strict';
 
 module.exports = {

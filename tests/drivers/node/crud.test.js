@@ -1,4 +1,4 @@
-// Writes and reads through the driver's methods: what they report, and how they fail.
+// CRUD results and errors through the Node.js driver.
 'use strict';
 
 const assert = require('node:assert/strict');

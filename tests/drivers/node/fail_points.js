@@ -1,13 +1,13 @@
-// Fail points that a test switches on, and that are off again when it ends, however it ends.
+// Helpers that enable a fail point and always disable it afterwards.
 'use strict';
 
-/** Sets the fail point on the client's primary; returns how often it has been entered. */
+/** Configures a fail point on the primary and returns how often it has been entered. */
 async function configure(client, name, mode, data) {
   const command = { configureFailPoint: name, mode, ...(data && { data }) };
   return (await client.db('admin').command(command)).count;
 }
 
-/** Does `work` while the fail point is on. */
+/** Runs `work` with the fail point enabled. */
 async function withFailPoint(client, name, mode, data, work) {
   await configure(client, name, mode, data);
   try {

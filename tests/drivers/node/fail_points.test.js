@@ -1,4 +1,4 @@
-// The contract of fail points: how they are switched, when they are entered, what they then do.
+// Fail point semantics: modes, matching and effects.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -13,9 +13,9 @@ const NOT_COMMITTED = { failBeforeCommitExceptionCode: 2, closeConnection: false
 const INSERT_FAILS = { failCommands: ['insert'], errorCode: 2 };
 
 const members = new ReplicaSet({ parameters: ['enableTestCommands=1'] });
-/** Retries nothing, so that every failure is seen. */
+/** A client with retries disabled, so that every failure is visible. */
 let client;
-/** Sends transaction numbers with its writes. */
+/** A client with retryable writes enabled. */
 let retrying;
 let things;
 
@@ -38,7 +38,7 @@ afterEach(async () => {
   }
 });
 
-/** One letter for each insert: done or failed. */
+/** Runs inserts and returns one letter for each: d (done) or f (failed). */
 async function outcomes(tries) {
   let letters = '';
   for (let count = 0; count < tries; count++) {
@@ -58,7 +58,7 @@ for (const [mode, expected] of [
   ['off', 'dddd'],
   [{ times: 2 }, 'ffdd'],
   [{ skip: 3 }, 'dddf'],
-  // What drivers' own harnesses send: the skip does not count.
+  // Driver test harnesses send both; `skip` is ignored.
   [{ times: 2, skip: 1 }, 'ffdd'],
 ]) {
   test(`with the mode ${JSON.stringify(mode)} four inserts go ${expected}`, () =>
@@ -104,7 +104,8 @@ test('without test commands there are no fail points', async () => {
 test('only writes with a transaction number enter that fail point', async () => {
   const numbered = retrying.db('fail_points').collection('things');
   await withFailPoint(client, TRANSACTIONAL, { times: 1 }, NOT_COMMITTED, async () => {
-    // A write without a number, one that cannot be retried, and a read let it be.
+    // Writes without a transaction number, non-retryable writes and reads do not enter the fail
+    // point.
     await things.insertOne({ _id: 1 });
     await numbered.updateMany({}, { $set: { x: 1 } });
     await numbered.findOne();

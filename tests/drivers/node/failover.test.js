@@ -1,4 +1,4 @@
-// A write that meets a primary that is stepping down is done by the next one.
+// A retryable write that reaches a primary during step-down is retried on the new primary.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -24,7 +24,7 @@ async function steppedDown(direct) {
 }
 
 test('a write is retried on the next primary', async () => {
-  // Asking this seldom, and not being streamed to, the client learns of the step-down by its write.
+  // With infrequent polling, the client learns of the step-down only from its write.
   const seldom = { heartbeatFrequencyMS: 60_000, serverMonitoringMode: 'poll' };
   const client = members.client({ monitorCommands: true, ...seldom });
   const commands = new Commands(client);
@@ -36,7 +36,7 @@ test('a write is retried on the next primary', async () => {
   let ended = false;
   try {
     await configure(direct, HANG, 'alwaysOn');
-    // The old primary drops its clients' connections when it is let go, so any outcome will do.
+    // The old primary closes client connections when released, so ignore the outcome.
     const hanging = stepping
       .db('admin')
       .command({ replSetStepDown: 60, force: true })
@@ -58,7 +58,7 @@ test('a write is retried on the next primary', async () => {
     await hanging;
     assert.deepEqual(await things.find().sort({ _id: 1 }).toArray(), [{ _id: 1 }, { _id: 2 }]);
   } finally {
-    // On a connection of its own: those of before may have been dropped.
+    // Use a new connection, because the earlier ones may have been closed.
     const fresh = members.direct(me);
     await configure(fresh, HANG, 'off');
     await Promise.all([fresh, direct, stepping, client].map(one => one.close()));

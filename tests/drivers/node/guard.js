@@ -1,15 +1,15 @@
-// What servers are started with, and clients connect with, where a suite is to run under access control
-// and TLS: QUIRE_GUARDED=yes tests/drivers/run SUITE. Tests of protection itself bring their own.
+// Server flags and client options for running a suite with authentication and TLS:
+// QUIRE_GUARDED=yes tests/drivers/run SUITE. Security tests configure their own.
 'use strict';
 
-// Holds certificates, and the key that members share; tests/drivers/run makes it.
+// Directory with the certificates and the key file, created by tests/drivers/run.
 const DIRECTORY = process.env.QUIRE_GUARD ?? '';
 const IS_UP = DIRECTORY !== '';
 
 const USER = 'root';
 const PASSWORD = 'secret';
 
-/** The flags of a server, in a set or by itself. */
+/** Returns the security flags for a replica set member or a single server. */
 function flags(inSet) {
   const files = { '--tlsCertificateKeyFile': 'server.pem', '--tlsCAFile': 'authority.crt' };
   if (inSet) files['--keyFile'] = 'key';
@@ -18,13 +18,13 @@ function flags(inSet) {
   return [...modes, ...named];
 }
 
-/** The variables by which a server without a set begins with a user. */
+/** Returns the environment variables that create the root user on a single server. */
 const firstUser = () => ({
   MONGO_INITDB_ROOT_USERNAME: USER,
   MONGO_INITDB_ROOT_PASSWORD: PASSWORD,
 });
 
-/** Makes him as whoever is at the machine of a new set does. Then all members know him. */
+/** Creates the root user through the localhost exception and waits until all members have it. */
 async function makeUser(first, members) {
   const admin = first.db('admin');
   const deadline = Date.now() + 30_000;
@@ -37,7 +37,8 @@ async function makeUser(first, members) {
 }
 
 /**
- * By which clients find these hosts, and get in.
+ * Builds a connection string with the credentials and TLS options that the suite needs.
+ *
  * @param {string} hosts
  * @param {Record<string, string>} options
  * @param {{isGuarded?: boolean, logsIn?: boolean, database?: string}} way

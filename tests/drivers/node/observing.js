@@ -1,7 +1,7 @@
-// What a client under test told of: commands with their outcomes, and what befell its pools.
+// Listeners that record a client's command and connection pool events.
 'use strict';
 
-/** Records the commands that a client sends, but for the switching of fail points. */
+/** Records the commands that a client sends, except configureFailPoint. */
 class Commands {
   constructor(client) {
     this.clear();
@@ -10,7 +10,7 @@ class Commands {
       this.sent.push({ name: commandName, command, requestId, reply: undefined });
     });
     client.on('commandSucceeded', ({ requestId, reply }) => this.#answered(requestId, reply));
-    // A connection that broke has no reply.
+    // A network error has no reply.
     client.on('commandFailed', ({ requestId, failure }) =>
       this.#answered(requestId, failure.errorResponse ?? null),
     );
@@ -33,13 +33,13 @@ class Commands {
     return this.sent.map(({ reply }) => reply);
   }
 
-  /** The transaction number of every command; undefined where there is none. */
+  /** Returns the txnNumber of each command, or undefined where it has none. */
   numbers() {
     return this.sent.map(({ command }) => command.txnNumber && Number(command.txnNumber));
   }
 }
 
-/** Counts how often pools were cleared and connections made. */
+/** Counts pool clears and new connections. */
 class Pools {
   constructor(client) {
     this.cleared = 0;

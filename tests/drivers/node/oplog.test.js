@@ -1,4 +1,4 @@
-// The oplog as tools tail it that copy changes elsewhere: found as Meteor's driver finds them.
+// Tails the oplog with the query that Meteor's driver uses.
 'use strict';
 
 const assert = require('node:assert/strict');

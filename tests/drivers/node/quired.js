@@ -1,4 +1,4 @@
-// A `quired` process with a data directory of its own: started, stopped, killed, started again.
+// Starts, stops, kills and restarts a `quired` process with its own data directory.
 'use strict';
 
 const { spawn } = require('node:child_process');
@@ -31,7 +31,7 @@ class Quired {
     return this.uriOf('');
   }
 
-  /** The same with a database that the client begins in. */
+  /** Returns the connection string with a default database. */
   uriOf(database) {
     return guard.uriOf(this.address, {}, { isGuarded: this.isGuarded, database });
   }
@@ -40,7 +40,7 @@ class Quired {
     return new MongoClient(this.uri, { serverSelectionTimeoutMS: 10_000, ...options });
   }
 
-  /** Starts the process and waits until it says that it waits for connections. */
+  /** Starts the process and waits until it accepts connections. */
   async start(timeoutMs = 30_000) {
     const flags = ['--dbpath', this.directory, '--port', String(this.port)];
     flags.push('--bind_ip', '127.0.0.1', '--nounixsocket', ...this.flags);
@@ -80,18 +80,18 @@ class Quired {
     } finally {
       clearTimeout(timer);
     }
-    // The loser of the race must not become an unhandled rejection when the server ends later.
+    // Avoid an unhandled rejection when the server exits later.
     failed.catch(() => {});
     return this;
   }
 
-  /** Asks the process to end, as a supervisor does, and returns its exit code. */
+  /** Sends SIGTERM and returns the exit code. */
   async stop() {
     this.process.kill('SIGTERM');
     return this.exited;
   }
 
-  /** Ends the process as a crash does. */
+  /** Sends SIGKILL. */
   async kill() {
     this.process.kill('SIGKILL');
     return this.exited;

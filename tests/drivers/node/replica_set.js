@@ -1,4 +1,4 @@
-// Three members of a replica set on this machine, each a `quired` with a data directory of its own.
+// A local replica set of `quired` processes, three by default.
 'use strict';
 
 const { MongoClient } = require('mongodb');
@@ -24,12 +24,12 @@ class ReplicaSet {
     return new MongoClient(this.uri, { serverSelectionTimeoutMS: 20_000, ...options });
   }
 
-  /** A client of one member only, whatever that member is. */
+  /** Returns a client with a direct connection to one member. */
   direct(address, options = {}) {
     return new MongoClient(guard.uriOf(address, { directConnection: 'true' }), options);
   }
 
-  /** Starts the members, makes a set of them and waits until everyone in it can be read from. */
+  /** Starts the members, initiates the replica set and waits until all are readable. */
   async start() {
     await Promise.all(this.members.map(member => member.start()));
     const way = { directConnection: 'true' };
@@ -45,7 +45,7 @@ class ReplicaSet {
     return this;
   }
 
-  /** Waits for a primary, and nothing but secondaries beside it. */
+  /** Waits until one member is primary and all others are secondaries. */
   async whole(timeoutMs = 30_000) {
     const wanted = ['PRIMARY', ...this.members.slice(1).map(() => 'SECONDARY')].join();
     const deadline = Date.now() + timeoutMs;

@@ -1,4 +1,4 @@
-// Each write that a driver may retry takes effect at most once, wherever its connection breaks.
+// Retryable writes take effect at most once, wherever the connection breaks.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -33,8 +33,8 @@ const bulk = async ordered => {
 };
 
 /**
- * Writes with the result that each must have, and what must then be in the collection. None of them
- * can be applied twice without being told from one that was applied once.
+ * Each write with its expected result and final collection state. None is idempotent, so a double
+ * execution is detectable.
  */
 const SINGLE = {
   insertOne: {
@@ -174,8 +174,8 @@ test('the answer to a retry names the statements that were done before', async (
   assert.deepEqual(commands.replies()[1].retriedStmtIds, [0, 1]);
 });
 
-// Insert, update and delete go as commands of their own; each statement of the latter two is a
-// commit.
+// Inserts, updates and deletes are separate commands, and each update or delete statement commits
+// separately.
 [
   [0, [FIRST, SECOND]],
   [1, [FIRST, SECOND, THIRD]],
@@ -201,7 +201,7 @@ test('inserts split by their number are done once', async () => {
 });
 
 test('inserts split by their bytes are done once', async () => {
-  // More than the driver puts into one command, and more than a message may hold.
+  // More than fits into one command or one message.
   const documents = [10, 11, 12, 13, 14].map(_id => ({ _id, x: 'x'.repeat(10 * MEBIBYTE) }));
   commands.clear();
   await failing({ skip: 1 }, {}, () => things.insertMany(documents));

@@ -1,4 +1,5 @@
-// Connections, sessions, catalogue, files and what waits: the server beside its documents.
+// Compression, sessions, change streams, catalog commands, GridFS and tailable cursors through the
+// Node.js driver.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -78,7 +79,7 @@ test('a standalone refuses transactions', async () => {
     const things = own.db('server').collection('things');
     await own.withSession(async session => {
       session.startTransaction();
-      // The driver's own words for code 20 with the server's message about transaction numbers.
+      // The driver rewrites the server's code 20 error about transaction numbers to this message.
       const refused = /does not support retryable writes/;
       await assert.rejects(things.insertOne({ _id: 2 }, { session }), refused);
       await session.abortTransaction();

@@ -1,4 +1,4 @@
-// The least that a client relies on.
+// Smoke test: ping, insert and find.
 'use strict';
 
 const assert = require('node:assert/strict');

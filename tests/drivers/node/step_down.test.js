@@ -1,6 +1,5 @@
-// Whether a client's connections outlive the primary's stepping down, and what clears its pool.
-// Counted twice: by the client's own events, and by `connections.totalCreated` of the server, asked
-// for by a second client.
+// Connections survive a primary step-down, and shutdown errors clear the pool. Verified by the
+// client's pool events and by the server's `connections.totalCreated`.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -14,7 +13,8 @@ const SHUTDOWN_IN_PROGRESS = 91;
 const INTERRUPTED_AT_SHUTDOWN = 11600;
 
 const majority = { writeConcern: { w: 'majority' } };
-// Polling, a client monitors each member over one connection only, made before a test begins.
+// In polling mode, a client monitors each member over a single connection that is opened before the
+// test.
 const polling = { serverMonitoringMode: 'poll' };
 
 const members = new ReplicaSet({ parameters: ['enableTestCommands=1'] });
@@ -42,7 +42,7 @@ afterEach(async () => {
   await client.close();
 });
 
-/** How many connections the first primary has ever taken. */
+/** Returns the number of connections that the original primary has accepted. */
 async function totalCreated() {
   return (await second.db('admin').command({ serverStatus: 1 })).connections.totalCreated;
 }
@@ -58,7 +58,7 @@ test('a cursor is read on over the same connection after a step-down', async () 
   try {
     const { ok } = await client.db('admin').command({ replSetStepDown: 5, force: true });
     assert.equal(ok, 1);
-    // The batch that was asked for first is used up, so this needs a getMore.
+    // The first batch is exhausted, so this sends a getMore.
     read.push((await cursor.next())._id);
     assert.deepEqual(read, [0, 1, 2]);
     assert.deepEqual(pools.counts(), counts);

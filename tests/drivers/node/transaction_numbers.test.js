@@ -1,4 +1,4 @@
-// Which commands of the driver carry a transaction number, and which never do.
+// Which driver operations send a transaction number (txnNumber).
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -24,7 +24,7 @@ const NEVER = {
   'an insert that nobody acknowledges': () => things.insertOne({}, unacknowledged),
   'an update that nobody acknowledges': () => things.updateOne({}, set, unacknowledged),
   'a delete that nobody acknowledges': () => things.deleteOne({}, unacknowledged),
-  // What the server makes of it does not matter here.
+  // The command's outcome is irrelevant here.
   'aggregate with $out': () =>
     things
       .aggregate([{ $out: 'others' }])
@@ -82,7 +82,7 @@ for (const [name, write] of Object.entries(ALWAYS)) {
     await write();
     const numbers = commands.numbers();
     assert.ok(numbers.length > 0 && numbers.every(number => typeof number === 'number'));
-    // Each command has a number of its own.
+    // Each command has a distinct transaction number.
     assert.equal(new Set(numbers).size, numbers.length);
   });
 }

@@ -1,4 +1,6 @@
-"""What only a driver that knows MongoDB 4.0 can show, against a server that behaves as one."""
+"""Step-down behaviour with an older driver that supports MongoDB 4.0, against a server that
+emulates 4.0.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ def members() -> Iterator[ReplicaSet]:
         yield members
 
 
-def test_a_primary_that_is_none_any_more_clears_the_pool(members: ReplicaSet) -> None:
+def test_not_primary_error_clears_pool(members: ReplicaSet) -> None:
     tried = Counted(members)
     try:
         assert tried.client.server_info()["version"].startswith("4.0.")

@@ -1,7 +1,7 @@
-// An application as Parse Server's quick start has it: its API mounted in Express, over a database.
+// Parse Server mounted in Express, as in its quick start guide.
 'use strict';
 
-// Read when it is loaded; else it leaves a directory wherever it runs.
+// Must be set before loading Parse Server, which otherwise creates a log directory.
 process.env.PARSE_SERVER_LOGS_FOLDER = 'null';
 
 const { once } = require('node:events');
@@ -15,7 +15,7 @@ class Application {
     this.databaseURI = databaseURI;
   }
 
-  /** Starts it, and lets the SDK speak with it. */
+  /** Starts the server and points the Parse SDK at it. */
   async open() {
     const app = express();
     this.http = app.listen(0, '127.0.0.1');
@@ -30,7 +30,7 @@ class Application {
       logLevel: 'error',
     });
     await this.server.start();
-    // What it closes when it is told to end.
+    // handleShutdown closes this HTTP server.
     this.server.server = this.http;
     app.use('/parse', this.server.app);
     Parse.initialize('myAppId', undefined, 'myMasterKey');

@@ -1,4 +1,5 @@
-// What Parse's guide for JavaScript asks of places and of text. The indexes are made on the way.
+// Geospatial and full-text queries from Parse's JavaScript guide. Parse Server creates the indexes
+// on demand.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -39,7 +40,7 @@ describe('Parse Server', () => {
 
     const places = () => new Parse.Query('Place');
 
-    /** A place with a triangle around it. */
+    /** Builds a Place object with a point and a triangle around it. */
     function place([title, [latitude, longitude]]) {
       const around = new Parse.Polygon([
         [latitude - 1, longitude - 1],
@@ -85,7 +86,7 @@ describe('Parse Server', () => {
       assert.deepEqual(await titlesOf(around), ['Honolulu']);
     });
 
-    // Parse Server knows by the error of a query that the index is missing, makes it and asks again.
+    // Parse Server detects the missing index from the query error, creates it and retries.
     test('are found when somebody has dropped their index', async () => {
       const client = quired.client();
       try {

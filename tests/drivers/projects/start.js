@@ -1,4 +1,4 @@
-// How long mongodb-memory-server takes to start a server, measured as its users do in their reports.
+// Measures server startup time through mongodb-memory-server.
 'use strict';
 
 const { MongoMemoryServer } = require('mongodb-memory-server-core');

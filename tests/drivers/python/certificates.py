@@ -1,4 +1,4 @@
-"""Certificates as operators make them: with OpenSSL, in files."""
+"""Generates test certificate files with OpenSSL."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 class Certificates:
-    """An authority, and whom it vouches for. Each file holds a certificate and its key."""
+    """A CA with a server and a client certificate. Each .pem file holds a certificate and its key."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -18,10 +18,10 @@ class Certificates:
         self.client = self.certify("client", "extendedKeyUsage=clientAuth")
 
     def certify(self, name: str, *extensions: str) -> Path:
-        """A certificate of the authority, under this name."""
+        """Issues a certificate with this common name, signed by the CA."""
         authority = ("-CA", str(self.authority), "-CAkey", str(self.authority))
         added = [word for extension in extensions for word in ("-addext", extension)]
-        # A certificate that may sign others would not be believed to be a server's.
+        # A CA certificate would be rejected as a server certificate.
         end = ("-addext", "basicConstraints=critical,CA:FALSE")
         return self._make(name, "-x509", *authority, *end, *added)
 

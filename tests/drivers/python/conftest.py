@@ -1,4 +1,4 @@
-"""What every test here can ask for: a shared server, a client, a database of its own."""
+"""Shared fixtures: a server, a replica set, a client and a per-test database."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Document = dict[str, Any]
 
 @pytest.fixture(scope="session")
 def server() -> Iterator[Quired]:
-    """The server that tests share; a test that stops or configures one makes its own."""
+    """A shared server. Tests that stop or reconfigure a server start their own."""
     with Quired("--setParameter", "enableTestCommands=1") as server:
         yield server
 
@@ -31,7 +31,7 @@ def client(server: Quired) -> Iterator[MongoClient[Document]]:
 
 @pytest.fixture(scope="session")
 def members() -> Iterator[ReplicaSet]:
-    """The replica set that tests share; each leaves behind a primary and no fail point."""
+    """A shared replica set. Tests must leave it with a primary and no enabled fail points."""
     with ReplicaSet("--setParameter", "enableTestCommands=1") as members:
         yield members
 

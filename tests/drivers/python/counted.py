@@ -1,5 +1,4 @@
-"""A client whose connections are counted: by its own events, and by `connections.totalCreated` of
-the server, asked for by a second client."""
+"""Counts a client's connections, by its pool events and by the server's `connections.totalCreated`."""
 
 from __future__ import annotations
 
@@ -18,11 +17,12 @@ Document = dict[str, Any]
 
 
 class Counted:
-    """A client under test, its collection, and the second client that counts."""
+    """A client under test, its collection, and a second client that reads the server's counter."""
 
     def __init__(self, members: ReplicaSet) -> None:
         self.pools = Pools()
-        # Polling, a client monitors each member over one connection, made before a test begins.
+        # In polling mode, a client monitors each member over a single connection that is opened
+        # before the test.
         self.client: MongoClient[Document] = members.client(
             retryWrites=False, event_listeners=[self.pools], serverMonitoringMode="poll"
         )
@@ -37,14 +37,14 @@ class Counted:
         self.second.admin.command("ping")
 
     def total_created(self) -> int:
-        """How many connections the first primary has ever taken."""
+        """Returns the number of connections that the original primary has accepted."""
         return self.second.admin.command("serverStatus")["connections"]["totalCreated"]
 
     def fail_one_insert(self, code: int) -> None:
         with fail_point(
             self.client, "failCommand", {"times": 1}, failCommands=["insert"], errorCode=code
         ):
-            # The driver has a class of its own for these codes.
+            # PyMongo raises NotPrimaryError for all of these codes.
             with pytest.raises(NotPrimaryError) as failure:
                 self.things.insert_one({"test": 1})
             assert isinstance(failure.value.details, dict)

@@ -1,4 +1,4 @@
-"""Fail points that a test switches on, and that are off again when it ends, however it ends."""
+"""Helpers that enable a fail point and always disable it afterwards."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Mode = str | dict[str, int]
 def configure(
     client: MongoClient[dict[str, Any]], name: str, mode: Mode, data: dict[str, Any] | None = None
 ) -> int:
-    """Sets the fail point on the client's primary; returns how often it has been entered."""
+    """Configures a fail point on the primary and returns how often it has been entered."""
     more = {} if data is None else {"data": data}
     return client.admin.command("configureFailPoint", name, mode=mode, **more)["count"]
 

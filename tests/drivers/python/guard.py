@@ -1,5 +1,6 @@
-"""What servers are started with, and clients connect with, where a suite is to run under access control
-and TLS: QUIRE_GUARDED=yes tests/drivers/run SUITE. Tests of protection itself bring their own.
+"""Server flags and client options for running a suite with authentication and TLS.
+
+Enabled by QUIRE_GUARDED=yes tests/drivers/run SUITE. Security tests configure their own.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from urllib.parse import urlencode
 from pymongo import MongoClient
 from waiting import until
 
-# Holds certificates, and the key that members share; tests/drivers/run makes it.
+# Directory with the certificates and the key file, created by tests/drivers/run.
 DIRECTORY = os.environ.get("QUIRE_GUARD", "")
 IS_UP = DIRECTORY != ""
 
@@ -27,12 +28,12 @@ def flags(*, in_set: bool) -> list[str]:
 
 
 def first_user() -> dict[str, str]:
-    """The variables by which a server without a set begins with one."""
+    """Returns the environment variables that create the root user on a single server."""
     return {"MONGO_INITDB_ROOT_USERNAME": USER, "MONGO_INITDB_ROOT_PASSWORD": PASSWORD}
 
 
 def make_user(first: MongoClient[dict[str, Any]], members: int) -> None:
-    """Makes him as whoever is at the machine of a new set does. Then all members know him."""
+    """Creates the root user through the localhost exception and replicates it to all members."""
     until(lambda: first.admin.command("hello")["isWritablePrimary"], "a primary", timeout=30.0)
     everywhere = {"w": members}
     first.admin.command("createUser", USER, pwd=PASSWORD, roles=["root"], writeConcern=everywhere)
@@ -46,7 +47,7 @@ def uri(
     encrypts: bool = True,
     **options: str,
 ) -> str:
-    """By which clients find these hosts, and get in."""
+    """Builds a connection string with the credentials and TLS options that the suite needs."""
     login = ""
     if is_guarded and logs_in:
         login = f"{USER}:{PASSWORD}@"

@@ -1,4 +1,4 @@
-"""An identity provider on this machine: it publishes its key, and vouches for one user."""
+"""A local OIDC identity provider that publishes its key and issues tokens for one user."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def openssl(*words: str, given: bytes = b"") -> bytes:
 
 
 class IdentityProvider(OIDCCallback):
-    """Also the part of an application that gets tokens there for the driver."""
+    """Acts as both the provider and the driver's token callback."""
 
     def __init__(self, directory: Path) -> None:
         self.key = str(directory / "key.pem")
@@ -33,7 +33,7 @@ class IdentityProvider(OIDCCallback):
         modulus = openssl("rsa", "-in", self.key, "-noout", "-modulus").decode().strip()
         number = bytes.fromhex(modulus.removeprefix("Modulus="))
         key = {"kty": "RSA", "kid": "k", "n": encoded(number), "e": "AQAB"}
-        # How long a token holds, and what the driver has asked for so far.
+        # Token lifetime, and the driver's token requests so far.
         self.seconds = 3600
         self.asked: list[OIDCCallbackContext] = []
         pages: dict[str, Any] = {"/keys": {"keys": [key]}}
@@ -56,7 +56,7 @@ class IdentityProvider(OIDCCallback):
         threading.Thread(target=self.website.serve_forever, daemon=True).start()
 
     def flags(self) -> list[str]:
-        """How a server is told to believe it."""
+        """Returns the server flags that trust this provider."""
         provider = {
             "issuer": self.issuer,
             "audience": AUDIENCE,
@@ -65,7 +65,7 @@ class IdentityProvider(OIDCCallback):
             "authorizationClaim": "groups",
         }
         parameters = {
-            "enableTestCommands": "1",  # Without them it would have to encrypt.
+            "enableTestCommands": "1",  # Without test commands, the issuer must use HTTPS.
             "authenticationMechanisms": "SCRAM-SHA-256,MONGODB-OIDC",
             "oidcIdentityProviders": json.dumps([provider]),
         }

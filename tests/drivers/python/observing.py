@@ -1,4 +1,4 @@
-"""What a client under test told of: commands with their outcomes, and what befell its pools."""
+"""Listeners that record a client's command and connection pool events."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from pymongo.monitoring import (
 
 
 class Commands(CommandListener):
-    """Commands in the order in which they were sent, with what became of each."""
+    """Records commands and their replies, in order."""
 
     def __init__(self) -> None:
         self.sent: list[tuple[str, dict[str, Any]]] = []
@@ -38,7 +38,7 @@ class Commands(CommandListener):
         self.replies.append(dict(event.reply))
 
     def failed(self, event: CommandFailedEvent) -> None:
-        """A connection that broke has no reply."""
+        """Records None for a network error, which has no reply."""
         self.replies.append(None if event.failure.get("code") is None else dict(event.failure))
 
     def clear(self) -> None:
@@ -53,7 +53,7 @@ class Commands(CommandListener):
 
 
 class Pools(ConnectionPoolListener):
-    """How often pools were cleared and connections made."""
+    """Counts pool clears and new connections."""
 
     def __init__(self) -> None:
         self.cleared = 0

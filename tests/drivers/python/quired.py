@@ -1,4 +1,4 @@
-"""A `quired` process with a data directory of its own: started, stopped, killed, started again."""
+"""Starts, stops, kills and restarts a `quired` process with its own data directory."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from pymongo import MongoClient
 
 WAITING_FOR_CONNECTIONS = 23016
 
-# Where a server is reached that is for one test alone.
+# Default listen flags: loopback only, no Unix socket.
 LOOPBACK = ("--bind_ip", "127.0.0.1", "--nounixsocket")
 
 
 class Quired:
-    """One server. `port` and `uri` are known once it has started."""
+    """A server process. `port` and `uri` are valid once it has started."""
 
     def __init__(
         self,
@@ -63,9 +63,9 @@ class Quired:
         return MongoClient(self.uri, **options)
 
     def start(self, *more_flags: str, timeout: float = 30.0) -> Quired:
-        """Starts the process and waits until it says that it waits for connections.
+        """Starts the process and waits until it accepts connections.
 
-        A server that is started again takes the port it had, so that clients find it.
+        A restarted server reuses its port, so that clients can reconnect.
         """
         assert self._process is None, "the server is running already"
         self._announced = queue.Queue()
@@ -104,15 +104,15 @@ class Quired:
         return self
 
     def stop(self, timeout: float = 30.0) -> int:
-        """Asks the process to end, as a supervisor does, and returns its exit code."""
+        """Sends SIGTERM and returns the exit code."""
         return self._end(signal.SIGTERM, timeout)
 
     def kill(self) -> None:
-        """Ends the process as a crash does."""
+        """Sends SIGKILL."""
         self._end(signal.SIGKILL, 30.0)
 
     def wait(self, timeout: float = 30.0) -> int:
-        """Waits for a process that ends by itself."""
+        """Waits for the process to exit and returns the exit code."""
         assert self._process is not None, "the server is not running"
         code = self._process.wait(timeout)
         self._process = None
@@ -128,7 +128,7 @@ class Quired:
         return "\n".join(self.lines[-last:])
 
     def wait_for_log(self, log_id: int, timeout: float = 10.0) -> dict[str, Any]:
-        """The first line with this id."""
+        """Waits for the first log line with this id and returns it parsed."""
         deadline = time.monotonic() + timeout
         while time.monotonic() < deadline:
             for line in list(self.lines):

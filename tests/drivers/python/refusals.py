@@ -1,4 +1,4 @@
-"""What a test says about a command that must be refused."""
+"""Assertion helper for commands that must fail."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pymongo.errors import OperationFailure
 
 @contextmanager
 def refused(code: int, *parts: str) -> Iterator[pytest.ExceptionInfo[OperationFailure]]:
-    """The block must fail with this code, and its message must hold every part."""
+    """Asserts that the block fails with this code and a message that contains every part."""
     with pytest.raises(OperationFailure) as failure:
         yield failure
     assert failure.value.code == code, failure.value

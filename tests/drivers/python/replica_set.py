@@ -1,4 +1,4 @@
-"""Members of a replica set on this machine, each a `quired` with a data directory of its own."""
+"""A local replica set of `quired` processes."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ class ReplicaSet:
         return MongoClient(self.uri, **options)
 
     def direct(self, host: str, port: int, **options: Any) -> MongoClient[dict[str, Any]]:
-        """A client of one member only, whatever that member is."""
+        """Returns a client with a direct connection to one member."""
         return MongoClient(guard.uri(f"{host}:{port}"), directConnection=True, **options)
 
     def start(self) -> ReplicaSet:
-        """Starts the members, makes a set of them and waits until every one can be read from."""
+        """Starts the members, initiates the replica set and waits until all are readable."""
         try:
             for member in self.members:
                 member.start()
@@ -50,7 +50,7 @@ class ReplicaSet:
         return self
 
     def wait_until_whole(self) -> None:
-        """A primary, and nothing but secondaries beside it."""
+        """Waits until one member is primary and all others are secondaries."""
         with self.client() as client:
 
             def whole() -> bool:

@@ -1,4 +1,4 @@
-"""Users with passwords and roles, as applications and their operators use them."""
+"""Password authentication and role-based access control."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from quired import Quired
 Document = dict[str, Any]
 
 MECHANISMS = ["SCRAM-SHA-1", "SCRAM-SHA-256"]
-PASSWORD = "p\u00e4ss: /w@rd%"  # With what addresses and messages give a meaning to.
+PASSWORD = "p\u00e4ss: /w@rd%"  # Contains characters that are special in URIs and SCRAM messages.
 UNAUTHORIZED = 13
 AUTHENTICATION_FAILED = 18
 
 
 @pytest.fixture(scope="module")
 def guarded() -> Iterator[Quired]:
-    """A server with the user `root`, whom somebody at the machine has made first."""
+    """A server with a `root` user, created through the localhost exception."""
     with Quired("--auth", is_guarded=False) as server:
         with server.client() as first:
             first.admin.command("createUser", "root", pwd=PASSWORD, roles=["root"])
@@ -40,7 +40,7 @@ def code_of(client: MongoClient[Document], *command: Any, **arguments: Any) -> i
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
-def test_only_the_password_opens(guarded: Quired, root: object, mechanism: str) -> None:
+def test_only_correct_password_authenticates(guarded: Quired, root: object, mechanism: str) -> None:
     with guarded.client(username="root", password=PASSWORD, authMechanism=mechanism) as client:
         assert client.shop.things.find_one({}) is None
     for user, password in [("root", "guess"), ("root", PASSWORD + "x"), ("nobody", PASSWORD)]:
@@ -48,14 +48,14 @@ def test_only_the_password_opens(guarded: Quired, root: object, mechanism: str) 
             assert code_of(client, "ping") == AUTHENTICATION_FAILED
 
 
-def test_who_does_not_log_in_is_asked_to(guarded: Quired, root: object) -> None:
+def test_unauthenticated_client_is_rejected(guarded: Quired, root: object) -> None:
     with guarded.client() as stranger:
         assert stranger.admin.command("ping")["ok"] == 1
         assert code_of(stranger, "find", "things") == UNAUTHORIZED
         assert code_of(stranger, "createUser", "me", pwd="p", roles=["root"]) == UNAUTHORIZED
 
 
-def test_roles_say_what_a_user_may_do(guarded: Quired, root: MongoClient[Document]) -> None:
+def test_roles_limit_privileges(guarded: Quired, root: MongoClient[Document]) -> None:
     root.shop.things.insert_many([{"_id": n} for n in range(10)])
     root.other.things.insert_one({})
     for name, roles in [("reader", ["read"]), ("writer", ["readWrite"]), ("admin", ["dbAdmin"])]:
@@ -78,7 +78,7 @@ def test_roles_say_what_a_user_may_do(guarded: Quired, root: MongoClient[Documen
         assert code_of(admin, "find", "things") == UNAUTHORIZED
 
 
-def test_a_password_changes_for_the_next_login(
+def test_password_change_applies_to_next_login(
     guarded: Quired, root: MongoClient[Document]
 ) -> None:
     root.admin.command("createUser", "mover", pwd="old", roles=["readAnyDatabase"])

@@ -1,4 +1,4 @@
-"""Pipelines: what each stage gives, and how stages that are wrong are refused."""
+"""Aggregation pipelines: stage results and errors."""
 
 from __future__ import annotations
 
@@ -163,7 +163,7 @@ def test_stages(collection: Things, pipeline: list[Document], expected: list[Doc
         ([{"$limit": 1}, {"$changeStream": {}}], 40602, "only valid as the first stage"),
     ],
 )
-def test_a_pipeline_that_cannot_run_is_refused(
+def test_invalid_pipeline_is_rejected(
     collection: Things, pipeline: list[Document], code: int, part: str
 ) -> None:
     collection.insert_many(SALES)
@@ -171,23 +171,23 @@ def test_a_pipeline_that_cannot_run_is_refused(
         list(collection.aggregate(pipeline))
 
 
-def test_a_pipeline_answers_in_batches(collection: Things) -> None:
+def test_results_arrive_in_batches(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(250)])
     cursor = collection.aggregate([{"$sort": {"_id": -1}}], batchSize=50)
     assert [document["_id"] for document in cursor] == list(range(249, -1, -1))
 
 
-def test_aggregate_needs_a_cursor(collection: Things) -> None:
+def test_aggregate_requires_cursor_option(collection: Things) -> None:
     with refused(9, "The 'cursor' option is required, except for aggregate with the explain"):
         collection.database.command("aggregate", "things", pipeline=[])
 
 
-def test_a_database_aggregates_documents_of_its_own(collection: Things) -> None:
+def test_documents_stage_runs_on_database(collection: Things) -> None:
     cursor = collection.database.aggregate([{"$documents": [{"a": 1}, {"a": 2}]}])
     assert list(cursor) == [{"a": 1}, {"a": 2}]
 
 
-def test_let_and_variables_of_the_system(collection: Things) -> None:
+def test_let_and_system_variables(collection: Things) -> None:
     collection.insert_one({"_id": 1, "n": 5})
     pipeline = [
         {
@@ -203,7 +203,7 @@ def test_let_and_variables_of_the_system(collection: Things) -> None:
     assert found == [{"_id": 1, "x": 7, "root": 5, "now": "date"}]
 
 
-def test_a_match_at_the_front_uses_an_index(collection: Things) -> None:
+def test_leading_match_uses_index(collection: Things) -> None:
     collection.insert_many([{"_id": number, "a": number} for number in range(100)])
     collection.create_index("a")
     plan = collection.database.command(
@@ -215,7 +215,7 @@ def test_a_match_at_the_front_uses_an_index(collection: Things) -> None:
     assert plan["ok"] == 1
 
 
-def test_a_large_group_gives_every_key(collection: Things) -> None:
+def test_large_group_returns_every_key(collection: Things) -> None:
     collection.insert_many([{"n": number % 1000} for number in range(5000)])
     groups = list(collection.aggregate([{"$group": {"_id": "$n", "count": {"$sum": 1}}}]))
     assert len(groups) == 1000

@@ -91,7 +91,7 @@ KINDS = {
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_long_id_counts_for_every_entry(things: Things, kind: str) -> None:
+def test_long_id_counts_in_every_index_entry(things: Things, kind: str) -> None:
     key, options, value = KINDS[kind]
     long_id = "x" * 200_000
     things.insert_one({"_id": long_id, "v": value})
@@ -105,7 +105,7 @@ def test_a_long_id_counts_for_every_entry(things: Things, kind: str) -> None:
     assert things.delete_many({}).deleted_count == 2
 
 
-def test_every_write_path_rejects_a_document_above_the_limit(things: Things) -> None:
+def test_every_write_path_rejects_oversized_document(things: Things) -> None:
     database, document = things.database, heavy(1, 200)
     things.create_index(COMPOUND)
     database.source.insert_one(document)
@@ -121,7 +121,7 @@ def test_every_write_path_rejects_a_document_above_the_limit(things: Things) -> 
     assert things.count_documents({}) == 0
 
 
-def test_the_limit_is_for_all_indexes_together(things: Things) -> None:
+def test_limit_covers_all_indexes_together(things: Things) -> None:
     things.insert_one(heavy(1, 20))
     things.create_index(COMPOUND)
     assert_too_large(lambda: things.create_index([("title", -1), ("tags", 1)]))
@@ -130,7 +130,7 @@ def test_the_limit_is_for_all_indexes_together(things: Things) -> None:
     assert_too_large(lambda: things.insert_one(heavy(1, 20)))
 
 
-def test_writes_of_many_documents_are_split(things: Things) -> None:
+def test_multi_document_writes_are_split(things: Things) -> None:
     things.create_index(COMPOUND)
     assert_too_large(lambda: things.insert_many([heavy(n, 60) for n in range(70)]))
     things.insert_many([heavy(n) for n in range(45)])
@@ -155,7 +155,7 @@ def test_capped_evictions_are_split(things: Things) -> None:
 
 
 @pytest.mark.parametrize("ordered", [True, False])
-def test_a_split_insert_reports_each_error_once(things: Things, ordered: bool) -> None:
+def test_split_insert_reports_each_error_once(things: Things, ordered: bool) -> None:
     things.database.create_collection("things", validator={"bad": {"$exists": False}})
     things.create_index(COMPOUND)
     documents = [heavy(n, 3) for n in range(10)]
@@ -169,7 +169,7 @@ def test_a_split_insert_reports_each_error_once(things: Things, ordered: bool) -
     assert failure.value.details["nInserted"] == things.count_documents({}) == (5 if ordered else 7)
 
 
-def test_a_transaction_is_limited_as_a_whole(things: Things) -> None:
+def test_limit_covers_whole_transaction(things: Things) -> None:
     things.create_index(COMPOUND)
     with things.database.client.start_session() as session:
         session.with_transaction(
@@ -186,7 +186,7 @@ def test_a_transaction_is_limited_as_a_whole(things: Things) -> None:
     assert things.count_documents({}) == 20
 
 
-def test_a_transaction_cannot_hide_a_document_from_its_own_new_index(things: Things) -> None:
+def test_index_in_transaction_counts_deleted_document(things: Things) -> None:
     with things.database.client.start_session() as session:
         session.start_transaction()
         things.insert_one(heavy(1, 200), session=session)
@@ -207,7 +207,7 @@ def test_documents_written_during_index_builds_stay_deletable(things: Things) ->
             things.drop_indexes()
 
 
-def test_key_generation_obeys_the_time_limit(things: Things) -> None:
+def test_key_generation_obeys_max_time_ms(things: Things) -> None:
     things.create_index([("v.0.a", 1), ("v.b", 1)])
     document = {"v": [{"a": [0] * 3_000}, *[{}] * 3_000]}
     with pytest.raises(OperationFailure) as failure:

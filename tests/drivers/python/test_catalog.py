@@ -17,7 +17,7 @@ Things = Collection[Document]
 Base = Database[Document]
 
 
-def test_the_first_write_makes_database_and_collection(
+def test_first_write_creates_database_and_collection(
     client: MongoClient[Document], database: Base
 ) -> None:
     assert database.name not in client.list_database_names()
@@ -26,7 +26,7 @@ def test_the_first_write_makes_database_and_collection(
     assert database.list_collection_names() == ["things"]
 
 
-def test_list_databases_tells_size_and_emptiness(
+def test_list_databases_reports_size(
     client: MongoClient[Document], database: Base
 ) -> None:
     database.things.insert_one({})
@@ -41,7 +41,7 @@ def test_list_databases_tells_size_and_emptiness(
         database.command("listDatabases")
 
 
-def test_dropping_a_database_takes_all_of_it(client: MongoClient[Document], database: Base) -> None:
+def test_drop_database_removes_all_collections(client: MongoClient[Document], database: Base) -> None:
     database.a.insert_one({})
     database.b.create_index("x")
     database.command("dropDatabase")
@@ -50,7 +50,7 @@ def test_dropping_a_database_takes_all_of_it(client: MongoClient[Document], data
     database.command("dropDatabase")
 
 
-def test_collections_are_made_listed_and_dropped(database: Base) -> None:
+def test_create_list_and_drop_collection(database: Base) -> None:
     database.create_collection("things")
     with pytest.raises(CollectionInvalid):
         database.create_collection("things")
@@ -70,7 +70,7 @@ def test_collections_are_made_listed_and_dropped(database: Base) -> None:
     assert database.list_collection_names() == []
 
 
-def test_list_collections_filters_and_names(database: Base) -> None:
+def test_list_collections_filter_and_name_only(database: Base) -> None:
     for name in ("apple", "banana", "cherry"):
         database.create_collection(name)
     assert sorted(database.list_collection_names(filter={"name": {"$gt": "apple"}})) == [
@@ -83,17 +83,17 @@ def test_list_collections_filters_and_names(database: Base) -> None:
 
 
 @pytest.mark.parametrize("name", ["", "a$b", ".a", "a\x00b", "system.nothing"])
-def test_names_that_no_collection_may_have_are_refused(database: Base, name: str) -> None:
+def test_invalid_collection_name_is_rejected(database: Base, name: str) -> None:
     with refused(73):
         database.command("create", name)
 
 
-def test_a_database_name_that_is_too_long_is_refused(client: MongoClient[Document]) -> None:
+def test_long_database_name_is_rejected(client: MongoClient[Document]) -> None:
     with refused(73):
         client["a" * 64].things.insert_one({})
 
 
-def test_a_collection_is_renamed_with_its_indexes(
+def test_rename_keeps_indexes(
     client: MongoClient[Document], database: Base
 ) -> None:
     database.things.create_index("a")
@@ -111,7 +111,7 @@ def test_a_collection_is_renamed_with_its_indexes(
         database.things.rename("more")
 
 
-def test_a_view_shows_its_pipeline_and_takes_no_writes(database: Base) -> None:
+def test_view_applies_pipeline_and_rejects_writes(database: Base) -> None:
     database.things.insert_many([{"_id": n, "a": n % 2, "b": n} for n in range(10)])
     database.create_collection(
         "odd", viewOn="things", pipeline=[{"$match": {"a": 1}}, {"$project": {"a": 0}}]
@@ -151,7 +151,7 @@ SCHEMA: Document = {
 }
 
 
-def test_a_validator_refuses_and_explains(database: Base) -> None:
+def test_validator_rejects_with_details(database: Base) -> None:
     things = database.create_collection("things", validator=SCHEMA)
     things.insert_one({"_id": 1, "name": "a", "age": 1})
     with pytest.raises(WriteError) as failure:
@@ -176,7 +176,7 @@ def test_a_validator_refuses_and_explains(database: Base) -> None:
     assert things.find_one() == {"_id": 1, "name": "a", "age": 1}
 
 
-def test_validation_can_be_passed_by_warned_about_and_changed(database: Base) -> None:
+def test_validation_bypass_action_and_level(database: Base) -> None:
     things = database.create_collection("things", validator={"a": {"$gt": 0}})
     things.insert_one({"_id": 1, "a": -1}, bypass_document_validation=True)
     database.command("collMod", "things", validationAction="warn")
@@ -189,7 +189,7 @@ def test_validation_can_be_passed_by_warned_about_and_changed(database: Base) ->
     things.insert_one({"_id": 3, "a": -1})
 
 
-def test_a_capped_collection_keeps_its_latest(database: Base) -> None:
+def test_capped_collection_keeps_newest_documents(database: Base) -> None:
     things = database.create_collection("things", capped=True, size=1_000_000, max=5)
     things.insert_many([{"_id": number} for number in range(12)])
     assert [found["_id"] for found in things.find()] == [7, 8, 9, 10, 11]
@@ -200,20 +200,20 @@ def test_a_capped_collection_keeps_its_latest(database: Base) -> None:
     assert database.command("collStats", "things")["capped"] is True
 
 
-def test_a_capped_collection_gives_its_order_not_that_of_its_ids(database: Base) -> None:
+def test_capped_collection_preserves_insertion_order(database: Base) -> None:
     things = database.create_collection("things", capped=True, size=1_000_000)
     things.insert_many([{"_id": number} for number in (5, 1, 9, 3)])
     assert [found["_id"] for found in things.find()] == [5, 1, 9, 3]
 
 
-def test_an_unknown_option_of_create_is_refused(database: Base) -> None:
+def test_invalid_create_option_is_rejected(database: Base) -> None:
     with refused(40415, "BSON field 'create.nothing' is an unknown field"):
         database.command("create", "things", nothing=1)
     with refused(72):
         database.command("create", "things", capped=True)
 
 
-def test_statistics_count_what_is_there(database: Base) -> None:
+def test_statistics_match_contents(database: Base) -> None:
     database.things.insert_many([{"a": number} for number in range(10)])
     database.things.create_index("a")
     whole = database.command("dbStats")

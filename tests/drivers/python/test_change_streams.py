@@ -1,4 +1,4 @@
-"""Change streams as applications use them: they wait, and go on over a step-down by themselves."""
+"""Change streams: waiting for changes, and automatic resumption after a step-down."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Document = dict[str, Any]
 Things = Collection[Document]
 
 
-def test_a_stream_wakes_for_a_change(collection: Things) -> None:
+def test_stream_wakes_on_change(collection: Things) -> None:
     with collection.watch(max_await_time_ms=20_000, full_document="updateLookup") as stream:
         writer = threading.Timer(0.3, collection.insert_one, [{"_id": 1}])
         writer.start()
@@ -24,7 +24,7 @@ def test_a_stream_wakes_for_a_change(collection: Things) -> None:
         assert updated["updateDescription"]["updatedFields"] == {"a": {"b": 2}}
 
 
-def test_a_stream_goes_on_over_a_step_down(members: ReplicaSet) -> None:
+def test_stream_resumes_after_step_down(members: ReplicaSet) -> None:
     with members.client() as client:
         things: Things = client["streams"]["things"]
         things.drop()

@@ -1,4 +1,4 @@
-"""Connections: compression, monitoring, the handshake, and an orderly end."""
+"""Connections: compression, monitoring, the handshake and shutdown."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def compressing() -> Any:
 
 
 @pytest.mark.parametrize("compressor", ["zlib", "snappy", "zstd"])
-def test_messages_are_compressed_as_agreed(compressing: Quired, compressor: str) -> None:
+def test_negotiated_compressor_is_used(compressing: Quired, compressor: str) -> None:
     with compressing.client(compressors=compressor) as client:
         hello = client.admin.command({"hello": 1, "compression": [compressor]})
         assert hello["compression"] == [compressor]
@@ -46,7 +46,7 @@ class Heartbeats(monitoring.ServerHeartbeatListener):
         pass
 
 
-def test_the_monitor_is_streamed_to(server: Quired) -> None:
+def test_monitor_uses_streaming_protocol(server: Quired) -> None:
     heartbeats = Heartbeats()
     with server.client(event_listeners=[heartbeats], heartbeatFrequencyMS=500) as client:
         client.admin.command("ping")
@@ -54,7 +54,7 @@ def test_the_monitor_is_streamed_to(server: Quired) -> None:
         assert heartbeats.awaited[0] is False
 
 
-def test_hello_tells_of_a_set_of_one(server: Quired, client: MongoClient[Document]) -> None:
+def test_hello_reports_single_node_replica_set(server: Quired, client: MongoClient[Document]) -> None:
     hello = client.admin.command("hello")
     assert hello["isWritablePrimary"] is True
     assert hello["maxBsonObjectSize"] == 16 * 1024 * 1024
@@ -70,7 +70,7 @@ def test_hello_tells_of_a_set_of_one(server: Quired, client: MongoClient[Documen
     assert client.topology_description.topology_type_name == "ReplicaSetWithPrimary"
 
 
-def test_many_clients_write_at_once(server: Quired) -> None:
+def test_concurrent_clients_insert(server: Quired) -> None:
     def write(number: int) -> None:
         with server.client() as client:
             for place in range(20):
@@ -86,7 +86,7 @@ def test_many_clients_write_at_once(server: Quired) -> None:
         client.drop_database("test_many")
 
 
-def test_counters_of_many_writers_lose_nothing(server: Quired) -> None:
+def test_concurrent_increments_are_not_lost(server: Quired) -> None:
     with server.client() as client:
         counters = client.test_counters.counters
         counters.insert_one({"_id": 1, "n": 0})
@@ -104,16 +104,16 @@ def test_counters_of_many_writers_lose_nothing(server: Quired) -> None:
         client.drop_database("test_counters")
 
 
-def test_shutdown_ends_the_server() -> None:
+def test_shutdown_stops_server() -> None:
     with Quired() as server:
         with server.client() as client:
             client.test.things.insert_one({"_id": 1})
-            with suppress(PyMongoError):  # the end may come before the answer
+            with suppress(PyMongoError):  # the connection may close before the reply
                 client.admin.command("shutdown", force=True, timeoutSecs=1)
         assert server.wait() == 0
 
 
-def test_a_replica_set_is_not_found_here(server: Quired) -> None:
+def test_wrong_replica_set_name_fails(server: Quired) -> None:
     with (
         server.client(replicaSet="rs0", serverSelectionTimeoutMS=500) as client,
         pytest.raises((ConfigurationError, AutoReconnect)),

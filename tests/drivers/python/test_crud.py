@@ -1,4 +1,4 @@
-"""Writes through the driver's methods: what they do, what they report, how they fail."""
+"""Write operations through PyMongo: effects, results and errors."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ def numbered(count: int) -> list[Document]:
     return [{"_id": number, "n": number} for number in range(count)]
 
 
-def test_insert_one_reports_the_id_the_driver_made(collection: Things) -> None:
+def test_insert_one_returns_generated_id(collection: Things) -> None:
     result = collection.insert_one({"a": 1})
     assert result.acknowledged
     assert isinstance(result.inserted_id, ObjectId)
     assert collection.find_one() == {"_id": result.inserted_id, "a": 1}
 
 
-def test_the_server_puts_an_id_first_where_the_client_sent_none(collection: Things) -> None:
+def test_server_generates_missing_id(collection: Things) -> None:
     reply = collection.database.command("insert", "things", documents=[{"a": 1}])
     assert reply["n"] == 1
     found = collection.find_one()
@@ -47,26 +47,26 @@ def test_the_server_puts_an_id_first_where_the_client_sent_none(collection: Thin
     assert isinstance(found["_id"], ObjectId)
 
 
-def test_an_id_that_is_not_first_is_moved_to_the_front(collection: Things) -> None:
+def test_id_is_moved_to_first_field(collection: Things) -> None:
     collection.database.command("insert", "things", documents=[{"a": 1, "_id": 7}])
     assert list(collection.find_one() or {}) == ["_id", "a"]
 
 
 @pytest.mark.parametrize("identity", [[1, 2], {"$a": 1}])
-def test_an_id_of_a_forbidden_shape_is_a_write_error(collection: Things, identity: Any) -> None:
+def test_invalid_id_is_write_error(collection: Things, identity: Any) -> None:
     with pytest.raises(WriteError) as failure:
         collection.insert_one({"_id": identity})
     assert failure.value.code in (2, 52, 53)
     assert collection.count_documents({}) == 0
 
 
-def test_a_regular_expression_as_id_is_a_write_error(collection: Things) -> None:
+def test_regex_id_is_write_error(collection: Things) -> None:
     with pytest.raises(WriteError) as failure:
         collection.insert_one({"_id": re.compile("a")})
     assert failure.value.code == 53
 
 
-def test_a_duplicate_id_tells_the_key(collection: Things) -> None:
+def test_duplicate_id_error_reports_key(collection: Things) -> None:
     collection.insert_one({"_id": 1})
     with pytest.raises(DuplicateKeyError) as failure:
         collection.insert_one({"_id": 1})
@@ -82,7 +82,7 @@ def test_a_duplicate_id_tells_the_key(collection: Things) -> None:
     )
 
 
-def test_an_ordered_insert_stops_at_the_first_error(collection: Things) -> None:
+def test_ordered_insert_stops_at_first_error(collection: Things) -> None:
     with pytest.raises(BulkWriteError) as failure:
         collection.insert_many([{"_id": 1}, {"_id": 1}, {"_id": 2}])
     assert failure.value.details["nInserted"] == 1
@@ -90,7 +90,7 @@ def test_an_ordered_insert_stops_at_the_first_error(collection: Things) -> None:
     assert [found["_id"] for found in collection.find()] == [1]
 
 
-def test_an_unordered_insert_goes_on_after_errors(collection: Things) -> None:
+def test_unordered_insert_continues_after_errors(collection: Things) -> None:
     documents = [{"_id": 1}, {"_id": 1}, {"_id": 2}, {"_id": 2}, {"_id": 3}]
     with pytest.raises(BulkWriteError) as failure:
         collection.insert_many(documents, ordered=False)
@@ -99,14 +99,14 @@ def test_an_unordered_insert_goes_on_after_errors(collection: Things) -> None:
     assert collection.count_documents({}) == 3
 
 
-def test_a_batch_larger_than_one_message_is_inserted_whole(collection: Things) -> None:
+def test_insert_batch_spans_several_messages(collection: Things) -> None:
     text = "x" * 1_000_000
     collection.insert_many([{"_id": number, "text": text} for number in range(60)])
     assert collection.count_documents({}) == 60
     assert collection.find_one({"_id": 59}) == {"_id": 59, "text": text}
 
 
-def test_a_document_over_sixteen_megabytes_is_refused(collection: Things) -> None:
+def test_document_over_16_mb_is_rejected(collection: Things) -> None:
     half = "x" * (9 * 1024 * 1024)
     collection.insert_one({"_id": 1, "half": half})
     with pytest.raises(WriteError) as failure:
@@ -115,7 +115,7 @@ def test_a_document_over_sixteen_megabytes_is_refused(collection: Things) -> Non
     assert list(collection.find_one() or {}) == ["_id", "half"]
 
 
-def test_update_one_tells_matched_from_modified(collection: Things) -> None:
+def test_update_one_reports_matched_and_modified(collection: Things) -> None:
     collection.insert_many(numbered(3))
     changed = collection.update_one({"n": 1}, {"$set": {"n": 10}})
     assert (changed.matched_count, changed.modified_count) == (1, 1)
@@ -125,14 +125,14 @@ def test_update_one_tells_matched_from_modified(collection: Things) -> None:
     assert (none.matched_count, none.modified_count) == (0, 0)
 
 
-def test_update_many_changes_every_match_once(collection: Things) -> None:
+def test_update_many_modifies_each_match_once(collection: Things) -> None:
     collection.insert_many(numbered(10))
     result = collection.update_many({"n": {"$gte": 4}}, {"$inc": {"n": 100}})
     assert (result.matched_count, result.modified_count) == (6, 6)
     assert sorted(found["n"] for found in collection.find()) == [0, 1, 2, 3, *range(104, 110)]
 
 
-def test_an_update_that_moves_documents_ahead_of_its_scan_changes_them_once(
+def test_update_of_indexed_field_applies_once(
     collection: Things,
 ) -> None:
     collection.create_index("n")
@@ -142,7 +142,7 @@ def test_an_update_that_moves_documents_ahead_of_its_scan_changes_them_once(
     assert collection.count_documents({"n": {"$gte": 1000, "$lt": 1200}}) == 200
 
 
-def test_an_upsert_takes_the_equalities_of_its_filter(collection: Things) -> None:
+def test_upsert_copies_filter_equalities(collection: Things) -> None:
     result = collection.update_one(
         {"_id": "new", "a": 1, "b": {"$gt": 5}, "$and": [{"c": {"$eq": 3}}]},
         {"$set": {"d": 4}, "$setOnInsert": {"e": 5}},
@@ -152,19 +152,19 @@ def test_an_upsert_takes_the_equalities_of_its_filter(collection: Things) -> Non
     assert collection.find_one() == {"_id": "new", "a": 1, "c": 3, "d": 4, "e": 5}
 
 
-def test_an_upsert_without_an_id_gets_one(collection: Things) -> None:
+def test_upsert_generates_id(collection: Things) -> None:
     result = collection.update_one({"a": 1}, {"$inc": {"b": 2}}, upsert=True)
     assert isinstance(result.upserted_id, ObjectId)
     assert collection.find_one() == {"_id": result.upserted_id, "a": 1, "b": 2}
 
 
-def test_set_on_insert_does_nothing_to_a_document_that_is_there(collection: Things) -> None:
+def test_set_on_insert_ignores_existing_document(collection: Things) -> None:
     collection.insert_one({"_id": 1, "a": 1})
     collection.update_one({"_id": 1}, {"$set": {"b": 2}, "$setOnInsert": {"c": 3}}, upsert=True)
     assert collection.find_one() == {"_id": 1, "a": 1, "b": 2}
 
 
-def test_replace_one_keeps_the_id(collection: Things) -> None:
+def test_replace_one_keeps_id(collection: Things) -> None:
     collection.insert_one({"_id": 1, "a": 1, "b": 2})
     result = collection.replace_one({"a": 1}, {"c": 3})
     assert (result.matched_count, result.modified_count) == (1, 1)
@@ -174,7 +174,7 @@ def test_replace_one_keeps_the_id(collection: Things) -> None:
     assert failure.value.code == 66
 
 
-def test_replace_one_upserts_with_the_id_of_the_filter(collection: Things) -> None:
+def test_replace_one_upsert_uses_filter_id(collection: Things) -> None:
     result = collection.replace_one({"_id": 5}, {"a": 1}, upsert=True)
     assert result.upserted_id == 5
     assert collection.find_one() == {"_id": 5, "a": 1}
@@ -218,14 +218,14 @@ def test_update_operators(
     assert collection.find_one() == {"_id": 1, **after}
 
 
-def test_current_date_sets_the_time_of_the_server(collection: Things) -> None:
+def test_current_date_sets_date_and_timestamp(collection: Things) -> None:
     collection.insert_one({"_id": 1})
     collection.update_one({}, {"$currentDate": {"at": True, "stamp": {"$type": "timestamp"}}})
     found = collection.find_one({"at": {"$type": "date"}, "stamp": {"$type": "timestamp"}})
     assert found is not None
 
 
-def test_the_positional_operator_changes_the_element_that_matched(collection: Things) -> None:
+def test_positional_operator_updates_matched_element(collection: Things) -> None:
     collection.insert_one({"_id": 1, "marks": [{"of": "a", "is": 1}, {"of": "b", "is": 2}]})
     collection.update_one({"marks.of": "b"}, {"$set": {"marks.$.is": 9}})
     assert collection.find_one() == {
@@ -234,7 +234,7 @@ def test_the_positional_operator_changes_the_element_that_matched(collection: Th
     }
 
 
-def test_array_filters_choose_the_elements(collection: Things) -> None:
+def test_array_filters_select_elements(collection: Things) -> None:
     collection.insert_one({"_id": 1, "a": [{"n": 1}, {"n": 5}, {"n": 9}]})
     result = collection.update_one(
         {"_id": 1}, {"$set": {"a.$[big].seen": True}}, array_filters=[{"big.n": {"$gte": 5}}]
@@ -249,7 +249,7 @@ def test_array_filters_choose_the_elements(collection: Things) -> None:
     assert failure.value.code == 2
 
 
-def test_a_pipeline_updates_from_the_document_itself(collection: Things) -> None:
+def test_pipeline_update_reads_own_fields(collection: Things) -> None:
     collection.insert_one({"_id": 1, "a": 2, "b": 3})
     collection.update_one(
         {"_id": 1},
@@ -272,7 +272,7 @@ def test_a_pipeline_updates_from_the_document_itself(collection: Things) -> None
         ({"$rename": {"a": "a"}}, 2),
     ],
 )
-def test_an_update_that_cannot_be_done_tells_why(
+def test_invalid_update_returns_error_code(
     collection: Things, update: Document, code: int
 ) -> None:
     collection.insert_one({"_id": 1, "text": "abc", "n": 1})
@@ -282,7 +282,7 @@ def test_an_update_that_cannot_be_done_tells_why(
     assert collection.find_one() == {"_id": 1, "text": "abc", "n": 1}
 
 
-def test_delete_reports_what_went(collection: Things) -> None:
+def test_delete_reports_count(collection: Things) -> None:
     collection.insert_many(numbered(10))
     assert collection.delete_one({"n": {"$gt": 5}}).deleted_count == 1
     assert collection.delete_many({"n": {"$lt": 5}}).deleted_count == 5
@@ -294,7 +294,7 @@ def test_delete_reports_what_went(collection: Things) -> None:
     ("return_document", "expected"),
     [(ReturnDocument.BEFORE, {"_id": 1, "n": 1}), (ReturnDocument.AFTER, {"_id": 1, "n": 2})],
 )
-def test_find_one_and_update_returns_either_side(
+def test_find_one_and_update_returns_before_or_after(
     collection: Things, return_document: bool, expected: Document
 ) -> None:
     collection.insert_one({"_id": 1, "n": 1})
@@ -335,7 +335,7 @@ def test_find_one_and_replace_and_delete(collection: Things) -> None:
     assert collection.find_one_and_update({"b": 2}, {"$set": {"c": 1}}) is None
 
 
-def test_find_and_modify_refuses_options_that_exclude_each_other(collection: Things) -> None:
+def test_find_and_modify_rejects_conflicting_options(collection: Things) -> None:
     with refused(9, "remove"):
         collection.database.command(
             "findAndModify", "things", query={}, remove=True, update={"$set": {"a": 1}}
@@ -346,7 +346,7 @@ def test_find_and_modify_refuses_options_that_exclude_each_other(collection: Thi
         collection.database.command("findAndModify", "things", query={})
 
 
-def test_bulk_write_counts_every_kind(collection: Things) -> None:
+def test_bulk_write_counts_each_operation_type(collection: Things) -> None:
     result = collection.bulk_write(
         [
             InsertOne({"_id": 1, "n": 1}),
@@ -366,7 +366,7 @@ def test_bulk_write_counts_every_kind(collection: Things) -> None:
     assert list(collection.find().sort("_id")) == [{"_id": 1, "n": 9}, {"_id": 3, "n": 3}]
 
 
-def test_an_ordered_bulk_write_stops_and_an_unordered_goes_on(collection: Things) -> None:
+def test_only_ordered_bulk_write_stops_on_error(collection: Things) -> None:
     requests: list[Any] = [
         InsertOne({"_id": 1}),
         UpdateOne({"_id": 1}, {"$set": {"n": 1}}),
@@ -384,7 +384,7 @@ def test_an_ordered_bulk_write_stops_and_an_unordered_goes_on(collection: Things
     assert failure.value.details["nRemoved"] == 1
 
 
-def test_writes_nobody_waits_for_are_done(collection: Things) -> None:
+def test_unacknowledged_writes_take_effect(collection: Things) -> None:
     silent = collection.with_options(write_concern=WriteConcern(w=0))
     assert not silent.insert_many(numbered(20)).acknowledged
     assert not silent.update_one({"_id": 1}, {"$set": {"n": 100}}).acknowledged
@@ -395,26 +395,26 @@ def test_writes_nobody_waits_for_are_done(collection: Things) -> None:
 
 
 @pytest.mark.parametrize("concern", [{"w": 1}, {"w": "majority"}, {"w": 1, "j": True}])
-def test_a_single_server_meets_the_write_concerns_it_can(
+def test_single_node_satisfies_write_concern(
     collection: Things, concern: Document
 ) -> None:
     collection.with_options(write_concern=WriteConcern(**concern)).insert_one({"_id": 1})
     assert collection.count_documents({}) == 1
 
 
-def test_a_write_that_waits_for_two_is_done_and_says_that_there_is_one(collection: Things) -> None:
+def test_unsatisfiable_write_concern_still_writes(collection: Things) -> None:
     with refused(100, "Not enough data-bearing nodes"):
         collection.with_options(write_concern=WriteConcern(w=2)).insert_one({"_id": 1})
     assert collection.count_documents({}) == 1
 
 
-def test_updates_sort_to_choose_their_document(collection: Things) -> None:
+def test_update_one_sort_selects_document(collection: Things) -> None:
     collection.insert_many(numbered(5))
     collection.update_one({}, {"$set": {"chosen": True}}, sort={"n": -1})
     assert collection.find_one({"chosen": True}) == {"_id": 4, "n": 4, "chosen": True}
 
 
-def test_every_type_comes_back_as_it_went(collection: Things) -> None:
+def test_every_bson_type_round_trips(collection: Things) -> None:
     document = {
         "_id": ObjectId(),
         "double": 1.5,

@@ -1,4 +1,4 @@
-"""Cursors that wait for what is yet to come, and what ends them."""
+"""Tailable cursors, cursor timeouts and cursor errors."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Document = dict[str, Any]
 Base = Database[Document]
 
 
-def test_a_tailing_cursor_sees_what_comes_later(database: Base) -> None:
+def test_tailable_cursor_sees_later_inserts(database: Base) -> None:
     events = database.create_collection("events", capped=True, size=1_000_000)
     events.insert_many([{"_id": number} for number in range(3)])
     cursor = events.find(cursor_type=CursorType.TAILABLE)
@@ -29,7 +29,7 @@ def test_a_tailing_cursor_sees_what_comes_later(database: Base) -> None:
     cursor.close()
 
 
-def test_a_waiting_cursor_is_woken_by_a_write(database: Base) -> None:
+def test_await_data_cursor_wakes_on_write(database: Base) -> None:
     events = database.create_collection("events", capped=True, size=1_000_000)
     events.insert_one({"_id": 0})
     cursor = events.find(cursor_type=CursorType.TAILABLE_AWAIT).max_await_time_ms(20_000)
@@ -43,7 +43,7 @@ def test_a_waiting_cursor_is_woken_by_a_write(database: Base) -> None:
     cursor.close()
 
 
-def test_a_waiting_cursor_answers_empty_after_its_time(database: Base) -> None:
+def test_await_data_timeout_returns_empty_batch(database: Base) -> None:
     events = database.create_collection("events", capped=True, size=1_000_000)
     events.insert_one({"_id": 0})
     reply = database.command("find", "events", tailable=True, awaitData=True)
@@ -56,7 +56,7 @@ def test_a_waiting_cursor_answers_empty_after_its_time(database: Base) -> None:
     database.command("killCursors", "events", cursors=[number])
 
 
-def test_only_capped_collections_can_be_tailed(database: Base) -> None:
+def test_tailable_requires_capped_collection(database: Base) -> None:
     database.things.insert_one({})
     with refused(2, "tailable cursor requested on non capped collection"):
         list(database.things.find(cursor_type=CursorType.TAILABLE))
@@ -64,12 +64,12 @@ def test_only_capped_collections_can_be_tailed(database: Base) -> None:
         database.command("find", "things", awaitData=True)
 
 
-def test_an_idle_cursor_times_out_and_one_that_must_not_stays() -> None:
+def test_idle_cursor_times_out_unless_exempt() -> None:
     with (
         Quired(
             *("--setParameter", "cursorTimeoutMillis=200"),
             *("--setParameter", "clientCursorMonitorFrequencySecs=1"),
-            # The driver sends a session with everything, and such cursors live as long as these.
+            # The driver always sends a session, and session cursors otherwise live as long as it.
             *("--setParameter", "enableTimeoutOfInactiveSessionCursors=true"),
         ) as server,
         server.client() as client,
@@ -89,12 +89,12 @@ def test_an_idle_cursor_times_out_and_one_that_must_not_stays() -> None:
         assert len(more["cursor"]["nextBatch"]) == 8
 
 
-def test_a_failed_get_more_tells_the_cursor(client: MongoClient[Document]) -> None:
+def test_get_more_error_names_cursor_id(client: MongoClient[Document]) -> None:
     with refused(43, "cursor id 77 not found"):
         client.test.command("getMore", Int64(77), collection="things")
 
 
 @pytest.mark.parametrize("size", [-1, "many"])
-def test_a_batch_size_that_is_none_is_refused(database: Base, size: Any) -> None:
+def test_invalid_batch_size_is_rejected(database: Base, size: Any) -> None:
     with refused(14 if isinstance(size, str) else 2):
         database.command("find", "things", batchSize=size)

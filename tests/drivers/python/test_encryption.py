@@ -1,4 +1,4 @@
-"""Encrypted connections, as OpenSSL at the other end wants them."""
+"""TLS interoperability with an OpenSSL client."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def options(certificates: Certificates, **more: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("compressors", ["", "zstd"])
-def test_documents_pass_encrypted(
+def test_documents_round_trip_over_tls(
     encrypting: Quired, certificates: Certificates, compressors: str
 ) -> None:
     with encrypting.client(**options(certificates, compressors=compressors)) as client:
@@ -54,7 +54,7 @@ def test_documents_pass_encrypted(
         assert status["security"]["SSLServerSubjectName"] == "CN=server,O=Quire"
 
 
-def test_who_has_no_certificate_or_does_not_encrypt_stays_outside(
+def test_client_without_tls_or_certificate_is_rejected(
     encrypting: Quired, certificates: Certificates
 ) -> None:
     nameless = {"tls": True, "tlsCAFile": str(certificates.authority)}
@@ -64,7 +64,7 @@ def test_who_has_no_certificate_or_does_not_encrypt_stays_outside(
                 client.admin.command("ping")
 
 
-def test_another_certificate_is_shown_to_the_next_client(
+def test_rotated_certificate_applies_to_new_clients(
     encrypting: Quired, certificates: Certificates
 ) -> None:
     with encrypting.client(**options(certificates)) as before:

@@ -1,4 +1,4 @@
-"""The contract of fail points: how they are switched, when they are entered, what they then do."""
+"""Fail point semantics: modes, matching and effects."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ TRANSACTIONAL = "onPrimaryTransactionalWrite"
 
 @pytest.fixture
 def things(members: ReplicaSet) -> Iterator[Collection[Document]]:
-    """A collection of a client that retries nothing, so that every failure is seen."""
+    """A collection on a client with retries disabled, so that every failure is visible."""
     with members.client(retryWrites=False, retryReads=False) as client:
         things = client["fail_points"]["things"]
         things.drop()
@@ -33,7 +33,7 @@ def things(members: ReplicaSet) -> Iterator[Collection[Document]]:
 
 @pytest.fixture
 def retrying(members: ReplicaSet) -> Iterator[Collection[Document]]:
-    """The collection of a client that sends transaction numbers with its writes."""
+    """The same collection on a client with retryable writes enabled."""
     with members.client(retryWrites=True) as client:
         yield client["fail_points"]["things"]
 
@@ -43,7 +43,7 @@ def client_of(things: Collection[Document]) -> MongoClient[Document]:
 
 
 def outcomes(things: Collection[Document], tries: int) -> str:
-    """One letter for each insert: done or failed."""
+    """Runs inserts and returns one letter for each: d (done) or f (failed)."""
     letters = []
     for _ in range(tries):
         try:
@@ -66,7 +66,7 @@ def outcomes(things: Collection[Document], tries: int) -> str:
         ({"activationProbability": 0.0}, "dddd"),
     ],
 )
-def test_a_mode_says_when_a_fail_point_is_entered(
+def test_mode_controls_activation(
     things: Collection[Document], mode: Any, expected: str
 ) -> None:
     data = {"failCommands": ["insert"], "errorCode": 2}
@@ -74,7 +74,7 @@ def test_a_mode_says_when_a_fail_point_is_entered(
         assert outcomes(things, 4) == expected
 
 
-def test_what_does_not_match_uses_up_nothing(things: Collection[Document]) -> None:
+def test_unmatched_commands_do_not_consume_times(things: Collection[Document]) -> None:
     data = {"failCommands": ["insert"], "errorCode": 2}
     with fail_point(client_of(things), "failCommand", {"times": 1}, **data):
         client_of(things).admin.command("ping")
@@ -82,7 +82,7 @@ def test_what_does_not_match_uses_up_nothing(things: Collection[Document]) -> No
         assert outcomes(things, 2) == "fd"
 
 
-def test_the_reply_counts_how_often_a_fail_point_was_entered(things: Collection[Document]) -> None:
+def test_reply_counts_activations(things: Collection[Document]) -> None:
     client = client_of(things)
     before = configure(client, "failCommand", "off")
     data = {"failCommands": ["insert"], "errorCode": 2}
@@ -91,7 +91,7 @@ def test_the_reply_counts_how_often_a_fail_point_was_entered(things: Collection[
     assert configure(client, "failCommand", "off") == before + 2
 
 
-def test_switching_fail_points_cannot_be_failed(things: Collection[Document]) -> None:
+def test_configure_fail_point_is_exempt(things: Collection[Document]) -> None:
     client = client_of(things)
     data = {"failCommands": ["configureFailPoint"], "errorCode": 2}
     configure(client, "failCommand", "alwaysOn", data)
@@ -99,32 +99,32 @@ def test_switching_fail_points_cannot_be_failed(things: Collection[Document]) ->
 
 
 @pytest.mark.parametrize("mode", [{}, "sometimes", {"times": -1}, {"times": "1"}, 7])
-def test_a_mode_that_is_none_is_refused(things: Collection[Document], mode: Any) -> None:
+def test_invalid_mode_is_rejected(things: Collection[Document], mode: Any) -> None:
     with pytest.raises(OperationFailure):
         configure(client_of(things), TRANSACTIONAL, mode)
 
 
-def test_a_fail_point_that_there_is_not_is_refused(things: Collection[Document]) -> None:
+def test_unknown_fail_point_is_rejected(things: Collection[Document]) -> None:
     with refused(266):
         configure(client_of(things), "noSuchFailPoint", "alwaysOn")
 
 
-def test_fail_points_are_switched_through_the_admin_database(things: Collection[Document]) -> None:
+def test_configure_requires_admin_database(things: Collection[Document]) -> None:
     with refused(13):
         things.database.command("configureFailPoint", TRANSACTIONAL, mode="off")
 
 
-def test_without_test_commands_there_are_no_fail_points() -> None:
+def test_fail_points_require_test_commands() -> None:
     with Quired() as server, server.client() as client, refused(59):
         configure(client, "failCommand", "off")
 
 
-def test_only_writes_with_a_transaction_number_enter_that_fail_point(
+def test_transactional_fail_point_needs_txn_number(
     things: Collection[Document], retrying: Collection[Document]
 ) -> None:
     data = {"failBeforeCommitExceptionCode": 2, "closeConnection": False}
     with fail_point(client_of(things), TRANSACTIONAL, {"times": 1}, **data):
-        # A write without a number, one that cannot be retried, and a read let it be.
+        # Writes without a txnNumber, non-retryable writes and reads do not trigger it.
         things.insert_one({"_id": 1})
         retrying.update_many({}, {"$set": {"x": 1}})
         retrying.find_one()
@@ -134,7 +134,7 @@ def test_only_writes_with_a_transaction_number_enter_that_fail_point(
     assert [document["_id"] for document in things.find().sort("_id")] == [1, 3]
 
 
-def test_the_connection_is_closed_after_the_commit_unless_told_otherwise(
+def test_connection_closes_after_commit_by_default(
     members: ReplicaSet, things: Collection[Document]
 ) -> None:
     commands = Commands()
@@ -151,7 +151,7 @@ def test_the_connection_is_closed_after_the_commit_unless_told_otherwise(
     assert things.count_documents({}) == 2
 
 
-def test_the_documents_of_one_insert_are_one_commit(
+def test_insert_batch_is_one_commit(
     things: Collection[Document], retrying: Collection[Document]
 ) -> None:
     data = {"failBeforeCommitExceptionCode": 2, "closeConnection": False}
@@ -162,7 +162,7 @@ def test_the_documents_of_one_insert_are_one_commit(
     assert things.count_documents({}) == 5
 
 
-def test_a_command_is_failed_with_its_connection_closed(things: Collection[Document]) -> None:
+def test_fail_command_closes_connection(things: Collection[Document]) -> None:
     data = {"failCommands": ["insert"], "closeConnection": True}
     with fail_point(client_of(things), "failCommand", {"times": 1}, **data):
         with pytest.raises(AutoReconnect):

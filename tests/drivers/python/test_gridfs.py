@@ -1,4 +1,4 @@
-"""Files in chunks: what the driver's GridFS needs of the server."""
+"""GridFS through PyMongo."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pymongo.database import Database
 Base = Database[dict[str, Any]]
 
 
-def test_a_file_comes_back_as_it_went(database: Base) -> None:
+def test_file_round_trips(database: Base) -> None:
     content = os.urandom(3 * 255 * 1024 + 17)
     files = GridFS(database)
     number = files.put(content, filename="a", metadata={"of": "test"})
@@ -29,7 +29,7 @@ def test_a_file_comes_back_as_it_went(database: Base) -> None:
     assert "filename_1_uploadDate_1" in database.fs.files.index_information()
 
 
-def test_versions_of_a_name_are_kept(database: Base) -> None:
+def test_file_versions_are_retained(database: Base) -> None:
     files = GridFS(database)
     files.put(b"first", filename="a")
     files.put(b"second", filename="a")
@@ -40,7 +40,7 @@ def test_versions_of_a_name_are_kept(database: Base) -> None:
         files.get_version("a", 5)
 
 
-def test_a_bucket_renames_and_deletes(database: Base) -> None:
+def test_bucket_renames_and_deletes(database: Base) -> None:
     bucket = GridFSBucket(database, bucket_name="photos", chunk_size_bytes=1024)
     number = bucket.upload_from_stream("a", b"x" * 5000)
     bucket.rename(number, "b")
@@ -52,7 +52,7 @@ def test_a_bucket_renames_and_deletes(database: Base) -> None:
         bucket.open_download_stream(number)
 
 
-def test_an_id_is_taken_once(database: Base) -> None:
+def test_duplicate_file_id_is_rejected(database: Base) -> None:
     files = GridFS(database)
     files.put(b"a", _id=1)
     with pytest.raises(FileExists):

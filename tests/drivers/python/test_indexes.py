@@ -1,4 +1,4 @@
-"""Indexes: made, listed, dropped, used by reads, and kept by writes."""
+"""Index creation, listing, dropping, maintenance and use by queries."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Things = Collection[Document]
 
 
 def stages(plan: Document) -> list[str]:
-    """The stages of a winning plan, from the answer down to the scan."""
+    """Returns the stage names of the winning plan, from the root down to the scan."""
     names = []
     stage = plan["queryPlanner"]["winningPlan"]
     while stage:
@@ -27,7 +27,7 @@ def stages(plan: Document) -> list[str]:
     return names
 
 
-def test_indexes_are_made_listed_and_dropped(collection: Things) -> None:
+def test_create_list_and_drop_indexes(collection: Things) -> None:
     assert collection.create_index([("a", ASCENDING), ("b", DESCENDING)]) == "a_1_b_-1"
     names = collection.create_indexes([IndexModel("c"), IndexModel("d.e", name="deep")])
     assert names == ["c_1", "deep"]
@@ -42,7 +42,7 @@ def test_indexes_are_made_listed_and_dropped(collection: Things) -> None:
     assert list(collection.index_information()) == ["_id_"]
 
 
-def test_the_reply_to_create_indexes_counts(collection: Things) -> None:
+def test_create_indexes_reports_counts(collection: Things) -> None:
     database = collection.database
     indexes = [{"key": {"a": 1}, "name": "a_1"}]
     first = database.command("createIndexes", "things", indexes=indexes)
@@ -55,7 +55,7 @@ def test_the_reply_to_create_indexes_counts(collection: Things) -> None:
     assert database.command("dropIndexes", "things", index="a_1")["nIndexesWas"] == 2
 
 
-def test_indexes_that_contradict_each_other_are_refused(collection: Things) -> None:
+def test_conflicting_indexes_are_rejected(collection: Things) -> None:
     collection.create_index("a")
     with refused(85, "already exists with a different name"):
         collection.create_index("a", name="other")
@@ -68,12 +68,12 @@ def test_indexes_that_contradict_each_other_are_refused(collection: Things) -> N
 @pytest.mark.parametrize(
     ("key", "code"), [({"a": 0}, 67), ({"a": "nothing"}, 67), ({}, 67), ({"": 1}, 67)]
 )
-def test_a_key_that_makes_no_index_is_refused(collection: Things, key: Document, code: int) -> None:
+def test_invalid_key_pattern_is_rejected(collection: Things, key: Document, code: int) -> None:
     with refused(code):
         collection.database.command("createIndexes", "things", indexes=[{"key": key, "name": "x"}])
 
 
-def test_what_is_not_there_cannot_be_dropped_or_listed(collection: Things) -> None:
+def test_missing_index_or_collection_is_reported(collection: Things) -> None:
     with refused(26, "ns not found"):
         collection.database.command("dropIndexes", "things", index="a_1")
     with refused(26, "ns does not exist"):
@@ -86,7 +86,7 @@ def test_what_is_not_there_cannot_be_dropped_or_listed(collection: Things) -> No
         collection.drop_index("_id_")
 
 
-def test_a_unique_index_refuses_a_second_value(collection: Things) -> None:
+def test_unique_index_rejects_duplicates(collection: Things) -> None:
     collection.create_index([("a", 1), ("b", 1)], unique=True)
     collection.insert_one({"a": 1, "b": "x"})
     with pytest.raises(DuplicateKeyError) as failure:
@@ -105,28 +105,28 @@ def test_a_unique_index_refuses_a_second_value(collection: Things) -> None:
     collection.update_one({"b": "y"}, {"$set": {"b": "x"}})
 
 
-def test_a_unique_index_takes_numbers_that_are_equal_as_one(collection: Things) -> None:
+def test_unique_index_equates_numeric_types(collection: Things) -> None:
     collection.create_index("a", unique=True)
     collection.insert_one({"a": 1})
     with pytest.raises(DuplicateKeyError):
         collection.insert_one({"a": 1.0})
 
 
-def test_a_unique_index_takes_missing_and_null_as_one(collection: Things) -> None:
+def test_unique_index_equates_missing_and_null(collection: Things) -> None:
     collection.create_index("a", unique=True)
     collection.insert_one({})
     with pytest.raises(DuplicateKeyError):
         collection.insert_one({"a": None})
 
 
-def test_a_unique_index_cannot_be_built_over_duplicates(collection: Things) -> None:
+def test_unique_index_build_fails_on_duplicates(collection: Things) -> None:
     collection.insert_many([{"a": 1}, {"a": 1}])
     with refused(11000, "dup key: { a: 1 }"):
         collection.create_index("a", unique=True)
     assert list(collection.index_information()) == ["_id_"]
 
 
-def test_a_sparse_index_leaves_out_documents_without_the_field(collection: Things) -> None:
+def test_sparse_index_omits_missing_fields(collection: Things) -> None:
     collection.create_index("a", unique=True, sparse=True)
     collection.insert_many([{"_id": 1}, {"_id": 2}, {"_id": 3, "a": 1}])
     assert collection.count_documents({"a": None}) == 2
@@ -134,7 +134,7 @@ def test_a_sparse_index_leaves_out_documents_without_the_field(collection: Thing
     assert collection.index_information()["a_1"]["sparse"] is True
 
 
-def test_a_partial_index_holds_what_its_filter_matches(collection: Things) -> None:
+def test_partial_index_covers_only_matching_documents(collection: Things) -> None:
     collection.create_index(
         "a", unique=True, partialFilterExpression={"active": True}, name="active"
     )
@@ -147,7 +147,7 @@ def test_a_partial_index_holds_what_its_filter_matches(collection: Things) -> No
     assert "COLLSCAN" in stages(collection.find({"a": 1}).explain())
 
 
-def test_a_multikey_index_finds_by_each_element(collection: Things) -> None:
+def test_multikey_index_matches_each_element(collection: Things) -> None:
     collection.create_index("tags.name")
     collection.insert_many(
         [
@@ -167,7 +167,7 @@ def test_a_multikey_index_finds_by_each_element(collection: Things) -> None:
         collection.insert_one({"x": [1], "y": [2]})
 
 
-def test_a_hidden_index_is_not_used_until_it_is_shown(collection: Things) -> None:
+def test_hidden_index_is_unused_until_unhidden(collection: Things) -> None:
     collection.create_index("a", hidden=True)
     collection.insert_one({"a": 1})
     assert stages(collection.find({"a": 1}).explain()) == ["COLLSCAN"]
@@ -177,7 +177,7 @@ def test_a_hidden_index_is_not_used_until_it_is_shown(collection: Things) -> Non
     assert stages(collection.find({"a": 1}).explain()) == ["FETCH", "IXSCAN"]
 
 
-def test_explain_tells_the_bounds_and_what_was_examined(collection: Things) -> None:
+def test_explain_reports_bounds_and_examined_counts(collection: Things) -> None:
     collection.insert_many([{"_id": number, "a": number} for number in range(100)])
     collection.create_index("a")
     plan = collection.find({"a": {"$gte": 10, "$lt": 20}}).explain()
@@ -192,7 +192,7 @@ def test_explain_tells_the_bounds_and_what_was_examined(collection: Things) -> N
     assert plan["queryPlanner"]["namespace"] == collection.full_name
 
 
-def test_a_sort_by_an_index_needs_no_sorting(collection: Things) -> None:
+def test_index_order_avoids_sort_stage(collection: Things) -> None:
     collection.insert_many([{"a": number, "b": -number} for number in range(20)])
     collection.create_index([("a", 1), ("b", -1)])
     assert "SORT" not in stages(collection.find().sort([("a", 1), ("b", -1)]).explain())
@@ -200,21 +200,21 @@ def test_a_sort_by_an_index_needs_no_sorting(collection: Things) -> None:
     assert "SORT" in stages(collection.find().sort([("a", 1), ("b", 1)]).explain())
 
 
-def test_a_projection_to_the_keys_of_an_index_gives_them_in_order(collection: Things) -> None:
+def test_covered_query_returns_sorted_keys(collection: Things) -> None:
     collection.insert_many([{"a": number, "b": 1} for number in range(20)])
     collection.create_index("a")
     cursor = collection.find({"a": {"$gte": 15}}, {"_id": 0, "a": 1})
     assert [found["a"] for found in cursor.sort("a")] == [15, 16, 17, 18, 19]
 
 
-def test_a_query_by_id_is_answered_from_the_id_index(collection: Things) -> None:
+def test_id_query_uses_id_index(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(20)])
     plan = collection.find({"_id": 5}).explain()
     assert "COLLSCAN" not in stages(plan)
     assert plan["executionStats"]["totalDocsExamined"] == 1
 
 
-def test_an_index_is_built_while_documents_are_written(collection: Things) -> None:
+def test_built_index_includes_later_writes(collection: Things) -> None:
     collection.insert_many([{"_id": number, "a": number} for number in range(3000)])
     collection.create_index("a")
     with pytest.raises(BulkWriteError):
@@ -222,7 +222,7 @@ def test_an_index_is_built_while_documents_are_written(collection: Things) -> No
     assert collection.count_documents({"a": {"$gte": 2990}}, hint="a_1") == 11
 
 
-def test_documents_whose_time_has_come_expire() -> None:
+def test_ttl_index_expires_documents() -> None:
     with (
         Quired("--setParameter", "ttlMonitorSleepSecs=1") as server,
         server.client() as client,

@@ -1,4 +1,4 @@
-"""Sessions, running operations and the limits put on them, diagnostics and settings."""
+"""Sessions, running operations, time limits, diagnostics and server parameters."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Document = dict[str, Any]
 Client = MongoClient[Document]
 Things = Collection[Document]
 
-# Takes a good while for every document, and seconds for all of them, on any machine.
+# A filter that is slow per document and takes seconds in total on any machine.
 SLOW: Document = {
     "$expr": {
         "$lt": [
@@ -37,7 +37,7 @@ SLOW: Document = {
 }
 
 
-def test_sessions_carry_reads_and_writes(client: Client, collection: Things) -> None:
+def test_session_supports_reads_and_writes(client: Client, collection: Things) -> None:
     with client.start_session() as session:
         collection.insert_one({"_id": 1}, session=session)
         assert collection.find_one({}, session=session) == {"_id": 1}
@@ -45,7 +45,7 @@ def test_sessions_carry_reads_and_writes(client: Client, collection: Things) -> 
         assert list(cursor) == [{"_id": 1}]
 
 
-def test_sessions_are_ended_refreshed_and_killed(client: Client) -> None:
+def test_end_refresh_and_kill_sessions(client: Client) -> None:
     session = client.admin.command("startSession")
     assert session["timeoutMinutes"] == 30
     for command in ("refreshSessions", "endSessions", "killSessions"):
@@ -54,7 +54,7 @@ def test_sessions_are_ended_refreshed_and_killed(client: Client) -> None:
     assert client.admin.command("killAllSessionsByPattern", [])["ok"] == 1
 
 
-def test_killing_all_sessions_ends_their_cursors(server: Quired, collection: Things) -> None:
+def test_kill_all_sessions_kills_cursors(server: Quired, collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(10)])
     cursor = collection.find(batch_size=2)
     next(cursor)
@@ -65,7 +65,7 @@ def test_killing_all_sessions_ends_their_cursors(server: Quired, collection: Thi
     assert failure.value.code in (43, 11601, 237)
 
 
-def test_a_query_stops_when_its_time_is_over(collection: Things) -> None:
+def test_max_time_ms_stops_query(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(300)])
     began = time.monotonic()
     with pytest.raises(ExecutionTimeout) as failure:
@@ -76,7 +76,7 @@ def test_a_query_stops_when_its_time_is_over(collection: Things) -> None:
     assert time.monotonic() - began < 10
 
 
-def test_an_update_stops_when_its_time_is_over(collection: Things) -> None:
+def test_max_time_ms_stops_update(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(300)])
     slow = [{"$set": {"sum": SLOW["$expr"]}}]
     began = time.monotonic()
@@ -88,12 +88,12 @@ def test_an_update_stops_when_its_time_is_over(collection: Things) -> None:
     assert collection.count_documents({"sum": {"$exists": False}}) > 0
 
 
-def test_a_time_limit_that_is_none_is_refused(collection: Things) -> None:
+def test_negative_max_time_ms_is_rejected(collection: Things) -> None:
     with refused(2):
         collection.database.command("find", "things", maxTimeMS=-1)
 
 
-def test_a_running_operation_is_shown_and_killed(server: Quired, collection: Things) -> None:
+def test_current_op_and_kill_op(server: Quired, collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(300)])
     failures: list[OperationFailure] = []
 
@@ -127,7 +127,7 @@ def test_a_running_operation_is_shown_and_killed(server: Quired, collection: Thi
     assert [failure.code for failure in failures] == [11601]
 
 
-def test_a_client_that_goes_away_ends_its_query(server: Quired, collection: Things) -> None:
+def test_client_disconnect_interrupts_query(server: Quired, collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(300)])
     impatient = server.client(socketTimeoutMS=300, retryReads=False)
     with pytest.raises(Exception, match="timed out"):
@@ -142,12 +142,12 @@ def test_a_client_that_goes_away_ends_its_query(server: Quired, collection: Thin
     until(gone, "the operation is gone", timeout=10)
 
 
-def test_an_unknown_command_is_named(client: Client) -> None:
+def test_unknown_command_error_names_command(client: Client) -> None:
     with refused(59, "no such command: 'nothing'"):
         client.test.command("nothing")
 
 
-def test_server_status_is_whole(client: Client) -> None:
+def test_server_status_has_standard_sections(client: Client) -> None:
     status = client.admin.command("serverStatus")
     for section in ("connections", "opcounters", "network", "mem", "metrics", "storageEngine"):
         assert section in status, section
@@ -156,7 +156,7 @@ def test_server_status_is_whole(client: Client) -> None:
     assert status["repl"]["isWritablePrimary"] is True
 
 
-def test_operations_are_counted(client: Client, collection: Things) -> None:
+def test_opcounters_count_operations(client: Client, collection: Things) -> None:
     before = client.admin.command("serverStatus")["opcounters"]
     collection.insert_many([{"_id": number} for number in range(5)])
     collection.update_one({"_id": 1}, {"$set": {"a": 1}})
@@ -167,7 +167,7 @@ def test_operations_are_counted(client: Client, collection: Things) -> None:
     assert counted == {"insert": 5, "update": 1, "delete": 1, "query": 1}
 
 
-def test_the_build_and_the_host_are_told(client: Client) -> None:
+def test_build_host_and_connection_info(client: Client) -> None:
     build = client.admin.command("buildInfo")
     assert build["version"].startswith("8.0.")
     assert build["versionArray"][:2] == [8, 0]
@@ -179,7 +179,7 @@ def test_the_build_and_the_host_are_told(client: Client) -> None:
     assert client.admin.command("whatsmyuri")["you"].startswith("127.0.0.1:")
 
 
-def test_settings_are_told_and_changed(client: Client) -> None:
+def test_get_and_set_parameters(client: Client) -> None:
     options = client.admin.command("getCmdLineOpts")
     assert "--dbpath" in options["argv"]
     assert options["parsed"]["setParameter"]["enableTestCommands"] in ("1", 1, True)
@@ -197,19 +197,19 @@ def test_settings_are_told_and_changed(client: Client) -> None:
         client.admin.command("setParameter", nothing=1)
 
 
-def test_the_log_is_shown(client: Client) -> None:
+def test_get_log_returns_lines(client: Client) -> None:
     assert client.admin.command("getLog", "*")["names"] == ["global", "startupWarnings"]
     log = client.admin.command("getLog", "global")
     assert log["totalLinesWritten"] >= 1
     assert log["log"][0].startswith("{")
 
 
-def test_commands_that_need_admin_say_so(client: Client) -> None:
+def test_admin_command_requires_admin_database(client: Client) -> None:
     with refused(13, "may only be run against the admin database"):
         client.test.command("getLog", "global")
 
 
-def test_the_profiler_writes_what_was_done(database: Any) -> None:
+def test_profiler_records_operations(database: Any) -> None:
     before = database.command("profile", -1)
     assert (before["was"], before["slowms"], before["sampleRate"]) == (0, 100, 1.0)
     assert database.command("profile", 2)["was"] == 0
@@ -223,7 +223,7 @@ def test_the_profiler_writes_what_was_done(database: Any) -> None:
     assert "ts" in entry
 
 
-def test_profile_records_comments_of_writes_and_reads_of_itself(collection: Things) -> None:
+def test_profiler_records_comments(collection: Things) -> None:
     database = collection.database
     collection.insert_one({"_id": 1})
     database.command("profile", 2)
@@ -235,7 +235,7 @@ def test_profile_records_comments_of_writes_and_reads_of_itself(collection: Thin
     assert comments == ["change", {"why": "remove"}, "read"]
 
 
-def test_lowering_the_ttl_interval_takes_effect_at_once() -> None:
+def test_lower_ttl_interval_applies_immediately() -> None:
     with Quired("--setParameter", "ttlMonitorSleepSecs=86400") as server, server.client() as client:
         client.db.events.create_index("at", expireAfterSeconds=0)
         client.db.events.insert_one({"at": datetime(2000, 1, 1)})

@@ -1,4 +1,4 @@
-"""Reads through find, count and distinct: what matches, in which order, in which shape."""
+"""Queries through find, count and distinct: filters, sorts, projections and cursors."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def test_filters(collection: Things, query: Document, expected: list[int]) -> No
 
 
 @pytest.mark.parametrize(("query", "expected"), QUERIES[:36], ids=lambda value: str(value)[:60])
-def test_filters_match_the_same_through_an_index(
+def test_filters_match_identically_with_index(
     collection: Things, query: Document, expected: list[int]
 ) -> None:
     collection.insert_many(MIXED)
@@ -111,7 +111,7 @@ def test_filters_match_the_same_through_an_index(
         ({"$expr": {"$nothing": 1}}, 168, "Unrecognized expression '$nothing'"),
     ],
 )
-def test_a_filter_that_cannot_be_read_is_refused(
+def test_invalid_filter_is_rejected(
     collection: Things, query: Document, code: int, part: str
 ) -> None:
     collection.insert_one({"a": 1})
@@ -121,7 +121,7 @@ def test_a_filter_that_cannot_be_read_is_refused(
 
 IN_ORDER: list[Any] = [
     MinKey(),
-    [],  # before null, as if it were undefined
+    [],  # an empty array sorts before null, like undefined
     None,
     -1.5,
     0,
@@ -149,7 +149,7 @@ IN_ORDER: list[Any] = [
 
 
 @pytest.mark.parametrize("indexed", [False, True])
-def test_values_of_every_type_sort_as_bson_does(collection: Things, indexed: bool) -> None:
+def test_all_types_sort_in_bson_order(collection: Things, indexed: bool) -> None:
     documents = [{"_id": place, "a": value} for place, value in enumerate(IN_ORDER)]
     random.Random(7).shuffle(documents)
     collection.insert_many(documents)
@@ -161,13 +161,13 @@ def test_values_of_every_type_sort_as_bson_does(collection: Things, indexed: boo
     assert descending == list(reversed(range(len(IN_ORDER))))
 
 
-def test_arrays_sort_by_their_least_or_greatest(collection: Things) -> None:
+def test_arrays_sort_by_min_or_max_element(collection: Things) -> None:
     collection.insert_many([{"_id": 1, "a": [5, 1]}, {"_id": 2, "a": 3}, {"_id": 3, "a": [4]}])
     assert [found["_id"] for found in collection.find().sort("a", 1)] == [1, 2, 3]
     assert [found["_id"] for found in collection.find().sort("a", -1)] == [1, 3, 2]
 
 
-def test_sorts_of_several_fields_skip_and_limit(collection: Things) -> None:
+def test_compound_sort_with_skip_and_limit(collection: Things) -> None:
     collection.insert_many([{"_id": n, "a": n % 3, "b": n} for n in range(12)])
     cursor = collection.find().sort([("a", 1), ("b", -1)]).skip(3).limit(3)
     assert [(found["a"], found["b"]) for found in cursor] == [(0, 0), (1, 10), (1, 7)]
@@ -198,7 +198,7 @@ def test_projections(collection: Things, projection: Document, expected: Documen
     assert collection.find_one({}, projection) == expected
 
 
-def test_the_positional_projection_shows_what_matched(collection: Things) -> None:
+def test_positional_projection_returns_matched_element(collection: Things) -> None:
     collection.insert_one({"_id": 1, "list": [1, 5, 9]})
     assert collection.find_one({"list": {"$gt": 4}}, {"list.$": 1}) == {"_id": 1, "list": [5]}
 
@@ -207,7 +207,7 @@ def test_the_positional_projection_shows_what_matched(collection: Things) -> Non
     ("projection", "code"),
     [({"a": 1, "b": 0}, 31254), ({"a": 0, "b": 1}, 31253), ({"a": 1, "a.b": 1}, 31249)],
 )
-def test_a_projection_that_contradicts_itself_is_refused(
+def test_conflicting_projection_is_rejected(
     collection: Things, projection: Document, code: int
 ) -> None:
     collection.insert_one({"a": 1})
@@ -215,17 +215,17 @@ def test_a_projection_that_contradicts_itself_is_refused(
         collection.find_one({}, projection)
 
 
-def test_a_cursor_goes_on_in_batches(collection: Things) -> None:
+def test_cursor_returns_batches(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(250)])
     cursor = collection.find(batch_size=100).sort("_id")
     assert [found["_id"] for found in cursor] == list(range(250))
     default = collection.find()
     next(default)
-    assert len(default._data) == 100  # 101 are in a first batch
+    assert len(default._data) == 100  # the first batch has 101 documents
     assert len(list(default)) == 249
 
 
-def test_a_limit_ends_the_cursor_on_the_server(collection: Things) -> None:
+def test_limit_closes_server_cursor(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(10)])
     cursor = collection.find(limit=4, batch_size=2)
     assert len(list(cursor)) == 4
@@ -240,7 +240,7 @@ def test_a_limit_ends_the_cursor_on_the_server(collection: Things) -> None:
     assert empty["cursor"]["id"] != 0
 
 
-def test_large_documents_end_a_batch_at_its_size(collection: Things) -> None:
+def test_batch_is_limited_by_size(collection: Things) -> None:
     text = "x" * 1_000_000
     collection.insert_many([{"_id": number, "text": text} for number in range(40)])
     reply = collection.database.command("find", "things", batchSize=1000)
@@ -248,7 +248,7 @@ def test_large_documents_end_a_batch_at_its_size(collection: Things) -> None:
     assert sum(1 for _ in collection.find(batch_size=1000)) == 40
 
 
-def test_a_killed_cursor_is_gone(collection: Things) -> None:
+def test_killed_cursor_is_not_found(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(10)])
     cursor = collection.find(batch_size=2)
     next(cursor)
@@ -263,7 +263,7 @@ def test_a_killed_cursor_is_gone(collection: Things) -> None:
     assert failure.value.code == 43
 
 
-def test_a_cursor_belongs_to_its_collection(collection: Things) -> None:
+def test_get_more_checks_namespace(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(10)])
     cursor = collection.find(batch_size=2)
     next(cursor)
@@ -271,7 +271,7 @@ def test_a_cursor_belongs_to_its_collection(collection: Things) -> None:
         collection.database.command("getMore", cursor.cursor_id, collection="others")
 
 
-def test_a_cursor_lives_through_writes(collection: Things) -> None:
+def test_cursor_survives_writes(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(100)])
     cursor = collection.find(batch_size=10).sort("_id")
     seen = [next(cursor)["_id"] for _ in range(10)]
@@ -280,7 +280,7 @@ def test_a_cursor_lives_through_writes(collection: Things) -> None:
     assert seen[:50] == list(range(50))
 
 
-def test_dropping_a_collection_ends_its_cursors(collection: Things) -> None:
+def test_drop_collection_kills_cursors(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(100)])
     cursor = collection.find(batch_size=2)
     next(cursor)
@@ -300,7 +300,7 @@ def test_count_and_distinct(collection: Things) -> None:
     assert collection.distinct("a", {"_id": {"$in": [2, 5]}}) == [1, 2, 3]
 
 
-def test_a_hint_decides_the_index(collection: Things) -> None:
+def test_hint_selects_index(collection: Things) -> None:
     collection.insert_many([{"_id": number, "a": number, "b": number} for number in range(20)])
     collection.create_index("a")
     collection.create_index("b", name="by_b")
@@ -312,13 +312,13 @@ def test_a_hint_decides_the_index(collection: Things) -> None:
         list(collection.find({"a": 5}).hint("nothing"))
 
 
-def test_natural_order_can_be_turned(collection: Things) -> None:
+def test_natural_order_can_be_reversed(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(5)])
     turned = collection.find().sort("$natural", -1)
     assert [document["_id"] for document in turned] == [4, 3, 2, 1, 0]
 
 
-def test_min_and_max_bound_an_index(collection: Things) -> None:
+def test_min_and_max_bound_index_scan(collection: Things) -> None:
     collection.insert_many([{"_id": number, "a": number} for number in range(10)])
     collection.create_index("a")
     cursor = collection.find().min([("a", 3)]).max([("a", 6)]).hint([("a", 1)])
@@ -327,7 +327,7 @@ def test_min_and_max_bound_an_index(collection: Things) -> None:
     assert keys == [{"a": 4}]
 
 
-def test_a_collation_decides_what_is_equal(collection: Things) -> None:
+def test_collation_controls_equality(collection: Things) -> None:
     collection.insert_many([{"a": "a"}, {"a": "A"}])
     assert collection.count_documents({"a": "A"}, collation=Collation("simple")) == 1
     english = Collation("en", strength=2)
@@ -337,18 +337,18 @@ def test_a_collation_decides_what_is_equal(collection: Things) -> None:
         list(collection.find({"a": "a"}).collation(Collation("nonesuch")))
 
 
-def test_let_gives_variables_to_expressions(collection: Things) -> None:
+def test_let_defines_expression_variables(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(5)])
     cursor = collection.find({"$expr": {"$gt": ["$_id", "$$least"]}}, let={"least": 2})
     assert sorted(document["_id"] for document in cursor) == [3, 4]
 
 
-def test_an_unknown_option_is_refused(collection: Things) -> None:
+def test_unknown_find_option_is_rejected(collection: Things) -> None:
     with refused(40415, "BSON field 'FindCommandRequest.nothing' is an unknown field"):
         collection.database.command("find", "things", nothing=1)
 
 
-def test_a_missing_collection_is_empty(collection: Things) -> None:
+def test_missing_collection_is_empty(collection: Things) -> None:
     assert list(collection.find()) == []
     assert collection.count_documents({}) == 0
     assert collection.estimated_document_count() == 0

@@ -1,4 +1,4 @@
-"""What a driver's program says is recorded, and is answered alike when it is said again."""
+"""Records a PyMongo program and verifies that a replay produces the same replies."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Document = dict[str, Any]
 
 
 def program(client: MongoClient[Document]) -> None:
-    """Uses what is another one at each run: ids, cursors, sessions, times, places in a stream."""
+    """Uses values that differ on each run: ids, cursors, sessions, times and resume tokens."""
     orders = client["shop"]["orders"]
     orders.create_index("item")
     with orders.watch() as stream:
@@ -42,7 +42,7 @@ def run(*words: str | Path) -> tuple[int, str]:
     return finished.returncode, finished.stdout + finished.stderr
 
 
-def test_a_recorded_program_shows_what_a_version_changes(tmp_path: Path) -> None:
+def test_recording_replays_and_shows_version_differences(tmp_path: Path) -> None:
     flags = ("--setParameter", "enableTestCommands=1", "--record", str(tmp_path))
     with Quired(*flags) as server, server.client(appname="shop") as client:
         program(client)

@@ -1,4 +1,4 @@
-"""A write that meets a primary that is stepping down is done by the next one."""
+"""A retryable write that reaches a primary during step-down is retried on the new primary."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ Document = dict[str, Any]
 HANG = "stepdownHangBeforePerformingPostMemberStateUpdateActions"
 
 
-def test_a_write_is_retried_on_the_next_primary(members: ReplicaSet) -> None:
+def test_write_is_retried_on_new_primary(members: ReplicaSet) -> None:
     commands = Commands()
-    # Asking this seldom, and not streamed to, the client learns of the step-down by its write.
+    # With infrequent polling, the client learns of the step-down only from its write.
     seldom = {"heartbeatFrequencyMS": 60_000, "serverMonitoringMode": "poll"}
     with (
         members.client(event_listeners=[commands], **seldom) as client,
@@ -60,4 +60,4 @@ def step_down(client: MongoClient[Document]) -> None:
     try:
         client.admin.command("replSetStepDown", 60, force=True)
     except PyMongoError:
-        pass  # The old primary drops its clients' connections when it is let go.
+        pass  # The old primary closes client connections when released.

@@ -1,4 +1,4 @@
-"""Each write that a driver may retry takes effect at most once, wherever its connection breaks."""
+"""Retryable writes take effect at most once, wherever the connection breaks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ START: State = [(1, 11), (2, 22)]
 
 @dataclass
 class Write:
-    """A write, the result that it must have, and what must then be in the collection."""
+    """A write with its expected result and final collection state."""
 
     name: str
     run: Callable[[Collection[Document]], Any]
@@ -33,7 +33,7 @@ class Write:
     after: State
 
 
-# None of them can be applied twice without being told from one that was applied once.
+# None of these is idempotent, so a double execution is detectable.
 SINGLE = [
     Write(
         "insertOne",
@@ -133,7 +133,7 @@ def named(writes: list[Write]) -> Any:
 
 
 class Tried:
-    """A client that retries writes, its collection, and what it sent."""
+    """A client with retryable writes, its collection and its recorded commands."""
 
     def __init__(self, members: ReplicaSet) -> None:
         self.commands = Commands()
@@ -161,7 +161,7 @@ def run_with(tried: Tried, write: Write, mode: Mode, **data: Any) -> Any:
 
 
 @named(ALL)
-def test_a_write_that_was_committed_when_its_connection_broke_is_not_done_again(
+def test_committed_write_is_not_repeated(
     tried: Tried, write: Write
 ) -> None:
     assert run_with(tried, write, {"times": 1}) == write.result
@@ -172,7 +172,7 @@ def test_a_write_that_was_committed_when_its_connection_broke_is_not_done_again(
 
 
 @named(ALL)
-def test_a_write_that_was_not_committed_when_its_connection_broke_is_done_by_the_retry(
+def test_uncommitted_write_succeeds_on_retry(
     tried: Tried, write: Write
 ) -> None:
     result = run_with(tried, write, {"times": 1}, failBeforeCommitExceptionCode=1)
@@ -183,7 +183,7 @@ def test_a_write_that_was_not_committed_when_its_connection_broke_is_done_by_the
 
 
 @named(ALL)
-def test_a_write_whose_connection_breaks_twice_before_it_is_committed_never_was(
+def test_write_failing_twice_has_no_effect(
     tried: Tried, write: Write
 ) -> None:
     with pytest.raises(PyMongoError):
@@ -192,7 +192,7 @@ def test_a_write_whose_connection_breaks_twice_before_it_is_committed_never_was(
 
 
 @named(SINGLE)
-def test_a_write_of_one_statement_is_committed_once_though_every_commit_breaks_a_connection(
+def test_single_statement_commits_once_despite_disconnects(
     tried: Tried, write: Write
 ) -> None:
     assert run_with(tried, write, "alwaysOn") == write.result
@@ -200,7 +200,7 @@ def test_a_write_of_one_statement_is_committed_once_though_every_commit_breaks_a
 
 
 @named(SINGLE)
-def test_a_write_that_fails_with_its_connection_left_open_is_not_committed(
+def test_failure_without_disconnect_does_not_commit(
     tried: Tried, write: Write
 ) -> None:
     with pytest.raises(PyMongoError) as failure:
@@ -210,7 +210,7 @@ def test_a_write_that_fails_with_its_connection_left_open_is_not_committed(
     assert tried.state() == START
 
 
-def test_the_answer_to_a_retry_names_the_statements_that_were_done_before(tried: Tried) -> None:
+def test_retry_reply_lists_retried_statement_ids(tried: Tried) -> None:
     with fail_point(tried.client, FAIL_POINT, {"times": 1}):
         tried.commands.clear()
         tried.things.insert_many([{"_id": 3, "x": 33}, {"_id": 4, "x": 44}])
@@ -219,8 +219,8 @@ def test_the_answer_to_a_retry_names_the_statements_that_were_done_before(tried:
     assert answer is not None and answer["retriedStmtIds"] == [0, 1]
 
 
-# Insert, update and delete go as commands of their own; each statement of the latter two is a
-# commit.
+# Inserts, updates and deletes are separate commands, and each update or delete statement commits
+# separately.
 @pytest.mark.parametrize(
     ("skip", "after"),
     [
@@ -230,7 +230,7 @@ def test_the_answer_to_a_retry_names_the_statements_that_were_done_before(tried:
         (3, [(1, 12), (2, 5), (3, 33)]),
     ],
 )
-def test_a_batch_split_by_type_stops_where_a_write_cannot_be_committed(
+def test_mixed_bulk_write_stops_at_failed_commit(
     tried: Tried, skip: int, after: State
 ) -> None:
     data = {"failBeforeCommitExceptionCode": 1}
@@ -241,10 +241,10 @@ def test_a_batch_split_by_type_stops_where_a_write_cannot_be_committed(
 
 
 @pytest.mark.parametrize("skip", [0, 1, 2, 3])
-def test_a_batch_split_by_type_is_done_once_wherever_connections_break(
+def test_mixed_bulk_write_applies_once(
     tried: Tried, skip: int
 ) -> None:
-    """Every command is one commit here: the retry of several would meet the fail point again."""
+    """Each command has one commit here; retrying one with several would hit the fail point again."""
     requests = [REQUESTS[0], REQUESTS[1], DeleteOne({"x": 33}), InsertOne({"_id": 4, "x": 44})]
     with fail_point(tried.client, FAIL_POINT, {"skip": skip}):
         result = tried.things.bulk_write(requests)
@@ -252,8 +252,8 @@ def test_a_batch_split_by_type_is_done_once_wherever_connections_break(
     assert tried.state() == [(1, 12), (2, 22), (4, 44)]
 
 
-def test_inserts_split_by_their_number_are_done_once(tried: Tried) -> None:
-    """One more than `maxWriteBatchSize`: all documents of a command are one commit."""
+def test_inserts_split_by_count_apply_once(tried: Tried) -> None:
+    """Inserts `maxWriteBatchSize` + 1 documents. Each command is one commit."""
     most = tried.client.admin.command("hello")["maxWriteBatchSize"]
     documents = [{"_id": number} for number in range(10, 10 + most + 1)]
     with fail_point(tried.client, FAIL_POINT, {"skip": 1}):
@@ -265,7 +265,7 @@ def test_inserts_split_by_their_number_are_done_once(tried: Tried) -> None:
     assert tried.things.estimated_document_count() == len(START) + len(documents)
 
 
-def test_inserts_split_by_their_number_stop_where_one_cannot_be_committed(tried: Tried) -> None:
+def test_inserts_split_by_count_stop_on_failure(tried: Tried) -> None:
     most = tried.client.admin.command("hello")["maxWriteBatchSize"]
     documents = [{"_id": number} for number in range(10, 10 + most + 1)]
     data = {"failBeforeCommitExceptionCode": 1}
@@ -275,11 +275,11 @@ def test_inserts_split_by_their_number_stop_where_one_cannot_be_committed(tried:
 
 
 @pytest.mark.parametrize("code", [None, 1])
-def test_inserts_split_by_their_bytes_are_done_once(tried: Tried, code: int | None) -> None:
-    """Five documents of 10 MiB are more than a message holds (48 000 000 bytes).
+def test_inserts_split_by_size_apply_once(tried: Tried, code: int | None) -> None:
+    """Five 10 MiB documents exceed the message limit of 48,000,000 bytes.
 
-    They are too large to be committed together: each counts for the fail point, as with mongod, and
-    the first command holds four.
+    They are too large to commit together, so each one enters the fail point, as on mongod. The
+    first command holds four.
     """
     documents = [{"_id": number, "x": "x" * 10 * MEBIBYTE} for number in range(10, 15)]
     data = {} if code is None else {"failBeforeCommitExceptionCode": code}

@@ -70,7 +70,7 @@ def evaluate(client: Client, body: str, **options: Any) -> Any:
 
 
 def status(pid: int) -> dict[str, str]:
-    """The fields of /proc/PID/status, or nothing if the process is gone."""
+    """Returns the fields of /proc/PID/status, or an empty dict if the process has exited."""
     try:
         lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     except OSError:
@@ -84,7 +84,7 @@ def workers(server: Quired) -> list[int]:
 
 
 def busy_workers(server: Quired, count: int) -> list[int]:
-    """Waits for this many workers that have entered the sandbox, which the unused one has not."""
+    """Waits for `count` sandboxed workers. The spare worker has not entered the sandbox."""
 
     def confined() -> list[int]:
         filters = status(server.pid)["Seccomp_filters"]
@@ -104,7 +104,7 @@ def test_engine_crash_costs_one_error(client: Client) -> None:
     assert evaluate(client, "() => 7") == 7
 
 
-def test_max_time_ends_a_native_loop_in_every_kind_of_script(own: Quired, client: Client) -> None:
+def test_max_time_ms_stops_native_loops(own: Quired, client: Client) -> None:
     db, limit = client.db, {"maxTimeMS": 700}
     db.create_collection("view", viewOn="c", pipeline=[{"$set": {"x": function(NATIVE_LOOP)}}])
     accumulator = {"init": NATIVE_LOOP, "accumulate": "s => s", "accumulateArgs": [], "merge": "s => s", "lang": "js"}
@@ -122,18 +122,18 @@ def test_max_time_ends_a_native_loop_in_every_kind_of_script(own: Quired, client
     busy_workers(own, 0)
 
 
-def test_call_timeout_ends_a_script_without_max_time(client: Client) -> None:
+def test_call_timeout_stops_script(client: Client) -> None:
     client.admin.command("setParameter", 1, internalQueryJavaScriptFnTimeoutMillis=700)
     with pytest.raises(OperationFailure, match="JavaScript execution interrupted") as failure:
         evaluate(client, NATIVE_LOOP)
     assert failure.value.code == INTERRUPTED
 
 
-def test_spinning_scripts_leave_long_queries_running_and_obey_kill_op(own: Quired, client: Client) -> None:
+def test_spinning_scripts_do_not_block_queries(own: Quired, client: Client) -> None:
     db = client.db
     db.many.insert_many({"a": n} for n in range(20_000))
     db.create_collection("view", viewOn="c", pipeline=[{"$set": {"x": function(NATIVE_LOOP)}}])
-    # The server cannot tell from the second request that it will run a script.
+    # The second request does not reveal to the server that it will run a script.
     requests = [
         lambda: db.c.find_one({"$where": NATIVE_LOOP}, comment="spin"),
         lambda: db.c.aggregate([{"$unionWith": "view"}], comment="spin"),
@@ -153,13 +153,13 @@ def test_spinning_scripts_leave_long_queries_running_and_obey_kill_op(own: Quire
     busy_workers(own, 0)
 
 
-def test_disconnect_kills_the_worker(own: Quired) -> None:
+def test_disconnect_kills_worker(own: Quired) -> None:
     with own.client(retryReads=False, socketTimeoutMS=1000) as impatient, pytest.raises(PyMongoError):
         evaluate(impatient, NATIVE_LOOP)
     busy_workers(own, 0)
 
 
-def test_worker_is_confined_and_dies_with_the_server(own: Quired, client: Client) -> None:
+def test_worker_is_sandboxed_and_exits_with_server(own: Quired, client: Client) -> None:
     with ThreadPoolExecutor(1) as pool:
         pool.submit(evaluate, client, "function() { sleep(1e6) }")
         try:
@@ -189,13 +189,13 @@ def test_killed_workers_are_replaced(own: Quired, client: Client) -> None:
         for pid in workers(own):
             os.kill(pid, signal.SIGKILL)
         assert getattr(sleeping.exception(), "code", None) == SCRIPT_FAILURE
-    # More operations than there may be workers at once.
+    # Run more operations than the worker limit.
     for n in range(100):
         assert evaluate(client, f"() => {n}") == n
     until(lambda: len(workers(own)) == 1, "only the unused worker", timeout=PATIENCE)
 
 
-def test_workers_start_after_the_executable_was_replaced(tmp_path: Path) -> None:
+def test_workers_start_after_executable_is_replaced(tmp_path: Path) -> None:
     server = Quired()
     server.program = shutil.copy(server.program, tmp_path / "quired")
     with server, server.client() as client:
@@ -208,11 +208,11 @@ def test_workers_start_after_the_executable_was_replaced(tmp_path: Path) -> None
     "value",
     ["ObjectId()", "UUID()", "new Date().toString()", "Math.random()", "print(1)", "sleep(1)", "hex_md5('a')"],
 )
-def test_builtins_work_inside_the_sandbox(client: Client, value: str) -> None:
+def test_builtins_work_in_sandbox(client: Client, value: str) -> None:
     assert evaluate(client, f"function() {{ {value}; return 7 }}") == 7
 
 
-def test_largest_values_fit_in_the_worker(client: Client) -> None:
+def test_largest_values_fit_in_worker(client: Client) -> None:
     client.db.big.insert_one({"_id": 1, "s": "x" * (15 << 20)})
     identity = {"$function": {"body": "x => x", "args": ["$$ROOT"], "lang": "js"}}
     assert len(client.db.big.aggregate([{"$replaceWith": identity}]).next()["s"]) == 15 << 20
@@ -220,7 +220,7 @@ def test_largest_values_fit_in_the_worker(client: Client) -> None:
 
 
 def test_fuzzed_scripts_under_memory_pressure(client: Client) -> None:
-    """QUIRE_SCRIPT_SEED and QUIRE_SCRIPT_COUNT choose other and more scripts."""
+    """QUIRE_SCRIPT_SEED and QUIRE_SCRIPT_COUNT set the seed and the number of scripts."""
     chance = random.Random(int(os.environ.get("QUIRE_SCRIPT_SEED", "1")))
     forms = [
         "(function() { return arguments }).bind(@, @)(@)",

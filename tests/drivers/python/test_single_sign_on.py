@@ -1,4 +1,4 @@
-"""Users for whom an identity provider vouches, by the tokens that the driver gets for them."""
+"""OIDC authentication with tokens that the driver obtains from an identity provider."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def provider(tmp_path: Path) -> Iterator[IdentityProvider]:
 
 @pytest.fixture
 def believing(provider: IdentityProvider) -> Iterator[Quired]:
-    """A server on which the provider's developers may write to `shop`."""
+    """A server on which the provider's `developers` group can write to `shop`."""
     with Quired(*provider.flags(), is_guarded=False) as server:
         with server.client() as first:
             first.admin.command("createUser", "root", pwd="secret", roles=["root"])
@@ -34,7 +34,7 @@ def believing(provider: IdentityProvider) -> Iterator[Quired]:
 
 
 @pytest.mark.parametrize("kind", ["OIDC_CALLBACK", "OIDC_HUMAN_CALLBACK"])
-def test_a_token_opens(provider: IdentityProvider, believing: Quired, kind: str) -> None:
+def test_token_authenticates(provider: IdentityProvider, believing: Quired, kind: str) -> None:
     login = {"authMechanism": "MONGODB-OIDC", "authMechanismProperties": {kind: provider}}
     with believing.client(**login) as client:
         client.shop.things.insert_one({"_id": 1})
@@ -46,7 +46,7 @@ def test_a_token_opens(provider: IdentityProvider, believing: Quired, kind: str)
         assert (asked.idp_info.issuer, asked.idp_info.clientId) == (provider.issuer, "application")
 
 
-def test_the_driver_gets_another_token_when_the_first_one_is_over(
+def test_driver_refreshes_expired_token(
     provider: IdentityProvider, believing: Quired
 ) -> None:
     provider.seconds = 2
@@ -55,7 +55,7 @@ def test_the_driver_gets_another_token_when_the_first_one_is_over(
     with believing.client(**login) as client:
 
         def is_renewed() -> bool:
-            # Each of these is answered: the application notices nothing.
+            # Every query succeeds, because reauthentication is transparent.
             assert client.shop.things.find_one({}) is None
             return len(provider.asked) > 1
 

@@ -1,4 +1,4 @@
-"""The least that a client and a supervisor rely on."""
+"""Smoke tests: ping, insert and find, clean shutdown and crash recovery."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from pymongo.collection import Collection
 from quired import Quired
 
 
-def test_ping_is_answered(client: MongoClient[dict[str, Any]]) -> None:
+def test_ping_succeeds(client: MongoClient[dict[str, Any]]) -> None:
     assert client.admin.command("ping")["ok"] == 1.0
 
 
-def test_what_is_inserted_is_found(collection: Collection[dict[str, Any]]) -> None:
+def test_inserted_documents_are_found(collection: Collection[dict[str, Any]]) -> None:
     documents = [{"_id": number, "name": f"thing {number}"} for number in range(10)]
     assert collection.insert_many(documents).inserted_ids == list(range(10))
     assert list(collection.find().sort("_id")) == documents
@@ -21,7 +21,7 @@ def test_what_is_inserted_is_found(collection: Collection[dict[str, Any]]) -> No
     assert collection.find_one({"name": "nothing"}) is None
 
 
-def test_sigterm_ends_in_order_and_keeps_the_data() -> None:
+def test_sigterm_exits_cleanly_and_keeps_data() -> None:
     with Quired() as server:
         with server.client() as client:
             client.test.things.insert_one({"_id": 1})
@@ -31,7 +31,7 @@ def test_sigterm_ends_in_order_and_keeps_the_data() -> None:
             assert list(client.test.things.find()) == [{"_id": 1}]
 
 
-def test_a_crash_loses_no_acknowledged_write() -> None:
+def test_crash_loses_no_acknowledged_write() -> None:
     with Quired() as server:
         with server.client() as client:
             for number in range(100):

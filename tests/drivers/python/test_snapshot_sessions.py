@@ -13,12 +13,12 @@ from waiting import until
 
 
 def read(client: MongoClient[dict[str, Any]], **concern: Any) -> tuple[Any, Any]:
-    """The counter, and the time at which it was read."""
+    """Runs a snapshot read and returns the counter and its atClusterTime."""
     reply = client.db.command("find", "c", projection={"n": 1}, readConcern={"level": "snapshot", **concern})
     return reply["cursor"]["firstBatch"][0]["n"], reply["cursor"]["atClusterTime"]
 
 
-def test_a_time_read_on_one_member_stays_readable_on_all() -> None:
+def test_snapshot_time_stays_readable_on_all_members() -> None:
     with ReplicaSet() as members, members.client(w=3) as client:
         direct = [members.direct("127.0.0.1", member.port) for member in members.members]
         client.db.c.insert_one({"_id": 1, "n": 0})
@@ -36,7 +36,7 @@ def test_a_time_read_on_one_member_stays_readable_on_all() -> None:
         try:
             seen = [read(member) for member in direct * 3]
             began = time.monotonic()
-            # Far more than members retain of states that no client has read.
+            # Write far more than members retain for snapshots that no client has read.
             for _ in range(40):
                 client.db.other.replace_one({}, {"padding": os.urandom(1 << 20)}, upsert=True)
             time.sleep(max(0.0, began + 12 - time.monotonic()))
@@ -48,7 +48,7 @@ def test_a_time_read_on_one_member_stays_readable_on_all() -> None:
             member.close()
 
 
-def test_history_keeps_only_the_versions_that_were_read() -> None:
+def test_history_retains_only_read_versions() -> None:
     with ReplicaSet(size=1) as members, members.client() as client:
         client.db.c.insert_one({"_id": 1, "n": 0, "padding": os.urandom(400_000)})
         seen = []

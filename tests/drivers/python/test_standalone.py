@@ -1,4 +1,4 @@
-"""A server that was asked to be MongoDB's standalone, and refuses what only sets have there."""
+"""`--standalone` rejects the features that MongoDB supports only on replica sets."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def things(standalone: MongoClient[Document]) -> Things:
     return standalone["alone"]["things"]
 
 
-def test_it_is_no_set_to_anybody(standalone: MongoClient[Document]) -> None:
+def test_standalone_reports_no_replica_set(standalone: MongoClient[Document]) -> None:
     hello = standalone.admin.command("hello")
     assert hello["isWritablePrimary"] is True
     assert "setName" not in hello and "$clusterTime" not in hello
@@ -47,7 +47,7 @@ def test_retryable_writes_need_no_replica_set(things: Things) -> None:
     assert things.find_one() == {"_id": 1, "a": 1}
 
 
-def test_a_transaction_is_refused(things: Things) -> None:
+def test_transaction_is_rejected(things: Things) -> None:
     with (
         things.database.client.start_session() as session,
         refused(20, NUMBERS),
@@ -56,7 +56,7 @@ def test_a_transaction_is_refused(things: Things) -> None:
         things.insert_one({}, session=session)
 
 
-def test_a_transaction_number_is_refused(things: Things) -> None:
+def test_transaction_number_is_rejected(things: Things) -> None:
     numbered: Document = {
         "insert": "things",
         "documents": [{"_id": 1}],
@@ -67,11 +67,11 @@ def test_a_transaction_number_is_refused(things: Things) -> None:
         things.database.command(numbered)
 
 
-def test_a_change_stream_is_refused(things: Things) -> None:
+def test_change_stream_is_rejected(things: Things) -> None:
     with refused(40573, "The $changeStream stage is only supported on replica sets"):
         things.watch()
 
 
-def test_a_write_does_not_wait_for_two(things: Things) -> None:
+def test_write_concern_above_one_is_rejected(things: Things) -> None:
     with refused(2, "cannot use 'w' > 1 when a host is not replicated"):
         things.with_options(write_concern=WriteConcern(w=2)).insert_one({"_id": 1})

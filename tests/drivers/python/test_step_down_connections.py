@@ -1,7 +1,6 @@
-"""Whether a client's connections outlive the primary's stepping down, and what clears its pool.
+"""Connections survive a primary step-down, and shutdown errors clear the pool.
 
-Counted twice: by the client's own events, and by `connections.totalCreated` of the server, asked
-for by a second client.
+Verified by the client's pool events and by the server's `connections.totalCreated`.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ def tried(members: ReplicaSet) -> Iterator[Counted]:
     tried.close()
 
 
-def test_a_cursor_is_read_on_over_the_same_connection_after_a_step_down(
+def test_cursor_and_connection_survive_step_down(
     tried: Counted, members: ReplicaSet
 ) -> None:
     majority = tried.things.with_options(write_concern=WriteConcern("majority"))
@@ -36,7 +35,7 @@ def test_a_cursor_is_read_on_over_the_same_connection_after_a_step_down(
     cleared, created = tried.pools.cleared, tried.pools.created
     try:
         assert tried.client.admin.command("replSetStepDown", 5, force=True)["ok"] == 1
-        # The batch that was asked for first is used up, so this needs a getMore.
+        # The first batch is exhausted, so this sends a getMore.
         assert first + [next(cursor)["_id"]] == [0, 1, 2]
         assert (tried.pools.cleared, tried.pools.created) == (cleared, created)
         assert [document["_id"] for document in cursor] == [3, 4]
@@ -44,7 +43,7 @@ def test_a_cursor_is_read_on_over_the_same_connection_after_a_step_down(
         members.wait_until_whole()
 
 
-def test_a_primary_that_is_none_any_more_keeps_the_pool(tried: Counted) -> None:
+def test_not_primary_error_keeps_pool(tried: Counted) -> None:
     before, created = tried.total_created(), tried.pools.created
     tried.fail_one_insert(NOT_WRITABLE_PRIMARY)
     tried.things.insert_one({"test": 1})
@@ -53,7 +52,7 @@ def test_a_primary_that_is_none_any_more_keeps_the_pool(tried: Counted) -> None:
 
 
 @pytest.mark.parametrize("code", [SHUTDOWN_IN_PROGRESS, INTERRUPTED_AT_SHUTDOWN])
-def test_a_server_that_shuts_down_clears_the_pool(tried: Counted, code: int) -> None:
+def test_shutdown_error_clears_pool(tried: Counted, code: int) -> None:
     before, created = tried.total_created(), tried.pools.created
     tried.fail_one_insert(code)
     until(lambda: tried.pools.cleared == 1, "the pool is cleared")

@@ -1,4 +1,4 @@
-"""Which commands of the driver carry a transaction number, and which never do."""
+"""Which driver operations send a transaction number (txnNumber)."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def things(members: ReplicaSet, commands: Commands) -> Iterator[Things]:
 
 
 @pytest.mark.parametrize("name", NEVER)
-def test_a_write_that_cannot_be_retried_has_no_number(
+def test_non_retryable_write_has_no_txn_number(
     things: Things, commands: Commands, name: str
 ) -> None:
     NEVER[name](things)
@@ -78,11 +78,11 @@ def test_a_write_that_cannot_be_retried_has_no_number(
 
 
 @pytest.mark.parametrize("name", ALWAYS)
-def test_a_write_that_can_be_retried_has_a_number(
+def test_retryable_write_has_txn_number(
     things: Things, commands: Commands, name: str
 ) -> None:
     ALWAYS[name](things)
     numbers = commands.transaction_numbers()
     assert None not in numbers
-    # Each command has a number of its own.
+    # Each command has a distinct transaction number.
     assert len(set(numbers)) == len(numbers) > 0

@@ -1,4 +1,4 @@
-"""Transactions as programs write them: a callback that the driver begins again until it commits."""
+"""Transactions through the callback API, which retries until the commit succeeds."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ TIMES = 10
 NAMES = ["left", "right"]
 
 
-def test_writers_that_read_first_lose_nothing_of_each_other(members: ReplicaSet) -> None:
+def test_concurrent_transactions_lose_no_updates(members: ReplicaSet) -> None:
     with members.client() as client:
         counts = client["transactions"]["counts"]
         counts.drop()

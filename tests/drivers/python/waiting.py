@@ -1,4 +1,4 @@
-"""Waiting for what the server does in its own time, never for a length of time."""
+"""Polls for a condition, so that tests need no fixed sleeps."""
 
 from __future__ import annotations
 

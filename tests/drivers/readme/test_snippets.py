@@ -20,14 +20,14 @@ SNIPPET = re.compile(r"^```(sh|python|js)\n(.*?)^```$", re.MULTILINE | re.DOTALL
 SNIPPETS = [snippet for page in PAGES for snippet in SNIPPET.findall(page.read_text())]
 PORTS = re.compile(r"\b270\d\d\b")
 
-# What a reader types where a snippet leaves him in a shell.
+# Input for snippets that open a shell.
 TYPED = "db.orders.insertOne({ item: 'quire', sheets: 24 })\ndb.orders.findOne()\nexit\n"
-# What every snippet shows that writes something, in the shell's, Python's and JavaScript's way.
+# The output expected from every snippet that writes, in mongosh, Python or JavaScript format.
 WRITTEN = re.compile(r"item'?: 'quire',\s+'?sheets'?: 24")
 
 
 def is_build(snippet: str) -> bool:
-    """Builds take their time, and containers need an engine: other tests run these."""
+    """Returns whether the snippet is a slow build or container step, which other tests cover."""
     return all(line.startswith("make ") for line in snippet.splitlines())
 
 
@@ -47,7 +47,7 @@ def server() -> Iterator[Quired]:
 
 @pytest.fixture
 def place(tmp_path: Path) -> Iterator[Path]:
-    """The reader's directory. Servers that a snippet left there in the background are stopped."""
+    """A working directory for a snippet. Stops any servers that the snippet leaves running."""
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin" / "quired").symlink_to(os.environ["QUIRE_BIN"])
     (tmp_path / "node_modules").symlink_to(os.environ["QUIRE_NODE_MODULES"])
@@ -57,14 +57,15 @@ def place(tmp_path: Path) -> Iterator[Path]:
 
 
 def adapted(snippet: str, server: Quired) -> str:
-    """What these tests change in a snippet, all in one place.
+    """Adapts a snippet to the test environment.
 
-    The README's first port becomes that of their server, its others become free ones. And the shell waits
-    for an election as long as it takes; by itself it waits two seconds, which a busy machine may need.
+    Port 27017 becomes the test server's port, and other ports become free ones. The shell's
+    server selection timeout is raised from two seconds, which an election on a loaded machine
+    may exceed.
     """
     ports = {"27017": server.port}
     others = sorted(set(PORTS.findall(snippet)) - ports.keys())
-    # All are held until all are known, so that no two are the same.
+    # Keep all sockets open until every port is chosen, so that the ports are distinct.
     held = [socket.create_server(("127.0.0.1", 0)) for _ in others]
     ports |= {port: one.getsockname()[1] for port, one in zip(others, held, strict=True)}
     for one in held:
@@ -75,7 +76,7 @@ def adapted(snippet: str, server: Quired) -> str:
 
 def run(place: Path, command: list[str | Path], typed: str) -> str:
     path = os.pathsep.join([str(place / "bin"), os.environ["PATH"]])
-    # The shell keeps settings and logs at home, and nothing may leave this machine.
+    # Isolate mongosh's home directory and disable telemetry.
     environment = os.environ | {
         "PATH": path,
         "HOME": str(place),
@@ -99,7 +100,7 @@ def run(place: Path, command: list[str | Path], typed: str) -> str:
     ("language", "snippet"),
     [named(*each) for each in SNIPPETS if not is_build(each[1])],
 )
-def test_a_snippet_runs(language: str, snippet: str, server: Quired, place: Path) -> None:
+def test_snippet_runs(language: str, snippet: str, server: Quired, place: Path) -> None:
     snippet = adapted(snippet, server)
     if is_for_shell(language, snippet):
         output = run(place, ["mongosh", "--quiet", server.uri], f"{snippet}exit\n")

@@ -13,31 +13,31 @@ DOCS = TESTS.parent / "docs/src"
 # Procedures that other suites execute, as `file::test`. Tests in this suite use `@executes`.
 ELSEWHERE = {
     "Safety rules": [
-        "system/operators/damaged.rs::an_older_copy_of_a_whole_directory_elects_nobody_who_lacks_what_it_had_acknowledged"
+        "system/operators/damaged.rs::restored_backup_cannot_elect_stale_primary"
     ],
-    "Upgrade": ["system/newer.rs::data_of_a_newer_format_is_left_to_the_version_that_wrote_it"],
+    "Upgrade": ["system/newer.rs::newer_data_format_fails_startup"],
     "Corrupt files": [
-        "system/corruption.rs::a_damaged_table_file_is_named_and_never_gives_wrong_data"
+        "system/corruption.rs::corrupt_sst_is_reported_by_name"
     ],
     "A log entry cannot be applied": [
-        "system/unappliable.rs::a_set_keeps_its_data_when_no_member_can_apply_an_entry_and_the_runbook_recovers_it"
+        "system/unappliable.rs::runbook_recovers_set_from_unappliable_entry"
     ],
     "JavaScript sandbox": [
-        "system/scripts.rs::scripts_run_unless_an_operator_wants_none",
+        "system/scripts.rs::scripting_can_be_disabled",
         "drivers/python/test_scripts.py::test_killed_workers_are_replaced",
-        "drivers/python/test_scripts.py::test_worker_is_confined_and_dies_with_the_server",
+        "drivers/python/test_scripts.py::test_worker_is_sandboxed_and_exits_with_server",
     ],
     "Enable authentication": [
-        "system/rolling.rs::a_running_set_goes_over_to_authentication_and_then_to_tls",
+        "system/rolling.rs::rolling_upgrade_enables_auth_then_tls",
     ],
     "Rotate the key": [
-        "system/rolling.rs::a_running_set_is_given_another_key",
+        "system/rolling.rs::rolling_restart_rotates_key_file",
     ],
     "Enable TLS": [
-        "system/rolling.rs::a_running_set_goes_over_to_authentication_and_then_to_tls",
+        "system/rolling.rs::rolling_upgrade_enables_auth_then_tls",
     ],
     "Authenticate members with certificates": [
-        "system/rolling.rs::the_members_of_a_running_set_go_over_from_a_key_to_certificates",
+        "system/rolling.rs::rolling_upgrade_switches_key_file_to_x509",
     ],
     "Authenticate with OpenID Connect": ["drivers/python/test_single_sign_on.py::test_a_token_opens"],
 }

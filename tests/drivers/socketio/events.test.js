@@ -1,5 +1,5 @@
-// An application that lives on change streams: Socket.IO with its adapter for MongoDB. Whatever happens to
-// the database, each event comes to every server once, and in the order in which it was written.
+// Socket.IO with its MongoDB adapter, which relies on change streams. Every server receives each
+// event exactly once and in write order, across step-downs.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -7,7 +7,7 @@ const { test } = require('node:test');
 const { ReplicaSet } = require('../node/replica_set.js');
 const { Station, check, settle, speakThrough, until } = require('./stations.js');
 
-/** Runs three stations over a set of so many members. */
+/** Runs three Socket.IO servers on a replica set of `size` members. */
 async function withStations(size, run) {
   const members = new ReplicaSet({ size });
   const stations = [];
@@ -29,8 +29,8 @@ async function stepDown(client) {
   await client.db('admin').command({ replSetStepDown: 5, force: true });
 }
 
-// When a primary dies, the driver may give up a write, and the adapter may follow two streams at
-// once: what comes of that says nothing of the server. `make chaos` has streams over deaths.
+// Step-downs only: after a crash the driver may abandon a write and the adapter may follow two
+// streams, regardless of the server. `make chaos` tests change streams across crashes.
 test('every server hears each event once and in order, over step-downs', () =>
   withStations(3, async (stations, members) => {
     for (const word of ['after the first', 'after the second']) {

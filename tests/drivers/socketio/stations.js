@@ -1,5 +1,5 @@
-// Socket.IO servers as an application has several of them, each with a client that listens. What one tells
-// reaches the others through a collection that all of them watch.
+// Socket.IO servers ("stations"), each with a listening client. They exchange events through a
+// collection that all of them watch.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -12,7 +12,7 @@ const { io: connect } = require('socket.io-client');
 
 const PATIENCE_MS = 60_000;
 
-/** Waits for what happens in its own time. */
+/** Polls until the condition holds. */
 async function until(condition, what) {
   const deadline = Date.now() + PATIENCE_MS;
   while (!(await condition())) {
@@ -26,7 +26,9 @@ class Station {
     this.name = name;
     this.client = client;
     this.events = client.db('socketio').collection('events');
-    /** The numbers that it told, and those of all stations that its listener heard. */
+    /**
+     * The numbers that this station emitted, and those that its listener received from any station.
+     */
     this.told = [];
     this.heard = [];
     this.signals = new Set();
@@ -49,7 +51,10 @@ class Station {
     await until(() => this.listener.connected, `a client of ${this.name}`);
   }
 
-  /** Tells everybody its next number. Its own listener hears that when the database has taken it. */
+  /**
+   * Broadcasts the next number. Resolves when the station's own listener receives it, after the
+   * database write.
+   */
   speak() {
     const number = `${this.name} ${this.told.length}`;
     this.told.push(number);
@@ -71,7 +76,10 @@ class Station {
   }
 }
 
-/** Waits until each listener has heard this word from every station, and all that they told before. */
+/**
+ * Barrier: waits until every listener has received this marker, and thus all earlier events, from
+ * every station.
+ */
 async function settle(stations, word) {
   const signals = stations.map(({ name }) => `${name}: ${word}`);
   await until(() => {
@@ -80,7 +88,7 @@ async function settle(stations, word) {
   }, `everybody hears "${word}"`);
 }
 
-/** Lets every station tell numbers before, while and after something happens to the database. */
+/** Has every station emit numbers before, during and after `happening`. */
 async function speakThrough(stations, happening) {
   let isOver = false;
   const speaking = stations.map(async station => {
@@ -102,7 +110,7 @@ async function speakThrough(stations, happening) {
   await Promise.all([rest(), ...speaking]);
 }
 
-/** Holds what was heard against the collection: none lost, none doubled, and all in its order. */
+/** Checks the received events against the collection: none lost, duplicated or reordered. */
 async function check(stations, word) {
   await settle(stations, word);
   const numbers = { 'data.packet.data.0': 'number' };

@@ -1,4 +1,4 @@
-// Starts the image that is named, for a user if one follows, and commits a transaction there.
+// Starts the given image, optionally with a user, and commits a transaction.
 'use strict';
 
 const { MongoDBContainer } = require('@testcontainers/mongodb');

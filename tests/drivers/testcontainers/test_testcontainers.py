@@ -1,6 +1,6 @@
-"""The modules of testcontainers for MongoDB start the image, whose name is all that they are told.
+"""The Testcontainers MongoDB modules start the image with no configuration but its name.
 
-QUIRE_IMAGE is the server alone; QUIRE_IMAGE_MONGOSH has a shell too.
+QUIRE_IMAGE contains only the server; QUIRE_IMAGE_MONGOSH also contains mongosh.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ NODE = ["node", f"{HERE}/client.js"]
 JAVA = ["java", "-cp", f"{os.environ['QUIRE_CLIENT_JAVA']}/lib/*", f"{HERE}/java/Client.java"]
 
 
-def test_python() -> None:
+def test_python_module() -> None:
     with MongoDbContainer(os.environ["QUIRE_IMAGE"]) as container, container.get_connection_client() as client:
         with client.start_session() as session:
             session.with_transaction(lambda session: client.test.things.insert_one({}, session=session))
@@ -33,6 +33,6 @@ def test_python() -> None:
         pytest.param(NODE, "QUIRE_IMAGE_MONGOSH", ["alice"], id="Node, with a user"),
     ],
 )
-def test_others(client: list[str], image: str, words: list[str]) -> None:
+def test_java_and_node_modules(client: list[str], image: str, words: list[str]) -> None:
     done = subprocess.run([*client, os.environ[image], *words], capture_output=True, text=True, timeout=180)
     assert (done.returncode, done.stdout) == (0, "1 committed\n"), done.stderr

@@ -1,4 +1,4 @@
-// Addresses made of that of the servers under test, which may have a login and files for TLS in it.
+// Derives connection strings from the deployment's, preserving its credentials and TLS options.
 'use strict';
 
 function read(uri) {
@@ -7,18 +7,18 @@ function read(uri) {
   return { login, hosts, parameters: new URLSearchParams(query) };
 }
 
-/** The address with a case's `uriOptions`, as an application would write them. */
+/** Returns the connection string with a test case's `uriOptions` applied. */
 function uriWith(uri, options) {
   const { login, hosts, parameters } = read(uri);
   for (const [name, value] of Object.entries(options)) {
     parameters.set(name, typeof value === 'object' ? JSON.stringify(value) : String(value));
   }
-  // A direct connection is to one host, whichever.
+  // A direct connection allows only one host.
   const seeds = options.directConnection ? hosts.split(',')[0] : hosts;
   return `mongodb://${login}${seeds}/?${parameters}`;
 }
 
-/** The address of one member, whatever that member is. */
+/** Returns a connection string for a direct connection to one member. */
 function uriTo(uri, address) {
   const { login, parameters } = read(uri);
   parameters.delete('replicaSet');

@@ -1,4 +1,4 @@
-// Which files belong to which area: the areas are named as those of PyMongo's suite are.
+// Maps test areas to spec file directories. Area names follow PyMongo's suite.
 'use strict';
 
 /** Area -> directories of PyMongo's test/. */
@@ -28,10 +28,10 @@ const AREAS = {
   change_streams: ['change_streams/unified'],
 };
 
-/** Areas whose every case must fail: they try the runner, not the server. */
+/** Areas whose cases must all fail, because they test the runner itself. */
 const MUST_FAIL = new Set(['unified_format_faults']);
 
-/** What is run unless told otherwise: timeoutMS is for a driver that has it (see timeouts/). */
+/** Areas run by default. csot needs a driver that supports timeoutMS (see timeouts/). */
 const DEFAULT = Object.keys(AREAS).filter(area => area !== 'csot');
 
 module.exports = { AREAS, DEFAULT, MUST_FAIL };

@@ -1,4 +1,4 @@
-// Runs one case of one file, from its first entity to the state that it must leave behind.
+// Runs one unified-format test case: creates entities, runs operations and checks the outcome.
 'use strict';
 
 const { Entities } = require('./entities.js');
@@ -11,7 +11,7 @@ const { execute } = require('./operations/index.js');
 const { Malformed } = require('./operations/required.js');
 const { plainResult } = require('./operations/results.js');
 
-/** What operations and checks of one case share. */
+/** State shared by the operations and checks of one test case. */
 class Context {
   constructor(deployment) {
     this.deployment = deployment;
@@ -20,7 +20,7 @@ class Context {
     this.failPoints = new Set();
   }
 
-  /** Performs one operation and holds it to what is expected of it. */
+  /** Runs one operation and checks its expected result or error. */
   async perform(operation, { throwOn = false } = {}) {
     let result;
     try {
@@ -75,7 +75,7 @@ async function steps(file, test, context) {
   await context.entities.create(file.createEntities ?? []);
   if (time) for (const session of context.entities.sessions()) session.advanceClusterTime(time);
   for (const operation of test.operations) await context.perform(operation);
-  // Before clients close, as closing tells of events too; sessions end before outcomes are read.
+  // Check events before closing the clients, because closing emits more.
   await checkAfter(test, context);
   await checkOutcome(test.outcome, context);
 }
@@ -92,7 +92,7 @@ async function within(timeoutMs, work) {
   }
 }
 
-/** Resolves when the case passed; rejects with why it did not. */
+/** Runs a test case. Rejects with the reason if it fails. */
 async function runCase(file, test, deployment, timeoutMs) {
   await deployment.settle();
   const context = new Context(deployment);
@@ -101,7 +101,7 @@ async function runCase(file, test, deployment, timeoutMs) {
   } finally {
     await deployment.switchOff(context.failPoints);
     await context.entities.close();
-    // A transaction that it left open would hold up the next case.
+    // An open transaction would block the next case.
     await deployment.killAllSessions();
   }
 }

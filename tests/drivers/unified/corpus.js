@@ -1,4 +1,4 @@
-// The test files: where they are, and which of them are of the unified test format.
+// Finds and loads spec files in the unified test format.
 'use strict';
 
 const fs = require('node:fs');
@@ -6,10 +6,10 @@ const path = require('node:path');
 const { BSON } = require('mongodb');
 const { AREAS } = require('./areas.js');
 
-/** The newest version of the format that is understood here. */
+/** The newest supported schema version. */
 const NEWEST = [1, 26];
 
-/** Throws when a file is of a version of the format that is not understood here. */
+/** Throws if the file's schema version is unsupported. */
 function requireKnownVersion({ schemaVersion }) {
   const [major, minor] = schemaVersion.split('.').map(Number);
   if (major !== NEWEST[0] || minor > NEWEST[1]) {
@@ -20,7 +20,7 @@ function requireKnownVersion({ schemaVersion }) {
 const isUnified = document =>
   document !== null && typeof document.schemaVersion === 'string' && Array.isArray(document.tests);
 
-/** The files of one directory, below it too, in the order of their names. */
+/** Yields the JSON files under a directory, recursively and sorted by name. */
 function* filesBelow(root, directory) {
   const entries = fs.readdirSync(path.join(root, directory), { withFileTypes: true });
   for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
@@ -31,14 +31,14 @@ function* filesBelow(root, directory) {
 }
 
 function read(root, name) {
-  // Numbers become JavaScript's own, as an application would give them to the driver.
+  // Relaxed mode yields native numbers, as an application would pass to the driver.
   const document = BSON.EJSON.parse(fs.readFileSync(path.join(root, name), 'utf8'), {
     relaxed: true,
   });
   return isUnified(document) ? { name, ...document } : undefined;
 }
 
-/** The files of an area, each with its name. */
+/** Loads the spec files of an area. */
 function filesOf(root, area) {
   const names = AREAS[area].flatMap(directory => [...filesBelow(root, directory)]);
   return names.map(name => read(root, name)).filter(Boolean);

@@ -1,4 +1,4 @@
-// The servers under test: what they are, and what is done to them beside the driver's clients.
+// The deployment under test: its properties, and setup and cleanup through an internal client.
 'use strict';
 
 const { MongoClient } = require('mongodb');
@@ -11,7 +11,7 @@ const options = { serverSelectionTimeoutMS: 20_000, retryReads: true };
 
 class Deployment {
   #client;
-  /** Address of a member -> client connected to it alone, so that it answers whatever it is. */
+  /** Member address -> client with a direct connection to it. */
   #direct = new Map();
 
   constructor(uri) {
@@ -19,7 +19,7 @@ class Deployment {
     this.#client = new MongoClient(uri, options);
   }
 
-  /** Connects, and learns what cases may require. */
+  /** Connects and reads the properties that runOnRequirements can test. */
   async open() {
     const admin = this.#client.db('admin');
     const hello = await admin.command({ hello: 1 });
@@ -40,7 +40,7 @@ class Deployment {
     return this.#direct.get(address).db('admin').command(command);
   }
 
-  /** Waits until there is a primary: a case may have left an election behind. */
+  /** Waits for a primary, because the previous case may have triggered an election. */
   async settle() {
     await this.#client.db('admin').command({ ping: 1 }, { readPreference: 'primary' });
   }
@@ -55,19 +55,19 @@ class Deployment {
     }
   }
 
-  /** Takes away what a case may have left: open transactions hold locks. */
+  /** Kills all sessions, releasing the locks of any open transactions. */
   async killAllSessions() {
     for (const address of this.#direct.keys()) {
       try {
         await this.commandOn(address, { killAllSessions: [] });
       } catch (error) {
-        // It ends its own operation too.
+        // The command also interrupts itself.
         if (error.code !== CODES.interrupted) throw error;
       }
     }
   }
 
-  /** Has collections hold exactly what a case starts from; returns the time of the last write. */
+  /** Loads a case's initialData and returns the cluster time of the last write. */
   async fill(collections) {
     const session = this.#client.startSession();
     try {
@@ -92,7 +92,7 @@ class Deployment {
     }
   }
 
-  /** Everything in a collection, as the primary has it. */
+  /** Reads all documents of a collection from the primary. */
   async documents(databaseName, collectionName) {
     return this.#client
       .db(databaseName)

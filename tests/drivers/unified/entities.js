@@ -1,4 +1,5 @@
-// The named things of one case: clients and what comes of them, threads, and values kept by name.
+// The entity map of one test case: clients, databases, collections, sessions, threads and saved
+// results.
 'use strict';
 
 const { GridFSBucket } = require('mongodb');
@@ -7,7 +8,7 @@ const { ObservedClient } = require('./observed_client.js');
 const { driverOptions } = require('./operations/options.js');
 const { TestThread } = require('./thread.js');
 
-/** Kind of an entity -> how one is made of its description. */
+/** Entity kind -> factory. */
 const MAKERS = {
   async client(description, { deployment }) {
     if (description.autoEncryptOpts) throw new Lacking(ENCRYPTION);
@@ -60,14 +61,14 @@ class Entities {
     this.deployment = deployment;
   }
 
-  /** Makes what is described, in the order of the description. */
+  /** Creates the described entities in order. */
   async create(descriptions) {
     for (const description of descriptions) {
       const [[kind, details]] = Object.entries(description);
       if (!(kind in MAKERS)) throw new Error(`no such kind of entity: ${kind}`);
       const made = await MAKERS[kind](details, this);
       this.keep(details.id, made);
-      // A session that has ended has no id to ask for any more.
+      // Save the id now, because an ended session no longer has one.
       if (kind === 'session') this.#sessionIds.set(details.id, made.id);
     }
   }
@@ -101,7 +102,7 @@ class Entities {
     return [...this.#sessionIds.keys()].map(name => this.get(name));
   }
 
-  /** Ends everything, cursors before their clients; nothing here can fail a case. */
+  /** Closes cursors, sessions and clients, in that order, ignoring errors. */
   async close() {
     const named = [...this.#byName.values()];
     const ended = Promise.allSettled(

@@ -1,15 +1,15 @@
-// What the driver under test has no means to do at all. Single cases that it does differently are
-// in driver.json.
+// Features that the driver under test lacks. Individual cases where it deviates are listed in
+// driver.json.
 'use strict';
 
-/** A case needs something that the driver does not have. */
+/** Thrown when a case needs a feature that the driver lacks. */
 class Lacking extends Error {
   get name() {
     return 'Lacking';
   }
 }
 
-/** Operations, by the class that they would be done to. */
+/** Unsupported operations, keyed by class and name. */
 const LACKING = {
   'Collection.mapReduce': 'the driver has no mapReduce since 5.0',
   'Collection.listIndexNames': 'the driver lists indexes whole only',
@@ -19,7 +19,7 @@ const LACKING = {
   'GridFSBucket.renameByName': 'the driver renames files by id only',
 };
 
-/** Kinds of entities and properties of them. */
+/** Reason for skipping entities that need client-side encryption. */
 const ENCRYPTION = 'client-side encryption needs libmongocrypt';
 
 module.exports = { ENCRYPTION, LACKING, Lacking };

@@ -1,12 +1,11 @@
-// The two lists kept beside the runner, of cases by file and description: those that the driver
-// cannot run (`driver.json`), and those that are known to fail (`known.json`). Each entry has a
-// reason.
+// Lists of test cases with reasons: those that the driver cannot run (`driver.json`), and known
+// failures (`known.json`).
 'use strict';
 
 const fs = require('node:fs');
 const path = require('node:path');
 
-/** In a list: every case of the file. */
+/** Wildcard for every case of a file. */
 const ALL = '*';
 
 class CaseList {
@@ -28,7 +27,7 @@ class CaseList {
     return new CaseList(JSON.parse(fs.readFileSync(path.join(__dirname, name), 'utf8')));
   }
 
-  /** Takes cases off a list in its file, and reasons that no case is left for. */
+  /** Removes the given cases from a list file, along with entries that become empty. */
   static prune(name, results) {
     const file = path.join(__dirname, name);
     const entries = JSON.parse(fs.readFileSync(file, 'utf8'));
@@ -47,7 +46,7 @@ class CaseList {
     return new CaseList([]);
   }
 
-  /** Why this case is listed; nothing when it is not. */
+  /** Returns the reason why a case is listed, or undefined. */
   reasonFor(file, description) {
     return this.reasons.get(`${file}: ${description}`) ?? this.reasons.get(`${file}: ${ALL}`);
   }

@@ -1,11 +1,11 @@
-// A client of the driver under test, with everything that it told of while a case ran.
+// A driver client that records its events and log messages during a test case.
 'use strict';
 
 const { EventEmitter, once } = require('node:events');
 const { MongoClient } = require('mongodb');
 const { uriWith } = require('./addresses.js');
 
-/** Name in the format -> name of the driver's event. */
+/** Event name in the unified format -> event name in the driver. */
 const EVENTS = {
   commandStartedEvent: 'commandStarted',
   commandSucceededEvent: 'commandSucceeded',
@@ -32,7 +32,7 @@ const EVENTS = {
   topologyDescriptionChangedEvent: 'topologyDescriptionChanged',
 };
 
-/** Commands that carry secrets; the format keeps them out unless a case asks for them. */
+/** Security-sensitive commands, whose events are ignored unless a case requests them. */
 const SENSITIVE = new Set([
   ...['authenticate', 'saslStart', 'saslContinue', 'getnonce', 'createUser', 'updateUser'],
   ...['copydbgetnonce', 'copydbsaslstart', 'copydb'],
@@ -46,12 +46,12 @@ const familyOf = name => {
 
 const isSensitive = ({ commandName, command, reply }) => {
   if (SENSITIVE.has(commandName)) return true;
-  // The driver empties what it redacts, so an empty hello was a speculative authentication.
+  // The driver empties redacted commands, so an empty hello was a speculative authentication.
   const body = command ?? reply;
   return HELLO.has(commandName) && body !== undefined && Object.keys(body).length === 0;
 };
 
-/** The command as it is now: the driver goes on using its read concern, and adds times to it. */
+/** Copies the command's readConcern, which the driver mutates after sending. */
 const asSent = command =>
   command.readConcern ? { ...command, readConcern: { ...command.readConcern } } : command;
 
@@ -74,7 +74,7 @@ class ObservedClient {
   }
 
   #options({ serverApi, observeLogMessages }) {
-    // Connecting by itself, as for a first operation, the driver takes no connection from the pool.
+    // Skip the initial ping, so that connecting checks out no pooled connection.
     const options = { monitorCommands: true, __skipPingOnConnect: true };
     if (serverApi) options.serverApi = serverApi;
     if (observeLogMessages) {
@@ -82,7 +82,7 @@ class ObservedClient {
       options.mongodbLogMaxDocumentLength = 1_000_000;
       options.mongodbLogPath = {
         write: ({ t: _time, c: component, s: level, ...data }) => {
-          // The driver looks for a server when it connects too; no case asked for that.
+          // Ignore the server selection that the driver logs while connecting.
           if (data.operation === 'handshake') return;
           this.messages.push({ component, level, data });
         },
@@ -110,12 +110,12 @@ class ObservedClient {
     }
   }
 
-  /** What was observed of one family: command, cmap or sdam. */
+  /** Returns the events of one family: command, cmap or sdam. */
   eventsOf(family = 'command') {
     return this.events.filter(event => event.family === family);
   }
 
-  /** Resolves once `holds()` does; it is asked again after every event. */
+  /** Resolves once `holds()` is true, re-evaluating it after every event. */
   async until(holds, timeoutMs, what) {
     const signal = AbortSignal.timeout(timeoutMs);
     while (!holds()) {
@@ -127,13 +127,13 @@ class ObservedClient {
     }
   }
 
-  /** How many connections are in use, over all pools. */
+  /** Returns the number of checked-out connections in all pools. */
   checkedOut() {
     const servers = [...(this.client.topology?.s.servers.values() ?? [])];
     return servers.reduce((sum, server) => sum + server.pool.currentCheckedOutCount, 0);
   }
 
-  /** Waits until every pool of a server that holds data has as many connections as it must keep. */
+  /** Waits until every pool has `minPoolSize` connections. */
   async fillPools(minPoolSize, timeoutMs) {
     const deadline = Date.now() + timeoutMs;
     const full = () => {

@@ -1,4 +1,4 @@
-// What a run gave: one result per case, and the words for it.
+// Collects per-case results and formats the report.
 'use strict';
 
 const fs = require('node:fs');
@@ -20,14 +20,14 @@ class Report {
     this.results.push({ ...result, ...(reason && { known: reason }) });
   }
 
-  /** Failures that nobody knew of, and cases known to fail that did not: both are news. */
+  /** Returns unexpected failures, and known failures that did not fail. */
   surprises() {
     return this.results.filter(
       ({ status, known }) => (status === 'failed') !== (known !== undefined),
     );
   }
 
-  /** Cases known to fail that ran and did not. */
+  /** Returns the known failures that passed. */
   unfailed() {
     return this.results.filter(({ status, known }) => status === 'passed' && known !== undefined);
   }
@@ -74,7 +74,7 @@ class Report {
     ];
   }
 
-  /** Reasons of one status with how often each was given, the most frequent first. */
+  /** Counts the reasons for one status, most frequent first. */
   #reasons(status, reasonOf) {
     const counts = new Map();
     for (const result of this.results.filter(one => one.status === status)) {
@@ -86,7 +86,7 @@ class Report {
       .map(([reason, n]) => `${String(n).padStart(6)}  ${reason}`);
   }
 
-  /** The run in words, surprises last. */
+  /** Formats the report, with unexpected results last. */
   lines() {
     const lines = [...this.#table(), ''];
     const skips = this.#reasons('skipped', ({ class: cause, reason }) => `${cause}: ${reason}`);

@@ -1,12 +1,11 @@
-// Whether the servers under test are such as a case wants to run on, and whose doing it is when
-// they are not.
+// Evaluates runOnRequirements and classifies why a case is skipped.
 'use strict';
 
 const numbersOf = version => version.split('-')[0].split('.').map(Number);
 
 function compareVersions(left, right) {
   const [a, b] = [numbersOf(left), numbersOf(right)];
-  // A bound that names fewer parts (4.2 as a maximum is 4.2.99 in the files) counts them as zero.
+  // Missing version components count as zero (the files write a maximum of 4.2 as 4.2.99).
   for (let index = 0; index < 3; index++) {
     const difference = (a[index] ?? 0) - (b[index] ?? 0);
     if (difference !== 0) return difference;
@@ -14,7 +13,7 @@ function compareVersions(left, right) {
   return 0;
 }
 
-/** Whose doing it is that a case cannot run. */
+/** Causes of a skipped case. */
 const CLASS = {
   requirement: 'requirement of the case',
   driver: 'driver lacks it',
@@ -26,7 +25,7 @@ const sameParameter = (expected, actual) =>
     ? Boolean(expected) === Boolean(actual)
     : expected === actual;
 
-/** Each requirement: (wanted, deployment) -> nothing when met, else why not and the class. */
+/** Requirement name -> check that returns false if met, or else [cause, reason]. */
 const CHECKS = {
   minServerVersion: (wanted, { version }) =>
     compareVersions(version, wanted) < 0 && [CLASS.requirement, `server ${wanted} or newer`],
@@ -43,7 +42,7 @@ const CHECKS = {
   serverParameters(wanted, { parameters }) {
     for (const [name, value] of Object.entries(wanted)) {
       if (sameParameter(value, parameters[name])) continue;
-      // A parameter that is not there at all is a gap; one set to something else was chosen so.
+      // A missing parameter is a server gap; a different value is a configuration choice.
       const own = name in parameters ? CLASS.requirement : CLASS.gap;
       return [own, `${name}=${value}`];
     }
@@ -53,7 +52,7 @@ const CHECKS = {
 
 const SEVERITY = [CLASS.gap, CLASS.driver, CLASS.requirement];
 
-/** What one alternative lacks; nothing when it is met. */
+/** Returns what one alternative lacks, or undefined if it is met. */
 function lackOf(alternative, deployment) {
   const lacks = Object.entries(alternative)
     .map(([name, wanted]) => {
@@ -62,14 +61,14 @@ function lackOf(alternative, deployment) {
     })
     .filter(Boolean);
   if (lacks.length === 0) return undefined;
-  // Where the case could not run here anyway, what else is missing does not matter.
+  // If the case does not apply to this deployment, that takes precedence over other causes.
   lacks.sort(([a], [b]) => SEVERITY.indexOf(b) - SEVERITY.indexOf(a));
   return { class: lacks[0][0], reason: `needs ${lacks.map(([, what]) => what).join(', ')}` };
 }
 
 /**
- * Of alternatives of which one must be met, nothing when one is, else what the nearest lacks: one
- * that only the server keeps from being met comes before one that was never meant for such servers.
+ * Returns undefined if any alternative is met. Otherwise returns the closest one's deficiency,
+ * preferring a server gap over an inapplicable requirement.
  */
 function unmetRequirement(alternatives, deployment) {
   if (alternatives === undefined) return undefined;

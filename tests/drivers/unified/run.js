@@ -1,5 +1,5 @@
-// The command line: runs test files of the unified test format with the stock Node.js driver,
-// against servers that are up (--uri) or three members started for it, and holds the result to
+// Command line of the unified test format runner. Runs spec files with the official Node.js driver
+// against existing servers (--uri) or a new three-member replica set, and compares the results with
 // known.json.
 'use strict';
 

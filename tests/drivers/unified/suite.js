@@ -1,4 +1,4 @@
-// Runs files case by case, one after the other: fail points are a node's, so cases cannot share it.
+// Runs test cases serially, because fail points are server-wide.
 'use strict';
 
 const { MUST_FAIL } = require('./areas.js');
@@ -13,7 +13,7 @@ const CASE_MS = 60_000;
 /** Widens the smallest margin of the cases on timeouts from 5 ms to 100 ms. */
 const STRETCH = 20;
 
-/** What an outcome means in this area. */
+/** Inverts the outcome in areas whose cases must fail. */
 function turn(area, outcome) {
   if (!MUST_FAIL.has(area)) return outcome;
   return outcome.status === 'passed'
@@ -63,7 +63,7 @@ class Suite {
     return unmet && { status: 'skipped', ...unmet };
   }
 
-  /** A case on timeouts that fails with its own narrow margins is decided with wide ones. */
+  /** Runs a case. A failed timeout (csot) case is rerun with stretched durations. */
   async #judge(area, file, test) {
     const outcome = await this.#run(file, test);
     if (area !== 'csot' || outcome.status !== 'failed') return outcome;

@@ -1,4 +1,4 @@
-// What stands for a thread: operations given to it run one after the other, beside everything else.
+// Emulates a thread: its operations run sequentially, concurrently with the rest of the case.
 'use strict';
 
 class TestThread {
@@ -7,11 +7,11 @@ class TestThread {
   /** @param {() => Promise<void>} work */
   run(work) {
     this.#last = this.#last.then(work);
-    // Told of when the case waits for the thread; until then nobody listens.
+    // The error is reported by wait(); avoid an unhandled rejection until then.
     this.#last.catch(() => {});
   }
 
-  /** Fails with what failed first in the thread. */
+  /** Waits for the thread and rejects with its first error. */
   async wait(timeoutMs) {
     let timer;
     const late = new Promise((_, reject) => {

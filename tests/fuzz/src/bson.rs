@@ -1,23 +1,22 @@
-//! BSON: bytes that pass validation can be read, compared, encoded as a key and built again; bytes that
-//! do not cannot do harm either.
+//! Fuzz target for BSON. Valid documents can be read, compared, key-encoded and rebuilt; invalid
+//! bytes cause no panic.
 
 use quire_bson::{
     DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, compare, compare_docs, validate,
 };
 use std::cmp::Ordering;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     match validate(input, DocumentLimits::default()) {
         Ok(doc) => {
-            assert_eq!(doc.as_bytes(), input, "a valid document takes all of its bytes");
+            assert_eq!(doc.as_bytes(), input, "a valid document spans the whole input");
             read(doc);
             assert_order(doc);
             assert_rebuilt(doc);
         }
         Err(invalid) => {
             assert!(!invalid.to_string().is_empty());
-            // Views of bytes nobody has validated show less, but never fail.
+            // Reading unvalidated bytes may yield fewer elements but must not panic.
             read(RawDoc::from_validated(input));
         }
     }
@@ -40,7 +39,7 @@ fn read(doc: RawDoc<'_>) {
     }
 }
 
-/// Every value equals itself, and its key says so.
+/// Asserts that comparison is reflexive and agrees with the order of encoded keys.
 fn assert_order(doc: RawDoc<'_>) {
     assert_eq!(compare_docs(doc, doc), Ordering::Equal);
     let mut earlier: Option<(RawValue<'_>, Vec<u8>)> = None;
@@ -50,7 +49,7 @@ fn assert_order(doc: RawDoc<'_>) {
         assert_eq!(compare(value, value), Ordering::Equal);
         let mut key = Vec::new();
         quire_keys::encode_value(&mut key, value);
-        assert_eq!(quire_keys::skip_value(&key), Some(key.len()), "a key tells its own length");
+        assert_eq!(quire_keys::skip_value(&key), Some(key.len()), "an encoded key is self-delimiting");
         let mut descending = Vec::new();
         quire_keys::encode_value_descending(&mut descending, value);
         assert_eq!(quire_keys::skip_value(&descending), Some(descending.len()));
@@ -61,7 +60,7 @@ fn assert_order(doc: RawDoc<'_>) {
     }
 }
 
-/// Building a document from the values of another gives the same bytes.
+/// Asserts that rebuilding a document from its values produces the same bytes.
 fn assert_rebuilt(doc: RawDoc<'_>) {
     let mut by_value = DocBuilder::new();
     let mut by_element = DocBuilder::new();
@@ -71,7 +70,7 @@ fn assert_rebuilt(doc: RawDoc<'_>) {
     }
     assert_eq!(by_value.finish().as_bytes(), doc.as_bytes(), "by value");
     assert_eq!(by_element.finish().as_bytes(), doc.as_bytes(), "by element");
-    // A decoded document may have lost doubled keys, but is valid again.
+    // Decoding may drop duplicate keys, but the result must still be valid.
     let decoded = DocBuf::from(&doc.to_document());
     assert!(validate(decoded.as_bytes(), DocumentLimits::default()).is_ok());
 }

@@ -1,4 +1,5 @@
-//! Collations: whatever a client asks for is refused, or an order that keys of indexes keep.
+//! Fuzz target for collations. A specification is either rejected or defines an order that index
+//! keys preserve.
 
 use crate::inputs::{Choices, scalar, text};
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
@@ -19,7 +20,6 @@ const LOCALES: &[&str] = &[
     "xx",
 ];
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let Ok(Some(collation)) = quire_query::collation(DocBuf::from(&asked(&mut choices)).as_raw())
@@ -70,7 +70,7 @@ fn asked(choices: &mut Choices<'_>) -> Document {
     asked
 }
 
-/// Any text, or letters that languages put in other places.
+/// Generates arbitrary text, or letters whose order depends on the locale.
 fn spelled(choices: &mut Choices<'_>) -> String {
     const LETTERS: &[char] = &[
         'a',

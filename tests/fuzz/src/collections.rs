@@ -1,4 +1,4 @@
-//! Collections in memory, which the stages of a pipeline read besides their own.
+//! In-memory foreign collections for pipeline stages such as `$lookup`.
 
 use quire_bson::{DocBuf, RawValue};
 use quire_errors::{CommandError, Result};
@@ -10,25 +10,24 @@ use quire_query::pipeline::{
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// How they are read. What comes out may not depend on it.
+/// Read strategy for foreign collections. Results must not depend on it.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ForeignReading {
-    /// Pipelines over them run in another form that gives the same.
+    /// Whether subpipelines run in their optimised form.
     pub(crate) optimised: bool,
-    /// Documents are found without a look at every one.
+    /// Whether cursors report an index scan instead of a collection scan.
     pub(crate) by_index: bool,
-    /// After each document the turn ends.
+    /// Whether cursors yield after every document.
     pub(crate) in_turns: bool,
 }
 
-/// The documents of each collection.
 pub(crate) type StoredCollections = Arc<BTreeMap<&'static str, Vec<DocBuf>>>;
 
 pub(crate) struct CollectionsForStages {
     stored: StoredCollections,
     reading: ForeignReading,
     open: BTreeMap<usize, VecDeque<DocBuf>>,
-    /// How much each search looked at.
+    /// Size of the collection scanned by each cursor.
     sizes: Vec<ForeignSize>,
 }
 
@@ -66,14 +65,15 @@ impl ForeignCollections for CollectionsForStages {
         Ok(ForeignCursor { id, scans_everything, is_by_id: false })
     }
 
-    /// Where it is known, a stage may take all of them instead of looking for some.
+    /// Reports the size in yielding mode only. A known size lets a stage load the whole collection
+    /// instead of querying it.
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {
         Ok(self.sizes.get(cursor.id).copied().filter(|_| self.reading.in_turns))
     }
 
     fn read(&mut self, cursor: &ForeignCursor, output: &mut dyn Output) -> Result<Stopped> {
         let Some(documents) = self.open.get_mut(&cursor.id) else {
-            return Err(CommandError::internal("a cursor was read that is not open"));
+            return Err(CommandError::internal("read from a cursor that is not open"));
         };
         while let Some(document) = documents.pop_front() {
             match output.take(document.as_raw().into())? {
@@ -109,7 +109,7 @@ impl Input for Documents<'_> {
     }
 }
 
-/// What comes out of a pipeline, fetched in batches of that size.
+/// Runs a pipeline in batches of `batch` documents and returns its output.
 pub(crate) fn run(
     pipeline: &Pipeline,
     documents: &[DocBuf],

@@ -1,4 +1,5 @@
-//! Compressed buckets of time series: whatever their columns are, what comes of them is documents, and no flood.
+//! Fuzz target for compressed time series buckets. Any column decodes to valid documents in bounded
+//! memory.
 
 use crate::memory::peak_growth;
 use quire_bson::validate::{DEPTH_MAX, validate};
@@ -6,12 +7,11 @@ use quire_bson::{DocBuilder, DocumentLimits, RawValue};
 use quire_compat::buckets::unpacked;
 use quire_documents::TimeSeries;
 
-/// What few bytes may grow to: several times what the measurements of one bucket may take.
+/// Memory limit for decompression: several times the maximum size of a bucket's measurements.
 const BYTES_MAX: usize = 512 << 20;
 
 const LIMITS: DocumentLimits = DocumentLimits { bytes_max: 64 << 20, depth_max: DEPTH_MAX };
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut bucket = DocBuilder::new();
     bucket.append_with("control", |control| _ = control.append_i32("version", 2));
@@ -23,7 +23,7 @@ pub(crate) fn check(input: &[u8]) {
     let bucket = bucket.finish();
     let series = TimeSeries { time_field: "at", meta_field: None };
     let (measurements, grown) = peak_growth(|| unpacked(bucket.as_raw(), series));
-    assert!(grown <= BYTES_MAX, "{} bytes became {grown}", input.len());
+    assert!(grown <= BYTES_MAX, "{} input bytes expanded to {grown} bytes", input.len());
     for measurement in measurements.unwrap_or_default() {
         assert!(
             validate(measurement.as_bytes(), LIMITS).is_ok(),

@@ -1,12 +1,12 @@
-//! Entries of the log: one that no leader would write is refused or changes something, and whatever it
-//! was, every member has the same state behind it, which can be opened and copied.
+//! Fuzz target for log entries. Any entry, even one that no leader would propose, is rejected or
+//! applied deterministically. The state hash is the same after batched apply, reopening and
+//! snapshot transfer.
 
 use crate::inputs::{Choices, create_index, effect, layout};
 use crate::state::{create_collection, engine, next_entry, open};
 use quire_documents::{Documents, Effect, Effects};
 use quire_log::{Bytes, Entry, FatalKind, StateMachine};
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     if choices.one_in(8) {
@@ -29,10 +29,10 @@ pub(crate) fn check(input: &[u8]) {
     }
     let hash = one_by_one.state_hash().expect("memory");
     if !entries.iter().any(frees_an_id) {
-        at_once.apply(&entries).expect("each of them was applied alone");
-        assert_eq!(at_once.state_hash().expect("memory"), hash, "applied at once");
+        at_once.apply(&entries).expect("each entry was already applied individually");
+        assert_eq!(at_once.state_hash().expect("memory"), hash, "batched apply");
     }
-    assert_eq!(open(&store).state_hash().expect("memory"), hash, "opened again");
+    assert_eq!(open(&store).state_hash().expect("memory"), hash, "after reopening");
     assert_eq!(copied(&one_by_one).state_hash().expect("memory"), hash, "copied");
     let view = one_by_one.view();
     for collection in view.catalog().collections() {
@@ -40,8 +40,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Whether a collection goes. Its id is never given out again by a leader, but here it may be, and then rows
-/// of one step would be taken for those of the new collection.
+/// Returns whether the entry drops a collection. A leader never reuses a collection id, but the
+/// generator may, and a batched apply would then attribute old rows to the new collection.
 fn frees_an_id(entry: &Entry) -> bool {
     let effects = Effects::decode(&entry.payload).expect("it was encoded").effects;
     effects.iter().any(|effect| {
@@ -52,13 +52,13 @@ fn frees_an_id(entry: &Entry) -> bool {
     })
 }
 
-/// Any bytes as the payload of an entry.
+/// Applies arbitrary bytes as an entry payload.
 fn check_bytes(payload: &[u8]) {
     let documents = open(&engine());
     let payload = Bytes::copy_from_slice(payload);
     let entry = Entry { payload: payload.clone(), ..next_entry(&documents, Vec::new()) };
     let applied = documents.apply(&[entry]);
-    // Effects that can be read but do not match the empty state are corruption.
+    // Effects that decode but do not match the empty state are reported as corruption.
     let was_read = applied.err().is_none_or(|error| error.kind == FatalKind::Corruption);
     assert_eq!(was_read, Effects::decode(&payload).is_ok());
     if was_read {
@@ -71,15 +71,15 @@ fn assert_decoded(payload: &Bytes) {
     assert_eq!(Effects::decode(&effects.encode()).as_ref(), Ok(&effects));
 }
 
-/// What another member has that got the state in pieces.
+/// Returns the state of a new member that installed a chunked snapshot of `documents`.
 fn copied(documents: &Documents) -> Documents {
     let copy = open(&engine());
     let mut export = documents.export().expect("memory");
     copy.begin_install().expect("memory");
     while let Some(chunk) = export.next_chunk(200).expect("memory") {
-        copy.install_chunk(&chunk).expect("a whole chunk");
+        copy.install_chunk(&chunk).expect("chunk installs");
     }
-    copy.finish_install().expect("a whole copy");
+    copy.finish_install().expect("snapshot is complete");
     copy.log_restarted().expect("memory");
     copy
 }

@@ -1,5 +1,5 @@
-//! Expressions: they give a value that can be stored, always the same, and the same whether their
-//! operands are known when they are parsed or stand in the document.
+//! Fuzz target for aggregation expressions. A result is valid BSON and is the same whether the
+//! operands are constants or document fields.
 
 use crate::inputs::{Choices, expression, stored};
 use crate::limits::{constants, limited};
@@ -9,7 +9,6 @@ use quire_query::Constants;
 use quire_query::expression::{Env, Expression};
 use std::sync::Arc;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let constants = constants(&mut choices);
@@ -21,7 +20,7 @@ pub(crate) fn check(input: &[u8]) {
             let kept = DocBuf::from(&doc! { "value": value });
             assert!(
                 validate(kept.as_bytes(), DocumentLimits::default()).is_ok(),
-                "{written} gives {value}"
+                "{written} evaluates to invalid BSON {value}"
             );
         }
         let mut moved = written.clone();
@@ -35,12 +34,12 @@ pub(crate) fn check(input: &[u8]) {
                 (Some(value), Some(other)) => compare_bson(value, other).is_eq(),
                 (value, other) => value.is_none() == other.is_none(),
             };
-            assert!(same, "{written} gives {value:?}, and {other:?} of {document}");
+            assert!(same, "{written} evaluates to {value:?}, but to {other:?} with operands from {document}");
         }
     });
 }
 
-/// The value, or that there is none; nothing for what is refused.
+/// Returns `None` if parsing or evaluation fails, and `Some(None)` for a missing value.
 fn evaluate(
     written: &Bson,
     document: &Document,
@@ -52,7 +51,7 @@ fn evaluate(
     parsed.evaluate(Env::of(DocBuf::from(document).as_raw())).ok()
 }
 
-/// Puts the numbers and strings that an operator is given into the document.
+/// Moves number and string literals into `operands` and replaces them with field paths.
 fn move_operands(written: &mut Bson, operands: &mut Document) {
     match written {
         Bson::Document(call) => {
@@ -79,7 +78,7 @@ fn move_operands(written: &mut Bson, operands: &mut Document) {
     }
 }
 
-/// Whether it shows the document as a whole, or something new each time.
+/// Returns whether the expression reads the whole document or is nondeterministic.
 fn sees_operands(written: &Bson) -> bool {
     let text = written.to_string();
     ["$$ROOT", "$$CURRENT", "$rand"].iter().any(|word| text.contains(word))

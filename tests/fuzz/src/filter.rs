@@ -1,5 +1,5 @@
-//! Filters: the language's own words for "not", "and" and "or" mean what they say, and a filter that is
-//! shown is the same filter.
+//! Fuzz target for query filters. `$nor`, `$and` and `$or` obey Boolean logic, and serialising a
+//! filter preserves its meaning.
 
 use crate::inputs::{Choices, filter, stored};
 use crate::limits::{constants, limited};
@@ -8,7 +8,6 @@ use quire_query::Constants;
 use quire_query::filter::Filter;
 use std::sync::Arc;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let constants = constants(&mut choices);
@@ -16,7 +15,7 @@ pub(crate) fn check(input: &[u8]) {
     let documents: Vec<Document> = (0..3).map(|id| stored(&mut choices, id)).collect();
     limited(&mut choices, || {
         let Some(filter) = parse(&written, &constants) else { return };
-        // A random choice is another one each time.
+        // Random predicates are nondeterministic.
         let is_random =
             written.to_string().contains("$sampleRate") || written.to_string().contains("$rand");
         let shown = filter.to_bson();
@@ -35,7 +34,7 @@ pub(crate) fn check(input: &[u8]) {
                 let holds = found.is_none_or(|found| found == (matches == *same));
                 assert!(
                     holds || is_random,
-                    "{written} is {matches} and {form} is {found:?} of {document}"
+                    "{written} is {matches} but {form} is {found:?} for {document}"
                 );
             }
             let _ = filter.matched_position(raw.as_raw());

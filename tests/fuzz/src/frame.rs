@@ -1,8 +1,8 @@
-//! The wire protocol: a stream cut anywhere gives the same messages, each becomes a request or a
-//! rejection, and neither takes more memory than the bytes received and one message.
+//! Fuzz target for the wire protocol. Framing is independent of how the stream is split, each
+//! message is decoded or rejected, and memory is bounded by the bytes received plus one message.
 //!
-//! The first byte of an input chooses the limit of a message, whether old op codes are served, and how
-//! the stream is cut; the rest is the stream.
+//! The first input byte selects the message size limit, legacy opcode support and the split sizes.
+//! The rest is the stream.
 
 use crate::memory::peak_growth;
 use quire_bson::{DocumentLimits, RawDoc, validate};
@@ -11,10 +11,9 @@ use quire_protocol::{
     Rejected, Request, RequestKind, Violation, decode, write_reply,
 };
 
-/// What bookkeeping may take beside the bytes: read-ahead, codec tables, error texts.
+/// Memory allowance for read-ahead, codec tables and error messages.
 const OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let (&control, stream) = input.split_first().unwrap_or((&0, &[]));
     let message_bytes_max = if control & 1 == 0 { 64 * 1024 } else { MESSAGE_BYTES_MAX };
@@ -23,9 +22,9 @@ pub(crate) fn check(input: &[u8]) {
     let limits = DecodeLimits { message_bytes_max, old_op_codes, ..DecodeLimits::default() };
 
     let (cut, growth) = peak_growth(|| messages(stream, message_bytes_max, Some(control)));
-    assert_eq!(cut, whole, "how a stream is cut makes no difference");
+    assert_eq!(cut, whole, "framing depends on how the stream is split");
     let allowed = 4 * stream.len() + OVERHEAD_BYTES;
-    assert!(growth <= allowed, "framing {} bytes took {growth}", stream.len());
+    assert!(growth <= allowed, "framing {} bytes allocated {growth} bytes", stream.len());
 
     let (messages, end) = whole;
     assert!(end.is_none_or(|violation| !violation.to_string().is_empty()));
@@ -33,7 +32,7 @@ pub(crate) fn check(input: &[u8]) {
         let allowed = 4 * message.len() + message_bytes_max + OVERHEAD_BYTES;
         let length = message.len();
         let (decoded, growth) = peak_growth(|| decode(message, limits));
-        assert!(growth <= allowed, "decoding {length} bytes took {growth}");
+        assert!(growth <= allowed, "decoding {length} bytes allocated {growth} bytes");
         match decoded {
             Ok(request) => check_request(&request),
             Err(Rejected::Refused(refusal)) => check_refusal(&refusal),
@@ -45,7 +44,7 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// The messages of a stream that arrives at once, or in pieces of the sizes that `cut` gives.
+/// Frames a stream that arrives whole, or in chunks whose sizes are derived from `cut`.
 fn messages(
     stream: &[u8],
     message_bytes_max: usize,
@@ -64,7 +63,7 @@ fn messages(
         let (piece, tail) = rest.split_at(size.min(rest.len()));
         rest = tail;
         let room = frames.room();
-        assert!(room.capacity() > room.len(), "a read must have room");
+        assert!(room.capacity() > room.len(), "the read buffer has no spare capacity");
         room.extend_from_slice(piece);
         loop {
             match frames.next_message(message_bytes_max) {
@@ -83,7 +82,7 @@ fn check_request(request: &Request) {
     let sequences: Vec<(&str, Vec<RawDoc<'_>>)> =
         request.sequences().map(|s| (s.name, s.documents.collect())).collect();
     for ((name, documents), sequence) in sequences.iter().zip(request.sequences()) {
-        assert_eq!(documents.len(), sequence.documents.len(), "counted as they are walked");
+        assert_eq!(documents.len(), sequence.documents.len(), "sequence length matches its document count");
         assert_eq!(request.sequence(name).map(|found| found.len()), Some(documents.len()));
         documents.iter().for_each(|document| assert_valid(*document));
     }
@@ -93,7 +92,7 @@ fn check_request(request: &Request) {
     }
 }
 
-/// A reply to any request can be read by a client.
+/// Asserts that a client can decode the reply to the request.
 fn check_reply(request: &Request) {
     let mut out = Vec::new();
     let written = write_reply(&mut out, request.reply_to(), 3, MESSAGE_BYTES_MAX, |reply| {
@@ -101,12 +100,12 @@ fn check_reply(request: &Request) {
     });
     assert_eq!(written, Ok(()));
     let reply = ClientReply::decode(out, DecodeLimits::default());
-    let reply = reply.unwrap_or_else(|fault| panic!("own reply is unreadable: {fault}"));
+    let reply = reply.unwrap_or_else(|fault| panic!("failed to decode the reply: {fault}"));
     assert_eq!(reply.header().response_to, request.request_id());
     assert_eq!(reply.body().count(), 2);
 }
 
-/// A request that is written out again is the same request.
+/// Asserts that the request survives an encode/decode round trip.
 fn check_encoded_again(request: &Request, sequences: &[(&str, Vec<RawDoc<'_>>)]) {
     let sequences: Vec<(&str, &[RawDoc<'_>])> =
         sequences.iter().map(|(name, documents)| (*name, documents.as_slice())).collect();
@@ -119,7 +118,7 @@ fn check_encoded_again(request: &Request, sequences: &[(&str, Vec<RawDoc<'_>>)])
     };
     again.write(&mut out);
     let again = decode(out, DecodeLimits::default());
-    let again = again.unwrap_or_else(|rejected| panic!("own request is rejected: {rejected:?}"));
+    let again = again.unwrap_or_else(|rejected| panic!("re-encoded request was rejected: {rejected:?}"));
     assert_eq!(again.body().as_bytes(), request.body().as_bytes());
     assert_eq!(again.database(), request.database());
     assert_eq!(again.sequences().count(), sequences.len());
@@ -133,7 +132,7 @@ fn check_refusal(refusal: &MessageRefusal) {
         return;
     }
     let reply = ClientReply::decode(out, DecodeLimits::default());
-    let reply = reply.unwrap_or_else(|fault| panic!("own refusal is unreadable: {fault}"));
+    let reply = reply.unwrap_or_else(|fault| panic!("failed to decode the rejection reply: {fault}"));
     let code = reply.body().get("code").map(|code| code.to_bson());
     assert_eq!(code.and_then(|code| code.as_i32()), Some(refusal.error.code().number()));
 }

@@ -1,10 +1,9 @@
-//! Keys of indexes: comparing two of them is comparing their values, in both directions.
+//! Fuzz target for index keys. Byte order matches value order, ascending and descending.
 
 use crate::inputs::{Choices, value};
 use quire_bson::{DocBuf, RawDoc, RawValue, compare};
 use quire_keys::{Bracket, Order, encode_with, skip_value};
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let values: Vec<DocBuf> = (0..4).map(|_| DocBuf::of_value(&value(&mut choices, 3))).collect();
@@ -19,7 +18,7 @@ pub(crate) fn check(input: &[u8]) {
                     Order::Descending => compare(b, a),
                 };
                 assert_eq!(key_a.cmp(key_b), wanted, "{order:?}: {a:?} {b:?}");
-                assert!(wanted.is_eq() || !key_b.starts_with(key_a), "{a:?} begins {b:?}");
+                assert!(wanted.is_eq() || !key_b.starts_with(key_a), "the key of {a:?} is a prefix of the key of {b:?}");
             }
         }
     }
@@ -28,7 +27,7 @@ pub(crate) fn check(input: &[u8]) {
 fn key(value: RawValue<'_>, order: Order) -> Vec<u8> {
     let mut key = Vec::new();
     encode_with(&mut key, value, order);
-    assert_eq!(skip_value(&key), Some(key.len()), "a key tells its own length");
+    assert_eq!(skip_value(&key), Some(key.len()), "an encoded key is self-delimiting");
     let Bracket { first, last } = Bracket::of(value, order);
     assert!(key.first().is_some_and(|class| (first..=last).contains(class)), "{value:?}");
     key

@@ -1,8 +1,8 @@
-//! What must hold for every input, one file a target.
+//! Fuzz targets, one per file.
 //!
-//! Owns the properties. Each target is a function of bytes: [`inputs`] makes of them what its code
-//! takes, so that most inputs get past the parsers. `tests/fuzz/run` has libFuzzer look for bytes that
-//! break one, the everyday tests run each over its `corpus` and some thousand inputs of their own.
+//! Each target checks properties of a byte string. [`inputs`] turns the bytes into structured
+//! values, so that most inputs get past the parsers. `tests/fuzz/run` runs the targets under
+//! libFuzzer; the regular tests run each on its `corpus` and on a few thousand generated inputs.
 
 mod bson;
 mod collation;
@@ -27,10 +27,10 @@ mod state;
 mod stranger;
 mod update;
 
-/// Panics when something does not hold for the input.
+/// A fuzz target. Panics if the input violates a property.
 pub type FuzzTarget = fn(&[u8]);
 
-/// Every target by its name, which is that of its file and of its directory in `corpus`.
+/// All targets by name. The name matches the source file and the directory in `corpus`.
 pub const TARGETS: &[(&str, FuzzTarget)] = &[
     ("bson", bson::check),
     ("collation", collation::check),

@@ -1,4 +1,4 @@
-//! What a request has around it: constants, a bound of memory, and somebody who stops it.
+//! Request context for fuzz targets: constants, a memory limit and a step limit.
 
 use crate::inputs::Choices;
 use quire_bson::{Bson, Timestamp, doc};
@@ -9,19 +9,19 @@ use quire_query::{Constants, RandomStream, ValueOrder, Vocabulary, Workspace, co
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
 
-/// Far more than any input needs that is meant to come to an end.
+/// Step limit, far above what any terminating input needs.
 const STEPS_MAX: u32 = 200_000;
 
 const BYTES_MAX: usize = 64 << 20;
 
-/// Strings of which case does not matter.
+/// A case-insensitive collation.
 static CASELESS: LazyLock<ValueOrder> = LazyLock::new(|| {
     let spec = doc! { "locale": "en", "strength": 2 };
     let found = collation(quire_bson::DocBuf::from(&spec).as_raw());
     ValueOrder::new(found.expect("a collation"))
 });
 
-/// What is fixed for a whole request.
+/// Generates the per-request constants.
 pub(crate) fn constants(choices: &mut Choices<'_>) -> Arc<Constants> {
     Arc::new(Constants {
         now_millis: 1_709_208_000_500,
@@ -38,19 +38,19 @@ pub(crate) fn constants(choices: &mut Choices<'_>) -> Arc<Constants> {
     })
 }
 
-/// Ends a computation after so many of its checkpoints.
+/// Interrupts a computation after a fixed number of checkpoints.
 struct Steps {
     left: AtomicU32,
 }
 
 impl Steps {
     fn step(&self) -> Result<()> {
-        // So that the next checkpoint asks as well.
+        // Make the next checkpoint consult the supervisor too.
         time_passes();
         let left = self
             .left
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
-        let too_long = || CommandError::new(Code::MaxTimeMSExpired, "it took too many steps");
+        let too_long = || CommandError::new(Code::MaxTimeMSExpired, "step limit exceeded");
         left.map(|_| ()).map_err(|_| too_long())
     }
 }
@@ -67,8 +67,8 @@ impl Supervisor for Steps {
     fn ends(&self) {}
 }
 
-/// Computes as a request does it: stopped after so many steps. One in eight is stopped early, wherever it
-/// may be then.
+/// Runs `compute` under a step limit. One run in eight is interrupted early, at an arbitrary
+/// checkpoint.
 pub(crate) fn limited<T>(choices: &mut Choices<'_>, compute: impl FnOnce() -> T) -> T {
     let left = if choices.one_in(8) { choices.byte().into() } else { STEPS_MAX };
     let mut supervisor: Option<Arc<dyn Supervisor>> = Some(Arc::new(Steps { left: left.into() }));

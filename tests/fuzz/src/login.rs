@@ -1,8 +1,8 @@
-//! Logging in: whoever does not know the password stays outside, whatever he sends; and documents of users and
-//! roles are read, or refused.
+//! Fuzz target for authentication. No input authenticates without credentials, and user and role
+//! documents are parsed or rejected without a panic.
 //!
-//! The first byte of an input chooses what the rest is: the two messages of SCRAM with a zero between them, a token, or
-//! a document.
+//! The first input byte selects what follows: two NUL-separated SCRAM messages, a JWT, or a
+//! document.
 
 use quire_access::{IdentityProviders, RoleRecord, UserRecord};
 use quire_auth::{
@@ -10,12 +10,11 @@ use quire_auth::{
 };
 use quire_bson::{DocumentLimits, RawDoc, validate};
 
-/// A key whose other half nobody has kept.
+/// A public key whose private key was discarded.
 const KEYS: &str = r#"{"keys":[{"kty":"EC","crv":"P-256",
     "x":"OQj9xGPKSD3d_54oOLo927sWrLfnH_fTOp9TqhFQvDE",
     "y":"Rm9E6-gJDeBRS9fnGTa70EEOFl-6bwQvwsMtHkZz7Dw"}]}"#;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let (&kind, rest) = input.split_first().unwrap_or((&0, &[]));
     match kind % 3 {
@@ -38,16 +37,16 @@ fn converse(input: &[u8]) {
     let mechanism = ScramMechanism::Sha256;
     let credentials = ScramCredentials::of_nobody(mechanism, opening.user(), &[7; 32], 15_000);
     let credentials = credentials.expect("credentials for any name");
-    let (answered, answer) = opening.answer(vec![credentials], "nonce").expect("an answer");
+    let (answered, answer) = opening.answer(vec![credentials], "nonce").expect("server-first message");
     assert!(answer.starts_with(b"r="));
-    assert!(answered.judge(proof).is_err(), "somebody got in without a password");
+    assert!(answered.judge(proof).is_err(), "authenticated without the password");
 }
 
 fn vouch(input: &[u8]) {
     let keys = TokenKeys::read(KEYS).expect("keys");
     let rules = TokenRules { issuer: "https://id.example", audience: "db", now: 1 };
     let token = String::from_utf8_lossy(input);
-    assert!(TokenClaims::read(&token, &keys, &rules).is_err(), "nobody has signed it");
+    assert!(TokenClaims::read(&token, &keys, &rules).is_err(), "accepted an unsigned token");
     let _ = TokenKeys::read(&token);
 }
 
@@ -56,6 +55,6 @@ fn read(doc: RawDoc<'_>) {
     let _ = IdentityProviders::read(doc);
     if let Ok(role) = RoleRecord::read(doc) {
         let again = RoleRecord::read(role.document().as_raw());
-        assert_eq!(again.ok(), Some(role), "a role that is written again is the same role");
+        assert_eq!(again.ok(), Some(role), "role document round trip");
     }
 }

@@ -1,14 +1,14 @@
-//! How much memory a piece of code takes.
+//! Peak heap measurement for fuzz targets.
 //!
-//! Owns the counting allocator of the fuzz targets. It counts the whole process, which is meant: a
-//! target runs on one thread.
+//! The counting allocator covers the whole process, which is sufficient because a target runs on
+//! one thread.
 
 use peak_alloc::PeakAlloc;
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-/// Runs `work` and tells by how many bytes the heap was higher at its highest than before.
+/// Runs `work` and returns its result and the peak heap growth in bytes.
 pub(crate) fn peak_growth<T>(work: impl FnOnce() -> T) -> (T, usize) {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();

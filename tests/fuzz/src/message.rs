@@ -1,6 +1,6 @@
-//! Messages of other members: whatever arrives, a member goes on or stops in order, and keeps what it has
-//! committed. A lie that could be the truth may have it take another state or configuration for its own:
-//! against that there are keys.
+//! Fuzz target for Raft peer messages. On any input a member keeps running or halts cleanly, and
+//! retains its committed entries. A plausible forged message can replace its state or
+//! configuration; peer authentication guards against that.
 
 use crate::inputs::{Choices, message};
 use crate::state::{engine, entry, open};
@@ -16,10 +16,9 @@ use std::sync::Arc;
 
 const SEGMENT_BYTES: u64 = 16 << 10;
 
-/// So much happens to a member.
+/// Maximum number of events per input.
 const EVENTS_MAX: usize = 40;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     if choices.one_in(8) {
@@ -34,14 +33,14 @@ pub(crate) fn check(input: &[u8]) {
         let incarnation = member.view().membership.incarnation;
         happens(&mut member, &mut choices, second as u32);
         member.settle(&Checked).answer();
-        assert!(member.term() >= term, "a term that ended is back");
+        assert!(member.term() >= term, "term decreased");
         let has_another =
             member.view().partial || member.view().membership.incarnation > incarnation;
         assert!(
             has_another || member.committed() >= committed,
-            "what was committed is not any more"
+            "commit index decreased"
         );
-        assert!(member.committed() <= member.last(), "what is not there is committed");
+        assert!(member.committed() <= member.last(), "commit index is past the end of the log");
     }
 }
 
@@ -63,7 +62,7 @@ fn happens(member: &mut Member, choices: &mut Choices<'_>, second: u32) {
     }
 }
 
-/// One of three voters, with some entries that all of them have.
+/// Creates one of three voters, with a few committed entries.
 fn member() -> Member {
     let membership = Membership { voters: BTreeSet::from([1, 2, 3]), ..Membership::default() };
     let noop = |index| entry(index, vec![Effect::Noop { note: DocBuf::new() }]);
@@ -77,13 +76,13 @@ fn member() -> Member {
     let last = HardState { term: Term(1), vote: 0, commit: LogIndex(3) };
     log.append(&entries, Some(last)).expect("memory");
     let documents = open(&engine());
-    documents.apply(&entries[..2]).expect("entries of ours");
+    documents.apply(&entries[..2]).expect("valid entries");
     let member =
         Member::open(Arc::new(log), Arc::new(documents), ReplicaOptions::default(), Start::InSet);
-    member.expect("log and state belong together")
+    member.expect("log and state are consistent")
 }
 
-/// Looks whether what a member says can be heard.
+/// A transport that asserts that each outgoing message survives an encode/decode round trip.
 struct Checked;
 
 impl Transport for Checked {
@@ -92,10 +91,10 @@ impl Transport for Checked {
     }
 }
 
-/// Any bytes as a message.
+/// Delivers arbitrary bytes as a message.
 fn check_bytes(bytes: &[u8]) {
     if let Some(message) = Message::decode(bytes) {
-        assert_eq!(message.encode(), bytes, "a message has one form");
+        assert_eq!(message.encode(), bytes, "message encoding is canonical");
         let mut member = member();
         member.receive(2, message);
         member.settle(&Checked).answer();

@@ -1,5 +1,5 @@
-//! Pipelines: what comes out is valid, and the same however it is fetched and however the pipeline is run:
-//! at once, one by one, optimised, or with its front taken over by a scan.
+//! Fuzz target for aggregation pipelines. The output is valid BSON and does not depend on batch
+//! size, optimisation, or pushdown of leading stages into a scan.
 
 use crate::collections::{ForeignReading, StoredCollections, run};
 use crate::inputs::{Choices, OTHER_COLLECTIONS, stages, stored};
@@ -11,16 +11,15 @@ use quire_query::Constants;
 use quire_query::pipeline::{Pipeline, Provided, movable_stage_names};
 use std::sync::{Arc, LazyLock};
 
-/// What the optimiser moves or joins comes more often than the others.
+/// Stages that the optimiser reorders or merges, listed here to generate them more often.
 const MOVED: &[&str] =
     &["$match", "$match", "$match", "$match", "$sort", "$limit", "$project", "$lookup", "$unwind"];
 
 static STAGES: LazyLock<Vec<&str>> =
     LazyLock::new(|| movable_stage_names().chain(MOVED.iter().copied()).collect());
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
-    // Long pipelines have documents too.
+    // Split the input so that a long pipeline leaves bytes for the documents.
     let (first, second) = input.split_at(input.len() / 2);
     let mut choices = Choices::new(second);
     let documents = collection(&mut choices);
@@ -55,18 +54,19 @@ impl PipelineCase<'_> {
         let Ok(given) = run(&pipeline, documents, usize::MAX, others, plainly) else { return };
         for document in &given {
             let valid = validate(document.as_bytes(), DocumentLimits::default());
-            assert!(valid.is_ok(), "{written} gives {valid:?}");
+            assert!(valid.is_ok(), "{written} produced an invalid document: {valid:?}");
         }
         let text = written.to_string();
-        // Each run of a random operator draws again.
+        // Random operators are nondeterministic.
         if text.contains("$rand") || text.contains("$sample") {
             return;
         }
         let in_turns = ForeignReading { in_turns: true, by_index: true, ..plainly };
         let one_by_one = run(&pipeline, documents, 1, others, in_turns);
-        self.compare(one_by_one, &given, false, "one by one");
+        self.compare(one_by_one, &given, false, "batch size 1");
 
-        // A condition that is asked earlier may fail for documents that would not have come to it.
+        // A predicate that is moved earlier may fail on documents that would not otherwise reach
+        // it.
         let may_fail = ["$expr", "$where"].iter().any(|name| text.contains(name));
         let optimised = ForeignReading { optimised: true, ..plainly };
         let Ok((front, rest)) = pipeline.split_front() else { return };
@@ -75,7 +75,7 @@ impl PipelineCase<'_> {
         self.compare(found, &given, may_fail, "optimised");
         let optimised = ForeignReading { in_turns: true, by_index: true, ..optimised };
         let found = run(&whole, documents, 1, others, optimised);
-        self.compare(found, &given, may_fail, "optimised, one by one");
+        self.compare(found, &given, may_fail, "optimised, batch size 1");
 
         let matches = |document: &&DocBuf| {
             let filter = front.filter();
@@ -84,7 +84,7 @@ impl PipelineCase<'_> {
         let scanned: Vec<DocBuf> = documents.iter().filter(matches).cloned().collect();
         let behind = front.remaining(Provided::Filter).then(rest);
         let found = run(&behind, &scanned, usize::MAX, others, optimised);
-        self.compare(found, &given, may_fail, "of what a scan finds");
+        self.compare(found, &given, may_fail, "with filter pushdown");
     }
 
     fn compare(&self, found: Result<Vec<DocBuf>>, given: &[DocBuf], may_fail: bool, how: &str) {
@@ -93,7 +93,7 @@ impl PipelineCase<'_> {
             Ok(found) => {
                 assert_eq!(found, given, "{written}, {how}, over {documents:?} and {others:?}");
             }
-            // It was stopped, or had too little memory.
+            // Interrupted, or out of memory.
             Err(error)
                 if may_fail
                     || matches!(

@@ -1,5 +1,5 @@
-//! Plans: over whatever indexes, a scan finds the documents that match, each once, and in the order that
-//! the plan promises.
+//! Fuzz target for the query planner. With any indexes, a scan returns each matching document
+//! exactly once, in the order that the plan promises.
 
 use crate::inputs::{Choices, PATHS, filter, sort, stored};
 use crate::limits::{constants, limited};
@@ -15,7 +15,6 @@ use quire_query::pipeline::{Flow, Stopped};
 use quire_query::sort::SortPattern;
 use std::sync::Arc;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let constants = constants(&mut choices);
@@ -43,7 +42,7 @@ pub(crate) fn check(input: &[u8]) {
         let of_all =
             !specs[0].contains_key("sparse") && !specs[0].contains_key("partialFilterExpression");
         let hint = (hinted && of_all).then(|| Hint::Name("i0".to_owned()));
-        let collection = documents.catalog().collection(COLLECTION).cloned().expect("it was made");
+        let collection = documents.catalog().collection(COLLECTION).cloned().expect("the collection was created");
         let Ok(choice) = choose(&collection, &filter, &sort, hint.as_ref()) else { return };
         let (plan, sorted) = (choice.summary.clone(), choice.sorted);
         let Ok(found) = find(&documents, choice, filter) else { return };
@@ -64,7 +63,7 @@ pub(crate) fn check(input: &[u8]) {
     });
 }
 
-/// An index on up to three paths.
+/// Generates an index specification with up to three fields.
 fn index(choices: &mut Choices<'_>, constants: &Constants, n: usize) -> Document {
     let fields = (0..1 + choices.below(3)).map(|_| {
         let direction = if choices.one_in(2) { -1 } else { 1 };
@@ -86,7 +85,7 @@ fn index(choices: &mut Choices<'_>, constants: &Constants, n: usize) -> Document
     spec
 }
 
-/// Makes the collection and its indexes, and inserts what they can hold; gives those documents.
+/// Creates the collection and its indexes, inserts the indexable documents, and returns them.
 fn fill(
     documents: &Documents,
     layout: Layout,
@@ -120,7 +119,7 @@ fn fill(
     Some(held)
 }
 
-/// Whether a partial index holds the document.
+/// Returns whether `index` is a partial index whose filter matches the document.
 fn is_wanted(index: &Index, row: RawDoc<'_>) -> bool {
     let constants = Constants { order: index.spec.order.clone(), ..Constants::default() };
     index.spec.partial_filter.as_ref().is_some_and(|partial| {
@@ -141,7 +140,7 @@ impl Watch for Unwatched {
 
 fn find(documents: &Documents, choice: ChosenPlan, filter: Filter) -> Result<Vec<DocBuf>> {
     let view = documents.view();
-    let collection = view.catalog().collection(COLLECTION).cloned().expect("it is there");
+    let collection = view.catalog().collection(COLLECTION).cloned().expect("the collection exists");
     let mut scan = Scan::new(&collection, choice.access, Arc::new(filter), &Arc::default());
     let mut found = Vec::new();
     let mut show = |hit: quire_execution::Hit<'_>| {

@@ -1,8 +1,8 @@
-//! Requests of somebody who has not said who he is: whatever he asks for, and in whatever order, he stays a stranger
-//! and sees nothing.
+//! Fuzz target for requests from an unauthenticated client. No sequence of requests authenticates
+//! the client or reveals data.
 //!
-//! An input is a conversation of a few requests. Most are those by which one becomes known, for all others are refused
-//! before anybody looks into them.
+//! An input is a short sequence of requests. Most are authentication commands, because all others
+//! are rejected before their arguments are parsed.
 
 use crate::inputs::{Choices, document};
 use quire_bson::{Binary, DocBuf, Document, doc};
@@ -13,10 +13,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Fewer than the wrong passwords from which on one is slowed down.
+/// Below the number of failed logins that triggers throttling.
 const REQUESTS_MAX: usize = 8;
 
-/// Stands in a document of somebody else.
+/// A value stored in a document that the client must never see.
 const SECRET: &str = "seen by nobody else";
 
 const UNAUTHORIZED: i32 = 13;
@@ -26,7 +26,7 @@ const PROVIDER: &str = r#"[{
     "authorizationClaim": "groups"
 }]"#;
 
-/// What he may try as well.
+/// Other commands that the client tries.
 const OTHERS: &[&str] = &[
     "find",
     "aggregate",
@@ -46,7 +46,7 @@ static SERVER: LazyLock<Rig> = LazyLock::new(|| {
     let rig = Rig::guarded_with(&[
         ("authenticationMechanisms", "SCRAM-SHA-1,SCRAM-SHA-256,MONGODB-X509,MONGODB-OIDC"),
         ("oidcIdentityProviders", PROVIDER),
-        // Nobody answers there, and nobody is to wait for that.
+        // The identity provider is unreachable, so avoid refetching its keys.
         ("JWKSMinimumQuiescePeriodSecs", "2147483647"),
     ]);
     rig.ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
@@ -56,10 +56,10 @@ static SERVER: LazyLock<Rig> = LazyLock::new(|| {
     rig
 });
 
-/// Each comes from an address of his own: wrong passwords of others do not hold him up.
+/// Each input connects from a new address, so that failed logins of earlier inputs do not throttle
+/// it.
 static NEXT_ADDRESS: AtomicU32 = AtomicU32::new(0x0A00_0000);
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let address = Ipv4Addr::from(NEXT_ADDRESS.fetch_add(1, Ordering::Relaxed));
@@ -77,24 +77,24 @@ pub(crate) fn check(input: &[u8]) {
             }
         };
         let reply = reply.unwrap_or_default();
-        assert!(!reply.to_string().contains(SECRET), "a stranger is told: {reply}");
-        assert!(stranger.client.login.current().is_none(), "somebody got in without a password");
+        assert!(!reply.to_string().contains(SECRET), "secret leaked to an unauthenticated client: {reply}");
+        assert!(stranger.client.login.current().is_none(), "authenticated without the password");
         if let Some(given) = nonce_in(&reply) {
             nonce = given;
         }
     }
     assert_eq!(stranger.refused("db", doc! { "find": "c" }).0, UNAUTHORIZED);
-    // It would fill the memory of a long run.
+    // Keep the audit log from growing during a long run.
     SERVER.host.audited.lock().clear();
 }
 
-/// Any bytes that are a message.
+/// Sends the bytes as a request, if they decode as one.
 fn any(stranger: &Rig, bytes: &[u8]) -> Option<Document> {
     let request = decode(bytes.to_vec(), DecodeLimits::default()).ok()?;
     Some(stranger.respond(&request).body.as_raw().to_document())
 }
 
-/// By which a server knows its conversation again.
+/// Extracts the SCRAM nonce from a server reply.
 fn nonce_in(reply: &Document) -> Option<String> {
     let payload = std::str::from_utf8(reply.get_binary_generic("payload").ok()?).ok()?;
     Some(payload.strip_prefix("r=")?.split_once(',')?.0.to_owned())
@@ -133,7 +133,7 @@ fn begin(choices: &mut Choices<'_>, nonce: &str) -> Document {
     doc! { "saslStart": 1, "mechanism": mechanism, "payload": payload, "options": options }
 }
 
-/// What clients say, with something wrong in it; or anything.
+/// Generates a SASL payload: plausible but invalid, or random.
 fn payload(choices: &mut Choices<'_>, nonce: &str) -> Binary {
     let bytes = match choices.below(8) {
         0 => b"n,,n=root,r=abc".to_vec(),

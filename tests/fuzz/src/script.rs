@@ -78,7 +78,6 @@ fn expression(choices: &mut Choices<'_>, depth: usize) -> String {
     choices.pick(FORMS).chars().map(|c| fill(c, choices)).collect()
 }
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let _ = decode_value(input, &Arc::default());
 

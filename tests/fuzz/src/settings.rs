@@ -1,12 +1,11 @@
-//! Settings: whatever stands in a configuration file, on the command line or in the environment is
-//! honoured, or refused in one line.
+//! Fuzz target for configuration. Any file, command line or environment is accepted, or rejected
+//! with a one-line error.
 
 use crate::inputs::{Choices, text};
 use quire_config::{ProcessInputs, SETTINGS};
 use std::ffi::OsString;
 use std::path::Path;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let mut argv: Vec<OsString> = ["quired", "--config", "file"].map(OsString::from).to_vec();
@@ -29,7 +28,7 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Settings by their paths, in the old form or the new one.
+/// Generates a configuration file in INI or YAML format.
 fn file(choices: &mut Choices<'_>, is_ini: bool) -> String {
     let mut lines = String::new();
     for _ in 0..1 + choices.below(4) {

@@ -1,4 +1,4 @@
-//! A state in memory, and entries to apply to it.
+//! Helpers for an in-memory document store and log entries to apply to it.
 
 use quire_bson::DocBuf;
 use quire_documents::{CollectionId, Documents, Effect, Effects, IndexId, Layout, Namespace};
@@ -7,7 +7,7 @@ use quire_keys::KeySpace;
 use quire_log::{Entry, EntryKind, LogIndex, StateMachine, Term, Timestamp};
 use std::sync::Arc;
 
-/// The collection that is there from the beginning.
+/// The collection that every test store starts with.
 pub(crate) const COLLECTION: CollectionId = CollectionId(1);
 
 pub(crate) fn engine() -> Arc<dyn Engine> {
@@ -16,10 +16,10 @@ pub(crate) fn engine() -> Arc<dyn Engine> {
 
 pub(crate) fn open(engine: &Arc<dyn Engine>) -> Documents {
     Documents::open(engine.clone())
-        .unwrap_or_else(|error| panic!("a state that cannot be opened: {error}"))
+        .unwrap_or_else(|error| panic!("failed to open the document store: {error}"))
 }
 
-/// An entry of effects at a place of the log, which is its time too.
+/// Builds an effects entry whose timestamp is derived from its log index.
 pub(crate) fn entry(index: u64, effects: Vec<Effect>) -> Entry {
     let payload = Effects { effects, ..Effects::default() }.encode();
     Entry {
@@ -31,7 +31,7 @@ pub(crate) fn entry(index: u64, effects: Vec<Effect>) -> Entry {
     }
 }
 
-/// The next entry of this state.
+/// Builds the entry that follows the last applied one.
 pub(crate) fn next_entry(documents: &Documents, effects: Vec<Effect>) -> Entry {
     entry(documents.applied().index.0 + 1, effects)
 }

@@ -1,8 +1,9 @@
-//! Whatever somebody sends before he has said who he is: messages, of which none takes more memory than a
-//! short one, and a certificate, which says what it says or nothing.
+//! Fuzz target for input parsed before authentication: wire messages, whose memory use must be
+//! bounded, and X.509 certificates.
 //!
-//! The first byte of an input chooses between them, and whether the messages are logins, which may be longer.
-//! Of a certificate the next two bytes are the length; behind it comes what an authority answered about it.
+//! The first input byte selects messages or a certificate, and whether the larger size limit for
+//! logins applies. For a certificate, the next two bytes are its length, and an OCSP response
+//! follows it.
 
 use crate::memory::peak_growth;
 use quire_protocol::{
@@ -10,17 +11,16 @@ use quire_protocol::{
 };
 use quire_x509::{OcspQuestion, X509Certificate};
 
-/// The server's own limits for them.
+/// The server's message size limits for unauthenticated clients.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
 const LOGIN_BYTES_MAX: usize = 64 << 10;
 
-/// As much as a socket gives at a time.
+/// Size of one simulated socket read.
 const READ_BYTES: usize = 1400;
 
-/// What may be held beside a message and its copy: error texts, read-ahead.
+/// Memory allowance for error messages and read-ahead.
 const OVERHEAD_BYTES: usize = 32 << 10;
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     match input.split_first() {
         Some((&control, rest)) if control & 1 == 1 => check_certificate(rest),
@@ -32,9 +32,9 @@ pub(crate) fn check(input: &[u8]) {
 
 fn check_stream(stream: &[u8], message_bytes_max: usize) {
     let encrypts = begins_tls(stream);
-    assert!(encrypts.is_some() || stream.len() < TELLING_BYTES, "so many bytes tell it");
+    assert!(encrypts.is_some() || stream.len() < TELLING_BYTES, "TLS detection needs no more bytes than this");
     let ((), growth) = peak_growth(|| read_messages(stream, message_bytes_max));
-    assert!(growth <= 3 * message_bytes_max + OVERHEAD_BYTES, "a stranger held {growth} bytes");
+    assert!(growth <= 3 * message_bytes_max + OVERHEAD_BYTES, "an unauthenticated client allocated {growth} bytes");
 }
 
 fn read_messages(stream: &[u8], message_bytes_max: usize) {
@@ -66,11 +66,11 @@ fn check_certificate(input: &[u8]) {
     let Some((certificate, answer)) = rest.split_at_checked(length) else { return };
     let Some(certificate) = X509Certificate::read(certificate) else { return };
     if let Some(subject) = certificate.subject() {
-        // It becomes the name of a user and stands in the log.
+        // The subject becomes a user name and is logged.
         assert!(!subject.text().chars().any(char::is_control), "{:?}", subject.text());
     }
     let _ = (certificate.roles(), certificate.ocsp_responder());
     let question = OcspQuestion::about(&certificate, &certificate).expect("an OCSP request");
-    assert_eq!(question.answered_by(&question.bytes), None, "a question is no answer");
+    assert_eq!(question.answered_by(&question.bytes), None, "an OCSP request was accepted as a response");
     let _ = question.answered_by(answer);
 }

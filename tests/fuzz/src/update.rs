@@ -1,4 +1,5 @@
-//! Updates: a refusal, or a valid document that has its `_id` still, and the same one each time.
+//! Fuzz target for updates. An update is rejected or deterministically produces a valid document
+//! with the same `_id`.
 
 use crate::inputs::{Choices, array_filters, filter, stored, update};
 use crate::limits::{constants, limited};
@@ -7,7 +8,6 @@ use quire_bson::{DocBuf, RawValue, compare};
 use quire_query::filter::Filter;
 use quire_query::update::{Update, UpdateOptions, UpdateOutcome};
 
-/// Checks one input.
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let constants = constants(&mut choices);
@@ -27,7 +27,7 @@ pub(crate) fn check(input: &[u8]) {
         let outcome = update.apply(before.as_raw(), position);
         if let Ok(UpdateOutcome::Changed { doc: after, .. }) = &outcome {
             assert_valid(after, &written);
-            // Another type of number is the same `_id`.
+            // An equal number of another type is the same `_id`.
             let id = after.as_raw().get("_id").unwrap_or(RawValue::Null);
             assert!(compare(id, RawValue::Int32(1)).is_eq(), "{written}");
             let again = update.apply(before.as_raw(), position);
@@ -42,5 +42,5 @@ pub(crate) fn check(input: &[u8]) {
 
 fn assert_valid(after: &DocBuf, written: &quire_bson::Bson) {
     let valid = validate(after.as_bytes(), DocumentLimits::default());
-    assert!(valid.is_ok(), "{written} gives {valid:?}");
+    assert!(valid.is_ok(), "{written} produced an invalid document: {valid:?}");
 }

@@ -1,6 +1,6 @@
-//! Every fuzz target over its corpus and some thousand inputs more, so that none of them rots.
+//! Runs every fuzz target on its corpus and a few thousand generated inputs.
 //!
-//! The inputs are the same each time: `make fuzz` looks for new ones.
+//! The inputs are deterministic. `make fuzz` searches for new ones.
 
 use quire_fuzz::inputs::NAMED_ARGUMENTS;
 use quire_fuzz::{FuzzTarget, TARGETS};
@@ -8,14 +8,14 @@ use std::fs;
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 
-/// Made inputs for each target.
+/// Number of generated inputs per target.
 const INPUTS: usize = 3000;
 
 fn corpus() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus")
 }
 
-/// The checked-in inputs of a target.
+/// Reads the checked-in corpus of a target.
 fn seeds(name: &str) -> Vec<Vec<u8>> {
     let directory = corpus().join(name);
     let entries = fs::read_dir(&directory).unwrap_or_else(|error| panic!("{directory:?}: {error}"));
@@ -24,7 +24,7 @@ fn seeds(name: &str) -> Vec<Vec<u8>> {
     paths.iter().map(|path| fs::read(path).expect("readable")).collect()
 }
 
-/// Numbers that look random and are the same each time (splitmix64).
+/// Deterministic pseudo-random generator (SplitMix64).
 struct Numbers(u64);
 
 impl Numbers {
@@ -41,7 +41,7 @@ impl Numbers {
     }
 }
 
-/// A seed with some bytes changed and maybe cut, or any bytes.
+/// Returns a mutated and possibly truncated seed, or random bytes.
 fn made(numbers: &mut Numbers, seeds: &[Vec<u8>]) -> Vec<u8> {
     if seeds.is_empty() || numbers.below(2) == 0 {
         return (0..numbers.below(400)).map(|_| numbers.byte()).collect();
@@ -59,7 +59,7 @@ fn made(numbers: &mut Numbers, seeds: &[Vec<u8>]) -> Vec<u8> {
     input
 }
 
-/// The first input for which something does not hold.
+/// Returns a description of the first input on which the target panics.
 fn failing(name: &str, target: FuzzTarget) -> Option<String> {
     let seeds = seeds(name);
     let mut numbers = Numbers(1);
@@ -72,16 +72,16 @@ fn failing(name: &str, target: FuzzTarget) -> Option<String> {
     Some(format!("{name} fails for {bytes}"))
 }
 
-/// One test for all, because the memory that some inputs take is measured over the whole process.
+/// All targets share one test because memory use is measured process-wide.
 #[test]
-fn every_target_holds_for_its_corpus_and_what_is_made_of_it() {
+fn all_targets_pass_corpus_and_mutations() {
     let failures: Vec<String> =
         TARGETS.iter().filter_map(|(name, target)| failing(name, *target)).collect();
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
 #[test]
-fn the_corpus_has_a_directory_for_each_target_and_no_other() {
+fn corpus_directories_match_targets() {
     let mut found: Vec<String> = fs::read_dir(corpus())
         .expect("a corpus")
         .map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned())
@@ -91,7 +91,7 @@ fn the_corpus_has_a_directory_for_each_target_and_no_other() {
 }
 
 #[test]
-fn operators_whose_arguments_have_names_are_there() {
+fn named_argument_operators_exist() {
     let known: Vec<&str> = quire_query::expression::operator_names().collect();
     let unknown = NAMED_ARGUMENTS.iter().filter(|(name, _)| !known.contains(name));
     assert_eq!(unknown.count(), 0);

@@ -1,4 +1,4 @@
-//! Keys of the store as a person reads them.
+//! Human-readable formatting of storage keys.
 
 use quire_bson::{RawDoc, RawValue, shell_text, shell_value};
 use quire_documents::{
@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 
-/// Encoded values cannot be read back, so those that a script has used are known by their bytes.
+/// Maps encoded key bytes to the values used in a script, because the key encoding is not
+/// reversible.
 pub struct ShownValues(BTreeMap<Vec<u8>, String>);
 
 impl ShownValues {
@@ -36,7 +37,7 @@ impl ShownValues {
         }
     }
 
-    /// Takes the first value off some bytes.
+    /// Consumes and formats the first encoded value in `bytes`.
     fn next(&self, bytes: &mut &[u8]) -> String {
         let (value, rest) = bytes.split_at(skip_value(bytes).unwrap_or(bytes.len()));
         *bytes = rest;
@@ -44,7 +45,8 @@ impl ShownValues {
     }
 }
 
-/// The state on both sides of a change: what went has its name from before.
+/// Formats keys using the state before and after a change. Deleted objects are named from the
+/// earlier state.
 pub struct ShownNames<'a> {
     pub before: &'a ReadView,
     pub after: &'a ReadView,
@@ -52,9 +54,9 @@ pub struct ShownNames<'a> {
 }
 
 impl ShownNames<'_> {
-    /// The name of a key, and what is to be said of its value.
+    /// Returns the formatted key and its formatted value.
     pub fn key(&self, space: KeySpace, bytes: &[u8]) -> (String, String) {
-        match Key::decode(space, bytes).expect("a key of the map") {
+        match Key::decode(space, bytes).expect("a known key") {
             Key::FormatVersion => ("format version".to_owned(), String::new()),
             Key::Applied => {
                 let applied = self.after.applied().unwrap();
@@ -118,7 +120,7 @@ impl ShownNames<'_> {
         (name, text)
     }
 
-    /// A row's `_id`, or its time where rows are keyed by that.
+    /// Formats a row's `_id`, or its timestamp if the collection is keyed by revision.
     fn row_key(&self, collection: &Collection, mut row_key: &[u8]) -> String {
         match row_key.try_into() {
             Ok(time) if collection.layout == Layout::ByRevision => {
@@ -131,7 +133,8 @@ impl ShownNames<'_> {
     fn entry(&self, id: u32, mut entry: &[u8]) -> String {
         let (collection, index) = self.index(id);
         let mut name = match index.place {
-            // The rows are this index; its id is that of the order of arrival.
+            // The `_id` index is the rows themselves, so its id is reused for the insertion-order
+            // index.
             IndexPlace::Rows => format!("arrival {}", collection.namespace),
             _ => format!("index {} {}", collection.namespace, index.spec.name),
         };

@@ -1,9 +1,9 @@
-//! A server in the test's own process: memory engines, a clock that stands still, no sockets.
+//! An in-process test server with in-memory storage, a manual clock and no sockets.
 //!
-//! Owns the rig that command tests run in. A command goes in as a document and its reply comes out as
-//! one, through the same decoding, dispatch and commit path as over the wire.
+//! Commands and replies are documents, and go through the same decoding, dispatch and commit path
+//! as over the network.
 
-#![allow(clippy::unwrap_used)] // What does not hold ends the test that asked for it.
+#![allow(clippy::unwrap_used)] // Panicking is the right way for a fixture to fail a test.
 
 pub mod login;
 mod set;
@@ -47,7 +47,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::{Duration, Instant, SystemTime};
 
-/// A server and one connection to it.
+/// An in-process test server and one client connection to it.
 pub struct Rig {
     pub server: Arc<Server>,
     pub client: Arc<Client>,
@@ -65,18 +65,18 @@ impl Rig {
         Rig::on(Arc::default(), |parts| parts)
     }
 
-    /// A server that differs from the usual one.
+    /// Creates a server on `host` and lets `change` customise it.
     fn on(host: Arc<FakeHost>, change: impl FnOnce(ServerParts) -> ServerParts) -> Rig {
         let server = Arc::new(Server::new(change(parts(&host, Persona::default(), None))));
         Rig { server, client: Arc::new(Client::new(1, None)), host }
     }
 
-    /// A server whose requests have this together.
+    /// Creates a server with the given memory budget and spill storage.
     pub fn with(workspace: Workspace) -> Rig {
         Rig::on(Arc::default(), |parts| ServerParts { workspace, ..parts })
     }
 
-    /// A server that runs scripts.
+    /// Creates a server with JavaScript enabled.
     pub fn with_scripts() -> Rig {
         let engine = quire_javascript::JavaScript::unsandboxed();
         Rig::on(Arc::default(), |parts| ServerParts {
@@ -85,27 +85,28 @@ impl Rig {
         })
     }
 
-    /// A server that keeps an account of who did what, of all that a condition wants.
+    /// Creates a server with an audit log and an optional audit filter.
     pub fn with_audit_log(filter: Option<&str>) -> Rig {
         let host = Arc::new(FakeHost::default());
         let audit_log = AuditLog::new(host.clone(), AuditFormat::Bson, filter).unwrap();
         Rig::on(host, |parts| ServerParts { audit_log: Some(audit_log), ..parts })
     }
 
-    /// A server that was started with these parameters.
+    /// Creates a server with the given startup parameters.
     pub fn with_parameters(given: &[(&str, &str)]) -> Rig {
         Rig::on(Arc::default(), |parts| ServerParts { parameters: parameters(given), ..parts })
     }
 
-    /// A server that asks its clients who they are, and has no user yet. Whoever has one of the keys is
-    /// another member.
+    /// Creates a server with authentication enabled and no users. `keys` authenticate other
+    /// members.
     pub fn guarded(keys: &[&str]) -> Rig {
         let keys: Vec<_> = keys.iter().map(|key| (*key).to_owned().into()).collect();
         let access = AccessControl::new(true, MemberKeys::new(&keys));
         Rig::on(Arc::default(), |parts| ServerParts { access, ..parts })
     }
 
-    /// The same, started with these parameters, without other members, and with an account of who did what.
+    /// Creates a server with authentication, an audit log and the given startup parameters, and no
+    /// member keys.
     pub fn guarded_with(given: &[(&str, &str)]) -> Rig {
         let host = Arc::new(FakeHost::default());
         let audit_log = Some(AuditLog::new(host.clone(), AuditFormat::Bson, None).unwrap());
@@ -114,12 +115,12 @@ impl Rig {
         Rig::on(host, |parts| ServerParts { access, parameters, audit_log, ..parts })
     }
 
-    /// Another connection to the same server.
+    /// Opens another connection to the same server.
     pub fn connect(&self) -> Rig {
         self.connect_from(None)
     }
 
-    /// Another connection, from an address; over the Unix socket there is none.
+    /// Opens another connection from `remote`. `None` stands for a Unix socket.
     pub fn connect_from(&self, remote: Option<SocketAddr>) -> Rig {
         Rig {
             server: self.server.clone(),
@@ -128,23 +129,23 @@ impl Rig {
         }
     }
 
-    /// Another connection, which came in at this address of the server.
+    /// Opens another connection that arrives at the given server address.
     pub fn connect_at(&self, reached: SocketAddr) -> Rig {
         let client = Client::new(self.client.id + 1, Some(reached)).reached_at(Some(reached));
         Rig { server: self.server.clone(), client: Arc::new(client), host: self.host.clone() }
     }
 
-    /// Whether running a request may run scripts.
+    /// Returns whether a request may run JavaScript.
     pub fn may_run_scripts(&self, request: &Request) -> bool {
         quire_dispatch::may_run_scripts(&self.server, request)
     }
 
-    /// Runs a command and gives its reply, whatever it says.
+    /// Runs a command and returns its reply, successful or not.
     pub fn run(&self, database: &str, command: Document) -> Document {
         self.run_with(database, command, &[])
     }
 
-    /// [`Rig::run`] with documents in sequences beside the body, as drivers send them.
+    /// Runs a command with OP_MSG document sequences, as drivers send them.
     pub fn run_with(
         &self,
         database: &str,
@@ -154,13 +155,13 @@ impl Rig {
         self.respond(&request(database, command, sequences)).body.as_raw().to_document()
     }
 
-    /// Runs a request that is already one, and that is answered.
+    /// Runs a decoded request. Panics if the connection is closed instead of answered.
     #[track_caller]
     pub fn respond(&self, request: &Request) -> Answer {
         answer(block_on(quire_dispatch::run(&self.server, &self.client, request)))
     }
 
-    /// Runs a command and gives its reply, unless the connection is closed instead.
+    /// Runs a command and returns its reply, or `None` if the server closes the connection.
     pub fn try_run(&self, database: &str, command: Document) -> Option<Document> {
         match block_on(quire_dispatch::run(
             &self.server,
@@ -172,33 +173,33 @@ impl Rig {
         }
     }
 
-    /// Enables test commands, as only a start can.
+    /// Enables test commands, which a real server allows only at startup.
     pub fn for_tests(self) -> Rig {
         self.server.parameters().set("enableTestCommands", true.into());
         self
     }
 
-    /// Runs a command that must succeed, write errors and all.
+    /// Runs a command and asserts that it succeeds without write errors.
     #[track_caller]
     pub fn ok(&self, database: &str, command: Document) -> Document {
         let reply = self.run(database, command.clone());
-        assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{command} gave {reply}");
-        assert!(reply.get("writeErrors").is_none(), "{command} gave {reply}");
+        assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{command} returned {reply}");
+        assert!(reply.get("writeErrors").is_none(), "{command} returned {reply}");
         reply
     }
 
-    /// Runs a command that must fail, and gives its code and message. The first write error counts
-    /// as the command's.
+    /// Runs a command that must fail, and returns the code and message of its error or first write
+    /// error.
     #[track_caller]
     pub fn refused(&self, database: &str, command: Document) -> (i32, String) {
         let reply = self.run(database, command.clone());
         let first = reply.get_array("writeErrors").ok().and_then(|errors| errors.first());
         let failed = first.and_then(|error| error.as_document()).unwrap_or(&reply);
-        let code = failed.get_i32("code").unwrap_or_else(|_| panic!("{command} gave {reply}"));
+        let code = failed.get_i32("code").unwrap_or_else(|_| panic!("{command} returned {reply}"));
         (code, failed.get_str("errmsg").unwrap_or_default().to_owned())
     }
 
-    /// Creates a collection or view with these options, past all commands.
+    /// Creates a collection or view directly, bypassing the command layer.
     pub fn create(&self, database: &str, collection: &str, options: Document) {
         let layout = match (options.get("viewOn"), options.get("capped")) {
             (Some(_), _) => Layout::View,
@@ -211,7 +212,7 @@ impl Rig {
         block_on(create_collection(&server.groups().replicated().sequencer, server, &new)).unwrap();
     }
 
-    /// Makes an index over an empty collection, past all commands.
+    /// Creates an index on an empty collection, bypassing the command layer.
     pub fn index(&self, database: &str, collection: &str, spec: Document) {
         let spec = DocBuf::from(&spec);
         let added = self.server.groups().replicated().sequencer.change_catalog(|catalog| {
@@ -223,7 +224,7 @@ impl Rig {
         block_on(added).unwrap();
     }
 
-    /// Drops a collection, past all commands.
+    /// Drops a collection, bypassing the command layer.
     pub fn drop_collection(&self, database: &str, collection: &str) {
         let dropped = self.server.groups().replicated().sequencer.change_catalog(|catalog| {
             let id = catalog.find_by_name(database, collection).expect("a collection").id;
@@ -232,7 +233,7 @@ impl Rig {
         block_on(dropped).unwrap();
     }
 
-    /// Holds the indexes of a collection against its documents: every row has its entries and every entry its row.
+    /// Asserts that a collection's indexes are consistent with its rows.
     #[track_caller]
     pub fn check_indexes(&self, database: &str, collection: &str) {
         let view = self.server.groups().replicated().documents.view();
@@ -241,7 +242,7 @@ impl Rig {
         assert!(report.is_valid(), "{:?}", report.findings);
     }
 
-    /// All documents of a collection in the order of their rows, read past all commands.
+    /// Returns a collection's documents in storage order, bypassing the command layer.
     pub fn stored(&self, database: &str, collection: &str) -> Vec<Document> {
         let view = self.server.groups().replicated().documents.view();
         let mut found = Vec::new();
@@ -261,18 +262,18 @@ impl Rig {
     }
 }
 
-/// The documents of a reply's first batch.
+/// Returns the documents of a reply's `firstBatch`.
 pub fn first_batch(reply: &Document) -> Vec<Document> {
     let batch = reply.get_document("cursor").and_then(|cursor| cursor.get_array("firstBatch"));
     batch.unwrap().iter().map(|doc| doc.as_document().unwrap().clone()).collect()
 }
 
-/// A request as it comes off the wire.
+/// Builds a request by encoding and decoding an OP_MSG.
 pub fn request(database: &str, command: Document, sequences: &[(&str, &[Document])]) -> Request {
     flagged_request(database, command, sequences, MessageFlags::NONE)
 }
 
-/// [`request`] with flags.
+/// Builds a request with the given OP_MSG flags.
 pub fn flagged_request(
     database: &str,
     mut command: Document,
@@ -352,7 +353,7 @@ fn facts() -> Facts {
     }
 }
 
-/// The answer that there must be.
+/// Returns the reply. Panics if the connection was closed instead.
 #[track_caller]
 pub fn answer(response: Response) -> Answer {
     match response {
@@ -361,23 +362,23 @@ pub fn answer(response: Response) -> Answer {
     }
 }
 
-/// A process whose clock moves only when it is told to. Timers take their real time.
+/// A fake host whose clock moves only when a test advances it. Timers use real time.
 pub struct FakeHost {
     now_millis: AtomicI64,
-    /// How a command has set it.
+    /// The clock setting made by a command.
     dial: ClockDial,
     random: AtomicU64,
-    /// What `shutdown` asked for.
+    /// The request made by the `shutdown` command.
     pub shutdown: Mutex<Option<ShutdownRequest>>,
-    /// How often the connections of all clients were to be closed.
+    /// How often the server asked to close all client connections.
     pub closings: AtomicU64,
-    /// What is to stay of the log after a restart.
+    /// The log retention that the server asked to persist.
     pub retention: Mutex<Option<Retention>>,
-    /// What the audit log has been told.
+    /// The records written to the audit log.
     pub audited: Mutex<Vec<Document>>,
-    /// What encrypts; nothing unless a test puts it here.
+    /// The TLS context, if a test installs one.
     pub tls: OnceLock<Box<dyn TlsHost>>,
-    /// What stands at which address of the web.
+    /// The HTTP response bodies to serve, by URL.
     pub web: Mutex<HashMap<String, String>>,
 }
 
@@ -457,7 +458,7 @@ impl Host for FakeHost {
         }))
     }
 
-    /// The same numbers in every run, spread over all bits.
+    /// Returns a deterministic, well-mixed sequence.
     fn random(&self) -> u64 {
         let n = self.random.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         let mixed = n.wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -493,12 +494,12 @@ impl Host for FakeHost {
     }
 
     fn ask(&self, host: String, _command: DocBuf) -> BoxedFuture<'static, Result<DocBuf, String>> {
-        Box::pin(async move { Err(format!("nobody answers at {host}")) })
+        Box::pin(async move { Err(format!("no server is listening at {host}")) })
     }
 
     fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>> {
         let found = self.web.lock().get(&address).map(|text| text.clone().into_bytes());
-        Box::pin(std::future::ready(found.ok_or_else(|| format!("nothing stands at {address}"))))
+        Box::pin(std::future::ready(found.ok_or_else(|| format!("no page at {address}"))))
     }
 
     fn shut_down(&self, request: ShutdownRequest) {
@@ -554,7 +555,7 @@ impl Wake for Unpark {
     }
 }
 
-/// Drives one future on this thread.
+/// Runs a future to completion on the current thread.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let mut cx = Context::from_waker(&waker);
@@ -573,13 +574,13 @@ mod tests {
     use quire_bson::doc;
 
     #[test]
-    fn a_command_runs_and_answers() {
+    fn command_runs_and_replies() {
         let rig = Rig::new();
         assert_eq!(rig.ok("admin", doc! {"ping": 1}), doc! {"ok": 1.0});
     }
 
     #[test]
-    fn an_unknown_command_is_refused() {
+    fn unknown_command_is_rejected() {
         let refused = Rig::new().refused("admin", doc! {"nonesuch": 1});
         assert_eq!(refused, (59, "no such command: 'nonesuch'".to_owned()));
     }

@@ -1,4 +1,4 @@
-//! Logging in as a driver does.
+//! SCRAM authentication for the in-process test server, performed as a driver does it.
 
 use crate::Rig;
 pub use quire_auth::provider::TestProvider;
@@ -6,7 +6,7 @@ use quire_auth::{ScramAsking, ScramMechanism};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 
 impl Rig {
-    /// Logs this connection in. The error is the code with which it was refused.
+    /// Authenticates this connection. Returns the error code on failure.
     pub fn log_in(
         &self,
         mechanism: ScramMechanism,
@@ -28,7 +28,7 @@ impl Rig {
         Ok(())
     }
 
-    /// Another connection, of a user of `admin` who must get in.
+    /// Opens another connection and authenticates as a user of `admin`. Panics on failure.
     #[track_caller]
     pub fn connect_as(&self, user: &str, password: &str) -> Rig {
         let rig = self.connect();
@@ -38,7 +38,7 @@ impl Rig {
     }
 }
 
-/// Bytes as commands carry them.
+/// Wraps bytes as generic BSON binary data.
 pub fn binary(bytes: Vec<u8>) -> Binary {
     Binary { subtype: BinarySubtype::Generic, bytes }
 }

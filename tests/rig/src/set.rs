@@ -1,5 +1,5 @@
-//! A set of one in the test's own process: the real member over the real replica, with nobody
-//! around it; and the same of a server that was started without a set.
+//! In-process test servers that run as a single-node replica set, using the real member and Raft
+//! replica with no peers.
 
 use crate::{FakeHost, Rig, block_on};
 use quire_access::MemberKeys;
@@ -24,12 +24,12 @@ use std::time::Duration;
 const NODE: RaftId = 7;
 
 impl Rig {
-    /// A server that was started as a member of `rs` and has not been told of any set yet.
+    /// Creates a member of the replica set `rs` that has not been initiated.
     pub fn without_configuration() -> Rig {
         Rig::uninitiated(Persona::default(), |parts| parts)
     }
 
-    /// The same, which has the database `local` for itself.
+    /// Creates an uninitiated member with a local group for the `local` database.
     pub fn with_own_group() -> Rig {
         Rig::uninitiated(Persona::default(), |parts| ServerParts {
             own_group: own_group(),
@@ -37,15 +37,15 @@ impl Rig {
         })
     }
 
-    /// A server that was started without a set, and tells its clients of itself so. This one came by a socket
-    /// file.
+    /// Creates a server as if started without `--replSet`, advertising itself as `advertised`. The
+    /// client is connected over a Unix socket.
     pub fn lone(advertised: Advertised) -> Rig {
         let host = Arc::new(FakeHost::default());
         let parts = super::parts(&host, Persona::default(), None);
         let (replica, sequencer) = (parts.group.replica().clone(), parts.group.sequencer.clone());
         let outside = Arc::new(Nobody { host: host.clone() });
         let set = ReplicaSet::of_one(founding(), advertised, outside, replica, sequencer);
-        block_on(set.begin_time()).expect("a log that takes entries");
+        block_on(set.begin_time()).expect("the log accepts entries");
         let server = Server::new(ServerParts { replica_set: Some(Arc::new(set)), ..parts });
         Rig { server: Arc::new(server), client: Arc::new(Client::new(1, None)), host }
     }
@@ -69,21 +69,21 @@ impl Rig {
         Rig { server, client: Arc::new(Client::new(1, None)), host }
     }
 
-    /// The primary of a set of one.
+    /// Creates the primary of a single-node replica set.
     pub fn primary() -> Rig {
         let rig = Rig::without_configuration();
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
     }
 
-    /// The same, whose requests have this together.
+    /// Creates a primary with the given memory budget and spill storage.
     pub fn primary_with(workspace: Workspace) -> Rig {
         let rig = Rig::uninitiated(Persona::default(), |parts| ServerParts { workspace, ..parts });
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
     }
 
-    /// The same, which has the database `local` for itself and keeps an account of who did what.
+    /// Creates a primary with a local group and an audit log.
     pub fn audited_primary() -> Rig {
         let host = Arc::new(FakeHost::default());
         let log = AuditLog::new(host.clone(), AuditFormat::Bson, None).unwrap();
@@ -94,7 +94,7 @@ impl Rig {
         rig
     }
 
-    /// The same, of another version.
+    /// Creates a primary that emulates the given MongoDB version.
     pub fn primary_as(version: &str) -> Rig {
         let persona = Persona::named(version).expect("a version");
         let rig = Rig::uninitiated(persona, |parts| parts);
@@ -102,7 +102,8 @@ impl Rig {
         rig
     }
 
-    /// The same, which asks its clients who they are, and has no user yet. Whoever has the key is another member.
+    /// Creates a primary with authentication enabled and no users. `key` authenticates other
+    /// members.
     pub fn guarded_primary(key: &str) -> Rig {
         let access = AccessControl::new(true, MemberKeys::new(&[key.to_owned().into()]));
         let rig = Rig::uninitiated(Persona::default(), |parts| ServerParts { access, ..parts });
@@ -110,7 +111,7 @@ impl Rig {
         rig
     }
 
-    /// A member that was primary and stands no more for a while.
+    /// Creates a secondary: a primary that has stepped down and is not electable for ten minutes.
     pub fn secondary() -> Rig {
         let rig = Rig::primary();
         rig.step_down();
@@ -119,7 +120,7 @@ impl Rig {
 
     pub fn step_down(&self) {
         self.ok("admin", doc! {"replSetStepDown": 600, "force": true});
-        // Who is left without a leader knows it at its next tick.
+        // The member notices at its next tick that it has no leader.
         for _ in 0..200 {
             let hello = self.ok("admin", doc! {"isMaster": 1});
             if hello.get_bool("secondary").unwrap() {
@@ -131,7 +132,7 @@ impl Rig {
     }
 }
 
-/// What a member has for itself, in memory.
+/// Creates an in-memory local group.
 fn own_group() -> Option<OwnGroup> {
     let group = super::parts(&Arc::default(), Persona::default(), None).group;
     Some(OwnGroup::new(move || Ok(group.clone()), |open| open()))
@@ -147,7 +148,7 @@ fn founding() -> Founding {
     }
 }
 
-/// Starts the replica of a member.
+/// Starts the Raft replica of a replica set member.
 pub(super) fn join(
     log: Arc<dyn LogStore>,
     machine: Arc<dyn StateMachine>,
@@ -158,7 +159,7 @@ pub(super) fn join(
     Replica::join(log, machine, options, surroundings).expect("a new replica")
 }
 
-/// A world in which nobody answers.
+/// A `ReplicaSetHost` for which every peer is unreachable.
 struct Nobody {
     host: Arc<FakeHost>,
 }
@@ -169,7 +170,7 @@ impl ReplicaSetHost for Nobody {
         host: &HostPort,
         _: Duration,
     ) -> BoxedFuture<'static, Result<PeerIdentity, String>> {
-        let why = format!("nobody answers at {host}");
+        let why = format!("no server is listening at {host}");
         Box::pin(async move { Err(why) })
     }
 
@@ -194,7 +195,7 @@ impl ReplicaSetHost for Nobody {
     }
 }
 
-/// Tells the server of changes, as the daemon does.
+/// Forwards replica set events to the server, as the daemon does.
 struct Clients(Weak<Server>);
 
 impl Listener for Clients {

@@ -1,7 +1,7 @@
-//! When trouble is over, the set must recover by itself.
+//! Liveness checks for the recovery phase after fault injection stops.
 //!
-//! Owns what has to be true in the end: one leader soon, writes and reads soon, and the same state
-//! everywhere a little later.
+//! The replica set must elect one leader, serve reads and writes, and converge on one state, each
+//! within a deadline.
 
 use crate::lists::read_lists;
 use crate::node::RunningNode;
@@ -10,13 +10,13 @@ use crate::world::World;
 use quire_consensus::{Candidacy, Role};
 use quire_log::{LogStore, StateMachine};
 
-/// Within so many election timeouts everybody is served again, and then everybody has everything.
+/// Deadlines, in election timeouts, for serving all clients and then for convergence.
 const SERVED_WITHIN: u64 = 20;
 const EQUAL_WITHIN: u64 = 40;
 
 impl World {
     pub fn calm_down(&mut self) {
-        self.say(|_| "trouble is over".to_owned());
+        self.say(|_| "fault injection stopped".to_owned());
         self.calm = true;
         self.network.heal();
         self.network.calm = true;
@@ -40,7 +40,7 @@ impl World {
             more && world.has_one_leader()
         });
         if !served {
-            return self.fail(format!("nobody is served: {}", self.describe()));
+            return self.fail(format!("clients were not served after recovery: {}", self.describe()));
         }
         self.closing = true;
         let end = self.now + EQUAL_WITHIN * ELECTION_TIMEOUT;
@@ -48,9 +48,9 @@ impl World {
             world.clients.iter().all(crate::clients::RunClient::is_idle) && world.is_equal()
         });
         if !equal {
-            return self.fail(format!("not everybody has everything: {}", self.describe()));
+            return self.fail(format!("members did not converge (some have not applied everything): {}", self.describe()));
         }
-        self.say(|_| "everybody has everything".to_owned());
+        self.say(|_| "all members converged".to_owned());
         self.last_checks();
     }
 
@@ -64,7 +64,7 @@ impl World {
             })
     }
 
-    /// Every member has applied everything, and its leader knows it.
+    /// Returns whether every member has applied the whole log and the leader knows it.
     fn is_equal(&self) -> bool {
         let Some(leader) = self.leader() else { return false };
         let Some(members) = self.membership(leader) else { return false };
@@ -100,7 +100,7 @@ impl World {
         }
     }
 
-    /// Where everybody stands, for whoever has to find out why.
+    /// Describes the state of every member, for failure reports.
     fn describe(&self) -> String {
         let mut lines = Vec::new();
         for node in &self.nodes {

@@ -1,7 +1,7 @@
-//! What must hold, whatever happens.
+//! Safety invariants of the simulation.
 //!
-//! Owns collecting what was seen and the first thing that was wrong. One file for each rule; the
-//! wrappers around log and state, the network and the clients tell them what happened.
+//! The log and state wrappers, the network and the clients report events here. Each invariant has
+//! its own submodule, and the first violation is recorded.
 
 mod applied;
 mod commit;
@@ -33,25 +33,25 @@ pub struct Checks {
     commit: commit::CommitRule,
     durable: durable::Durable,
     pub history: history::ClientHistory,
-    /// Copies of the state that arrived whole.
+    /// Number of snapshots installed completely.
     pub copies: u64,
-    /// The term from which on a forced configuration is in force, if there is one.
+    /// The first term of the forced configuration, if there is one.
     forced_from: Option<Term>,
-    /// Members whose log was damaged. They may hold what cannot be read, and find it out when they need
-    /// it.
+    /// Members with a damaged log, which may contain unreadable entries that they have not yet
+    /// detected.
     damaged: BTreeSet<u64>,
 }
 
-/// What a log holds.
+/// The readable contents of a log.
 struct Held {
-    /// Where it begins, and the term there.
+    /// Index of the entry that precedes `entries`.
     before: LogIndex,
     term_before: Term,
     entries: Vec<Entry>,
 }
 
 impl Checks {
-    /// The first thing that was wrong.
+    /// Returns the first recorded violation.
     pub fn wrong(&self) -> Option<&str> {
         self.wrong.as_deref()
     }
@@ -62,7 +62,7 @@ impl Checks {
         }
     }
 
-    /// A member starts with what its disk holds.
+    /// Checks a starting member's log against what it had synced.
     pub fn started(&mut self, node: u64, log: &dyn LogStore, was_wiped: bool) {
         let Held { before, term_before, entries } = match self.held(node, log) {
             Ok(held) => held,
@@ -80,7 +80,7 @@ impl Checks {
         self.note(verdict);
     }
 
-    /// A disk lost what a member had synced there.
+    /// Records that a member's disk lost synced data.
     pub fn damaged(&mut self, node: u64) {
         self.damaged.insert(node);
         self.durable.damaged(node);
@@ -90,13 +90,14 @@ impl Checks {
         self.damaged.contains(&node)
     }
 
-    /// A whole disk came back older, with term and vote.
+    /// Records that a member's whole disk, including term and vote, was restored from an older
+    /// backup.
     pub fn came_back_older(&mut self, node: u64) {
         self.monotonic.forget(node);
         self.durable.forget(node);
     }
 
-    /// Compares the log on disk with what was written to it.
+    /// Checks the log on disk against what was written to it.
     pub fn audit(&mut self, node: u64, log: &dyn LogStore) {
         let verdict = self.held(node, log).and_then(|Held { before, entries, .. }| {
             self.durable.started(node, before, &entries, log.hard_state())
@@ -104,7 +105,7 @@ impl Checks {
         self.note(verdict);
     }
 
-    /// The whole log; of one that was damaged what is behind the last entry that cannot be read.
+    /// Reads the whole log, or for a damaged log the suffix after the last unreadable entry.
     fn held(&self, node: u64, log: &dyn LogStore) -> Result<Held, String> {
         let before = LogIndex(log.first_index().0.saturating_sub(1));
         let whole = entries_from(log, log.first_index());
@@ -125,12 +126,12 @@ impl Checks {
         self.note(verdict);
         self.durable.appended(node, entries, hard);
         if self.forced_from.is_some() && hard.commit == LogIndex::ZERO {
-            // It gives a history up, and knows nothing to be committed in the other one.
+            // The member is abandoning its old history and knows no committed entry in the new one.
             self.monotonic.restarted(node);
         }
     }
 
-    /// An append of these failed: none, some or all of them may be there.
+    /// Records a failed append, after which any prefix of `entries` may be on disk.
     pub fn append_failed(&mut self, node: u64, entries: &[Entry]) {
         let first = entries.first().map(|entry| entry.index);
         self.durable.unsure(node, first);
@@ -138,7 +139,8 @@ impl Checks {
 
     pub fn cut_back(&mut self, node: u64, through: LogIndex) {
         self.durable.unsure(node, Some(through.next()));
-        // It starts again from what it has written down, which may be less than it knew.
+        // The member restarts from its persisted commit index, which may be lower than the one it
+        // knew.
         self.monotonic.restarted(node);
     }
 
@@ -146,8 +148,8 @@ impl Checks {
         self.durable.restarted_after(node, after);
     }
 
-    /// A member goes on alone with what it holds. What only others hold is given up, and nothing
-    /// else: from here on there are two histories, which its log has in common.
+    /// Records a forced reconfiguration. Entries that only other members hold are lost, and two
+    /// histories diverge from the survivor's log.
     pub fn forced(&mut self, from: Term, log: &dyn LogStore, applied: LogIndex, commit: LogIndex) {
         let tail = match entries_from(log, applied.next().max(log.first_index())) {
             Ok(entries) => entries,
@@ -163,13 +165,14 @@ impl Checks {
         self.forced_from.is_some_and(|from| term >= from)
     }
 
-    /// A client hears from a leader of this term that its write took effect, and knows what it saw before.
+    /// Records a write acknowledged by the leader of `term`, with the lists that its transaction
+    /// read.
     pub fn acknowledged(&mut self, id: OperationId, term: Term, seen: SeenLists) {
         let forced = self.is_forced(term);
         self.history.acknowledged(id, forced, seen);
     }
 
-    /// A client reads from a leader of this term.
+    /// Records a read served by the leader of `term`.
     pub fn read(&mut self, key: i32, begun: u64, seen: Vec<i64>, term: Term) {
         let forced = self.is_forced(term);
         self.history.read(key, begun, seen, forced);
@@ -202,7 +205,7 @@ impl Checks {
         }
     }
 
-    /// A member after a turn.
+    /// Checks a member's state after one step.
     pub fn saw(&mut self, sight: &Sight<'_>) {
         let Sight { node, role, term, commit, .. } = *sight;
         let verdict = self.monotonic.term(node, term);
@@ -215,13 +218,13 @@ impl Checks {
             let verdict = self.commit.leads(node, term, &self.durable, self.is_forced(term));
             self.note(verdict);
         }
-        // Whoever led in this turn has committed what it did as a leader.
+        // A member that led during this step committed in its term as leader.
         let forced = self.is_forced(sight.led.unwrap_or(term));
         let verdict = self.commit.committed(sight, &self.durable, forced);
         self.note(verdict);
     }
 
-    /// Terms that had a leader.
+    /// Returns the number of terms that had a leader.
     pub fn elections(&self) -> u64 {
         self.leaders.terms()
     }
@@ -232,5 +235,5 @@ fn entries_from(log: &dyn LogStore, first: LogIndex) -> Result<Vec<Entry>, Strin
     if first > last {
         return Ok(Vec::new());
     }
-    log.read(first.0..=last.0, usize::MAX).map_err(|error| format!("a log cannot be read: {error}"))
+    log.read(first.0..=last.0, usize::MAX).map_err(|error| format!("failed to read a log: {error}"))
 }

@@ -1,4 +1,4 @@
-//! Clients: each does one thing after the other, and asks again until it knows what became of it.
+//! Simulated clients. Each runs one operation at a time and retries until it learns the outcome.
 
 use crate::checks::{ClientOperationKind, OperationId, SeenLists};
 use crate::lists::{AT_ONCE, read_list};
@@ -9,7 +9,7 @@ use crate::primary::{Delay, EvaluatedStatement, Evaluation};
 use crate::world::{Event, World};
 use quire_consensus::{Committed, Lost, Ticket};
 
-/// After which a client asks again, perhaps somebody else.
+/// Time after which a client retries, possibly on another node.
 const PATIENCE: Micros = 1_500 * MILLI;
 
 struct Operation {
@@ -17,7 +17,7 @@ struct Operation {
     id: OperationId,
     key: i32,
     begun: u64,
-    /// By which process its statement was evaluated, and what for.
+    /// The evaluated statement and the process that evaluated it.
     evaluated: Option<((u64, u64), Box<EvaluatedStatement>)>,
 }
 
@@ -25,7 +25,7 @@ struct Waiting {
     place: usize,
     ticket: Ticket,
     since: Micros,
-    /// What the transaction saw that is committed by this.
+    /// The lists read by the committing transaction.
     seen: SeenLists,
 }
 
@@ -44,24 +44,24 @@ impl RunClient {
         self.operation.is_none()
     }
 
-    /// The operation that it wants, and the key of its list.
+    /// Returns the id and list key of the current operation.
     pub fn wanted(&self) -> Option<(OperationId, i32)> {
         self.operation.as_ref().map(|operation| (operation.id, operation.key))
     }
 
-    /// Waits for the commit of a transaction that has seen these lists.
+    /// Waits for the commit of a transaction that read `seen`.
     pub fn wait_for(&mut self, place: usize, ticket: Ticket, since: Micros, seen: SeenLists) {
         self.waiting = Some(Waiting { place, ticket, since, seen });
     }
 
-    /// The session of a write that it may ask for again.
+    /// Returns the session of the current write, which the client may still retry.
     pub fn open_session(&self) -> Option<u32> {
         let operation = self.operation.as_ref()?;
         (operation.kind == ClientOperationKind::Append).then_some(self.session)
     }
 }
 
-/// How many lists are written at a time, and how many operations each gets, about.
+/// Number of lists written concurrently, and the approximate number of appends to each.
 const LISTS: u64 = AT_ONCE as u64;
 const LIST_OPERATIONS: u64 = 25;
 
@@ -79,7 +79,7 @@ impl World {
             state.waiting = None;
             state.place += 1;
             if !self.calm && self.random.chance(100) {
-                // It is gone, and nobody will ever ask for this again.
+                // The client gives up and never retries this operation.
                 self.clients[client] = RunClient::default();
                 return;
             }
@@ -116,7 +116,7 @@ impl World {
         Operation { kind, id, key, begun, evaluated: None }
     }
 
-    /// Asks the node that the client takes for the leader.
+    /// Sends the current operation to the node that the client assumes is the leader.
     fn ask(&mut self, client: usize) {
         let places = self.nodes.len();
         let state = &mut self.clients[client];
@@ -154,7 +154,7 @@ impl World {
         self.turn(place);
     }
 
-    /// Has the append evaluated, unless that was done, and carried out, now or when it asks again.
+    /// Evaluates the append unless already evaluated, then executes it now or on the next retry.
     fn ask_to_append(&mut self, client: usize, place: usize) {
         let now = self.now;
         let (state, node) = (&mut self.clients[client], &mut self.nodes[place]);
@@ -199,7 +199,7 @@ impl World {
         }
     }
 
-    /// Looks whether anybody who waits for a node was answered.
+    /// Delivers completed results to the clients that wait on this node.
     pub fn answer_clients(&mut self, place: usize) {
         for client in 0..self.clients.len() {
             let Some(waiting) = &mut self.clients[client].waiting else { continue };
@@ -223,7 +223,7 @@ impl World {
     ) {
         let Some(operation) = &self.clients[client].operation else { return };
         let Operation { kind, id, key, begun, .. } = *operation;
-        // Whoever hears that it is lost asks again.
+        // A client whose entry was lost retries.
         let Ok(Committed { term, .. }) = outcome else { return };
         let Some(running) = &self.nodes[place].running else { return };
         match kind {

@@ -1,7 +1,7 @@
-//! Disks that lose what they had synced.
+//! Fault injection: disks that lose synced data.
 //!
-//! Owns when that may happen. A set keeps everything as long as one disk at a time is damaged: so
-//! everybody is up and settled before, and the next one is spared until the last is whole again.
+//! A replica set loses nothing if only one disk is damaged at a time, so damage is injected only
+//! when all members are up and the previous victim has recovered.
 
 use crate::node::RunNode;
 use crate::options::MILLI;
@@ -9,7 +9,7 @@ use crate::world::{Event, World};
 use quire_log::{FileDamage, LogStore};
 
 impl World {
-    /// A process ends, and finds less of its log when it comes back than it had acknowledged.
+    /// Stops a process and damages its log so that acknowledged entries are missing on restart.
     pub fn damage_log(&mut self, place: usize) {
         if !self.may_lose(place) {
             return;
@@ -21,16 +21,17 @@ impl World {
             Some(FileDamage::LastSectorZero),
             Some(FileDamage::AllGone),
             Some(FileDamage::BitFlipped(seed)),
-            // It comes back as it was when the process started.
+            // Roll the log back to its state at process start.
             None,
         ];
         let kind = self.random.pick(&kinds).copied().flatten();
         self.end_with(place, |node| node.disk = node.disk.with_damaged_log(kind, seed));
-        self.say(|world| format!("{}: the log's disk is damaged: {kind:?}", world.nodes[place].id));
+        self.say(|world| format!("{}: log damaged: {kind:?}", world.nodes[place].id));
     }
 
-    /// A whole disk comes back older: as a copy, which can be told, or as a snapshot, which is survived
-    /// only as long as others know better, who all have everything then.
+    /// Restores a whole disk from an older backup: a file copy, which the member can detect, or a
+    /// machine snapshot, which it cannot. The snapshot is used only when all members are caught up
+    /// and another member leads.
     pub fn bring_back_older(&mut self, place: usize) {
         let is_snapshot = self.random.chance(300);
         let ends = self.nodes.iter().map(|node| {
@@ -50,7 +51,7 @@ impl World {
         self.end_with(place, |node| node.disk = older);
         let id = self.nodes[place].id;
         self.checks.lock().came_back_older(id);
-        self.say(|_| format!("{id}: the disk comes back older"));
+        self.say(|_| format!("{id}: disk restored from an older backup"));
     }
 
     fn end_with(&mut self, place: usize, damage: impl FnOnce(&mut RunNode)) {

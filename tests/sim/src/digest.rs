@@ -1,6 +1,6 @@
-//! A digest of everything that happens, to tell whether two runs were the same.
+//! Trace hash for checking that two runs were identical.
 
-/// FNV-1a over 64 bits.
+/// 64-bit FNV-1a.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TraceHash(pub u64);
 
@@ -22,7 +22,7 @@ impl TraceHash {
     }
 }
 
-/// The digest of some bytes.
+/// Hashes a sequence of byte strings.
 pub fn digest(parts: &[&[u8]]) -> u64 {
     let mut hash = TraceHash::default();
     for part in parts {

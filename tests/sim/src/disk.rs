@@ -1,4 +1,4 @@
-//! The log and the data of a node, and what becomes of them in a crash.
+//! A node's simulated log and data storage, with crash and fault injection.
 
 use crate::planted::{ForgetfulFiles, Planted};
 use crate::random::RunRandom;
@@ -13,7 +13,7 @@ use quire_log::{FileDamage, FileEffect, FileFault, MemorySegments, SegmentFiles,
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-/// So small that a run goes through many of them.
+/// Small, so that a run rolls over many segments.
 const SEGMENT_BYTES: u64 = 16 << 10;
 
 struct Store {
@@ -31,12 +31,12 @@ impl Store {
         Store::over(Arc::new(MemoryEngine::new(spaces)))
     }
 
-    /// What another process finds: everything that was written.
+    /// Returns the store after a process crash: all writes survive.
     fn reopened(&self) -> Store {
         Store::over(self.memory.clone())
     }
 
-    /// What is found after the power was gone.
+    /// Returns the store after a power failure.
     fn cut(&self, seed: u64) -> Store {
         Store::over(Arc::new(self.memory.after_crash_seeded(seed)))
     }
@@ -45,7 +45,7 @@ impl Store {
 pub struct RunDisk {
     log: Arc<MemorySegments>,
     data: Store,
-    /// The log's files as they were when the log was opened last.
+    /// The log files as of the last time the log was opened.
     older_log: Mutex<MemorySegments>,
 }
 
@@ -58,19 +58,19 @@ impl RunDisk {
         RunDisk { log, data, older_log: Mutex::default() }
     }
 
-    /// What would be found after a power cut now, in files of their own.
+    /// Returns an independent copy of what would survive a power failure now.
     pub fn copy(&self, seed: u64) -> RunDisk {
         RunDisk::with(Arc::new(self.log.copy()), self.data.cut(seed))
     }
 
-    /// As a snapshot of a whole machine comes back: nothing tells that it is a copy.
+    /// Makes a copy undetectable as such, like a restored machine snapshot.
     pub fn pass_for_original(&self) {
-        // It only notes something in memory.
+        // Only sets a flag in memory, so it cannot fail.
         let _ = self.log.be_original();
     }
 
-    /// The process ends, and the log's files are damaged, or as they were when it began. Of the data
-    /// there is what was flushed.
+    /// Returns the disk after a crash that damages the log, or rolls it back to process start if
+    /// `damage` is `None`. Only flushed data survives.
     #[must_use]
     pub fn with_damaged_log(&self, damage: Option<FileDamage>, seed: u64) -> RunDisk {
         self.log.heal();
@@ -81,7 +81,7 @@ impl RunDisk {
         RunDisk::with(self.log.clone(), self.data.cut(seed))
     }
 
-    /// The process ends; with the power, unless it is only the process.
+    /// Returns the disk after a process crash, or after a power failure if `power` holds a seed.
     #[must_use]
     pub fn after_crash(&self, power: Option<u64>) -> RunDisk {
         match power {
@@ -89,7 +89,7 @@ impl RunDisk {
                 let log = Arc::new(self.log.after_crash(seed));
                 RunDisk::with(log, self.data.cut(seed.rotate_left(32)))
             }
-            // What the cache holds stays, and so does what of it will never get to the disk.
+            // The page cache survives, including writes that will never reach the disk.
             None => {
                 self.log.heal();
                 RunDisk::with(self.log.clone(), self.data.reopened())
@@ -111,7 +111,7 @@ impl RunDisk {
         Documents::open(self.data.faults.clone()).map_err(|error| error.to_string())
     }
 
-    /// Lets one of the stores fail soon; gives what was planned.
+    /// Schedules an I/O fault in the log or data store and returns its description.
     pub fn fail(&self, random: &mut RunRandom) -> &'static str {
         let effect =
             [FailedCallEffect::Nothing, FailedCallEffect::Unsynced, FailedCallEffect::Complete];
@@ -122,7 +122,7 @@ impl RunDisk {
         let once = |call, error| EngineFault { effect, ..EngineFault::once(call, nth, error) };
         let complete = effect == FailedCallEffect::Complete;
         let of_file = FileFault {
-            // A write and a sync for what is one write of the other store.
+            // The log makes two calls (write and sync) for each write of the data store.
             nth: nth.saturating_mul(2).saturating_sub(random.below(2)),
             times: 1,
             error: ErrorKind::StorageFull,
@@ -131,26 +131,26 @@ impl RunDisk {
         match random.below(7) {
             0 => {
                 self.log.fail(FileFault { times: u64::MAX, error: ErrorKind::Other, ..of_file });
-                "the log breaks"
+                "log I/O fails permanently"
             }
             1 => {
-                // The first attempts to go on find no space either.
+                // The first recovery attempts also run out of space.
                 self.log.fail(FileFault { times: 1 + random.below(4), ..of_file });
-                "the log is full"
+                "log disk is temporarily full"
             }
             2 => {
                 self.log.fail(FileFault { times: u64::MAX, ..of_file });
-                "the log stays full"
+                "log disk stays full"
             }
             3 => {
                 self.data.faults.fail(once(EngineCall::Write, full));
-                "the data is full"
+                "data disk is full"
             }
             4 => {
                 self.data
                     .faults
                     .fail(EngineFault { lasting: true, ..once(EngineCall::Write, broken) });
-                "the data breaks"
+                "data writes fail permanently"
             }
             5 => {
                 self.data.faults.fail(once(EngineCall::Flush, broken));

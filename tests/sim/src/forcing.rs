@@ -1,8 +1,7 @@
-//! A majority that is lost, and the operator who goes on without it.
+//! Fault injection: loss of a majority, followed by a forced reconfiguration.
 //!
-//! Owns what an operator does who forces a configuration: one of those who are left is taken for the
-//! truth, the others are named as members that are to follow it. They come back later, with whatever
-//! they have.
+//! The operator makes one survivor authoritative and adds the other members as learners. They
+//! return later with whatever data they have.
 
 use crate::node::RunNode;
 use crate::world::World;
@@ -10,8 +9,8 @@ use quire_consensus::Membership;
 use quire_log::{StateMachine, Term};
 
 impl World {
-    /// All voters but some of a minority lose their power at once. Happens once in a run, and the one
-    /// who is left is the one who knows least.
+    /// Cuts power to a majority of voters, at most once per run. The voter that has applied the
+    /// least survives.
     pub fn lose_the_majority(&mut self, _: usize) {
         let applied = |node: &RunNode| {
             let running = node.running.as_ref()?;
@@ -40,13 +39,13 @@ impl World {
                 self.crash(other, Some(power));
             }
         }
-        self.say(|_| format!("{lost:?} are lost; {id} is to go on without them"));
+        self.say(|_| format!("{lost:?} are lost; forcing a reconfiguration on {id}"));
         self.survivor = Some(id);
         self.force();
     }
 
-    /// Has the survivor go on alone, and then name the others. Called until that is done: what an
-    /// operator has no answer to is asked for again.
+    /// Forces a single-voter configuration on the survivor, then adds the other members. Called
+    /// repeatedly until complete.
     pub fn force(&mut self) {
         let Some(id) = self.survivor else { return };
         let Some(place) = self.nodes.iter().position(|node| node.id == id) else { return };
@@ -82,14 +81,14 @@ impl World {
             return false;
         };
         if let Some(running) = &node.running {
-            // Whoever goes on alone stands at once, in the second term of the incarnation.
+            // The survivor campaigns immediately, in the second term of the new incarnation.
             let from = Term(running.member.term().0 - 1);
             let applied = running.documents.applied().index;
             let committed = running.member.committed();
             let log = running.log.inner.as_ref();
             self.checks.lock().forced(from, log, applied, committed);
         }
-        self.say(|world| format!("{} goes on alone", world.nodes[place].id));
+        self.say(|world| format!("{} forced a single-voter configuration", world.nodes[place].id));
         self.turn(place);
         true
     }
@@ -107,7 +106,7 @@ impl World {
         let kept = crate::lists::read_lists(&running.documents);
         if running.primary.propose_membership(&mut running.member, seconds, &next).is_ok() {
             self.checks.lock().history.forced(kept.values().flatten().copied().collect());
-            self.say(|_| format!("{id} names {:?} as those who are to follow it", next.learners));
+            self.say(|_| format!("{id} adds {:?} as learners", next.learners));
         }
         self.turn(place);
     }

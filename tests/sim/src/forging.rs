@@ -1,7 +1,7 @@
-//! Messages that nobody sent.
+//! Fault injection: forged peer messages.
 //!
-//! Owns what is in them: numbers that no member can mean, as from one that is broken or somebody who
-//! means harm. A lie that could be the truth is another matter; against that there are keys.
+//! The messages carry implausible terms and indexes, as from a broken or malicious peer. Plausible
+//! forgeries are out of scope; peer authentication prevents them.
 
 use crate::world::{Event, World};
 use quire_consensus::{Consensus, ConsensusKind, Message};
@@ -9,7 +9,7 @@ use quire_log::{LogIndex, LogStore, Term};
 
 const NUMBERS: [u64; 6] = [u64::MAX, 1 << 63, 1 << 40, 3 << 24, 1 << 24, (1 << 24) - 1];
 
-/// Kinds of which one with a term that is in force may be heard without harm.
+/// Message kinds that are harmless even when they carry the current term.
 const HARMLESS: [ConsensusKind; 4] = [
     ConsensusKind::Append,
     ConsensusKind::AppendResponse,
@@ -29,7 +29,7 @@ const KINDS: [ConsensusKind; 8] = [
 ];
 
 impl World {
-    /// A member hears something in the name of another.
+    /// Delivers a forged message that claims to come from another member.
     pub fn forge(&mut self, place: usize) {
         let others = self.nodes.iter().filter(|node| node.place != place).map(|node| node.id);
         let others: Vec<u64> = others.collect();
@@ -56,7 +56,7 @@ impl World {
             context: Vec::new(),
             entries: Vec::new(),
         };
-        self.say(|_| format!("{id} hears a forged {kind:?} of term {}", forged.term));
+        self.say(|_| format!("{id} receives a forged {kind:?} of term {}", forged.term));
         let bytes = Message::Consensus(forged).encode();
         self.after(0, Event::Deliver { to: place, id, from, bytes });
     }

@@ -1,10 +1,9 @@
-//! The replicated server in one thread, out of one seed.
+//! Deterministic simulation of a replica set, single-threaded and driven by one seed.
 //!
-//! Owns no rule of the server: its members, logs and documents are the ones that ship, and so is the
-//! core that puts writes in order, over engines in memory. Network, disks, clocks, clients and operators are played here, and everything that
-//! can go wrong with them does, in an order that the seed alone decides: no sockets, no wall clock,
-//! no threads. While it runs and when it has calmed down, every rule of `checks` is held against
-//! it.
+//! The production Raft members, logs, document stores and write-ordering core run over in-memory
+//! engines. The network, disks, clocks, clients and operators are simulated, with fault injection,
+//! and without sockets, wall clock or threads. The invariants in `checks` are verified during the
+//! run and after recovery.
 
 mod calm;
 mod checks;
@@ -32,31 +31,31 @@ pub use planted::Planted;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// What happened in a run, or in several.
+/// Event counts of one or more runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RunStats {
     pub events: u64,
-    /// Terms that had a leader.
+    /// Number of terms that had a leader.
     pub elections: u64,
     pub crashes: u64,
     pub wipes: u64,
-    /// Disks that lost what they had synced.
+    /// Number of times a disk lost synced data.
     pub damages: u64,
     pub copies: u64,
     pub memberships: u64,
-    /// Configurations that were forced.
+    /// Number of forced reconfigurations.
     pub forced: u64,
-    /// Entries acknowledged before that nobody has any more.
+    /// Number of acknowledged entries lost through forced reconfiguration.
     pub given_up: u64,
     pub acknowledged: u64,
     pub reads: u64,
-    /// Writes that were evaluated again because somebody was quicker.
+    /// Number of writes re-evaluated after a write conflict.
     pub overtaken: u64,
-    /// Records of sessions that were to be forgotten.
+    /// Number of session record removals proposed.
     pub forgotten: u64,
-    /// Transactions that were to be committed.
+    /// Number of transaction commits attempted.
     pub transactions: u64,
-    /// Those of them that took several entries.
+    /// Number of transactions split across several log entries.
     pub cut: u64,
 }
 
@@ -84,23 +83,22 @@ impl RunStats {
     }
 }
 
-/// How a run ended.
 #[derive(Clone, Debug)]
 pub struct RunOutcome {
     pub figures: RunStats,
-    /// The same for the same seed.
+    /// Hash of the event trace. Equal seeds give equal hashes.
     pub trace: u64,
-    /// The rule that was broken.
+    /// The violated invariant, if any.
     pub wrong: Option<String>,
 }
 
-/// Runs a seed to its end, or until a rule is broken. `narrate` gets a line for everything that
-/// happens to the set as a whole.
+/// Runs one seed until it finishes or violates an invariant. With `narrate`, prints each
+/// cluster-level event.
 pub fn run(seed: u64, planted: Option<Planted>, narrate: bool) -> RunOutcome {
     finish(world::World::new(seed, planted, narrate))
 }
 
-/// The same where nothing goes wrong but that syncs take longer than an election timeout.
+/// Runs one seed in which the only fault is disk syncs that exceed the election timeout.
 pub fn run_on_slow_disks(seed: u64) -> RunOutcome {
     let mut world = world::World::new(seed, None, false);
     world.options = world.options.only_stalling();
@@ -114,7 +112,7 @@ fn finish(mut world: world::World) -> RunOutcome {
         Err(panic) => {
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(|&text| text.to_owned()));
-            Some(format!("a member panics: {}", text.unwrap_or_default()))
+            Some(format!("a member panicked: {}", text.unwrap_or_default()))
         }
     };
     RunOutcome { figures: world.figures(), trace: world.trace(), wrong }

@@ -1,9 +1,8 @@
-//! What clients write: lists, a note for the last operation of each session, and accounts.
+//! The simulated workload: lists, a note of each session's last operation, and bank accounts.
 //!
-//! Owns the documents, and what follows from an operation over them: it is appended to the list under a
-//! key, and noted in another collection by the same entry of the log. So whoever has the one without the
-//! other has half a batch. A transaction moves money between two accounts besides; all accounts together have
-//! none, in every state that anybody ever sees.
+//! One log entry appends an operation to a list and records a note in another collection, so one
+//! without the other reveals a partial batch. Transactions also transfer money between two
+//! accounts; the balances must sum to zero in every visible state.
 
 use crate::checks::OperationId;
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue, doc};
@@ -16,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// So many lists are written at a time.
+/// Number of lists written concurrently.
 pub const AT_ONCE: i32 = 3;
 
 const LISTS: &str = "lists";
@@ -32,7 +31,7 @@ pub struct Written {
 }
 
 impl Written {
-    /// `None` before [`set_up`].
+    /// Returns `None` until [`set_up`] has been applied.
     pub fn find(catalog: &Catalog) -> Option<Written> {
         let [lists, notes, accounts] = [LISTS, NOTES, ACCOUNTS].map(|name| find(catalog, name));
         Some(Written { lists: lists?, notes: notes?, accounts: accounts? })
@@ -43,7 +42,7 @@ fn find(catalog: &Catalog, name: &str) -> Option<Arc<Collection>> {
     catalog.find_by_name("sim", name).cloned()
 }
 
-/// The effects that make the collections and their indexes.
+/// Returns the effects that create the collections and their indexes.
 pub fn set_up(catalog: &Catalog) -> Vec<Effect> {
     let next = catalog.next_ids();
     let (mut effects, mut index) = (Vec::new(), next.index);
@@ -77,8 +76,8 @@ fn create(id: CollectionId, name: &str, id_index: IndexId) -> Option<Effect> {
     })
 }
 
-/// Goes on with the index that comes and goes: creates it, builds it, drops it. Nothing where there is
-/// nothing to do, or where the rows cannot be read.
+/// Returns the next step in an index's create, build, drop cycle. Empty if the collection is
+/// missing or cannot be read.
 pub fn next_of_index(documents: &Documents) -> Vec<Effect> {
     let view = documents.view();
     let Some(notes) = find(view.catalog(), NOTES) else { return Vec::new() };
@@ -103,7 +102,7 @@ pub fn next_of_index(documents: &Documents) -> Vec<Effect> {
     }
 }
 
-/// A list with an operation more.
+/// Returns the list document with the operation appended.
 pub fn list_with(before: Option<RawDoc<'_>>, key: i32, id: OperationId) -> DocBuf {
     let mut list = before.map(operations).unwrap_or_default();
     list.push(id.to_number());
@@ -111,13 +110,13 @@ pub fn list_with(before: Option<RawDoc<'_>>, key: i32, id: OperationId) -> DocBu
     DocBuf::from(&doc! { "_id": key, "ops": ops, "last": id.to_number() })
 }
 
-/// What is noted of an operation.
+/// Returns the note document for an operation.
 pub fn note_of(id: OperationId) -> DocBuf {
     let id = id.to_number();
     DocBuf::from(&doc! { "_id": id, "a": [id % 7, id % 11], "s": "note".repeat(8) })
 }
 
-/// An account that gets an amount, or gives it away.
+/// Returns the account document with `amount` added to its balance.
 pub fn account_with(before: Option<RawDoc<'_>>, account: i32, amount: i64) -> DocBuf {
     DocBuf::from(&doc! { "_id": account, "money": before.map_or(0, money) + amount })
 }
@@ -126,14 +125,14 @@ fn money(account: RawDoc<'_>) -> i64 {
     account.get("money").and_then(|money| money.to_bson().as_i64()).unwrap_or_default()
 }
 
-/// What all accounts have together.
+/// Returns the sum of all account balances.
 pub fn all_money(view: &ReadView) -> Result<i64, EngineError> {
     let mut sum = 0;
     scan(view, ACCOUNTS, &mut |account| sum += money(account))?;
     Ok(sum)
 }
 
-/// The keys of the lists that are written at the same time as one.
+/// Returns the keys of the other lists that are written concurrently with `key`.
 pub fn keys_beside(key: i32) -> impl Iterator<Item = i32> {
     let first = key - key % AT_ONCE;
     (first..first + AT_ONCE).filter(move |other| *other != key)
@@ -147,7 +146,7 @@ pub fn note_key(id: OperationId) -> Vec<u8> {
     id_row_key(RawValue::Int64(id.to_number()))
 }
 
-/// A client's operation as a statement of a numbered command: a few make one.
+/// A client operation as one statement of a retryable write.
 #[derive(Clone, Copy)]
 pub struct Statement {
     session: u32,
@@ -155,35 +154,36 @@ pub struct Statement {
     id: i32,
 }
 
-/// So many statements a command has. Each is an entry of its own.
+/// Statements per retryable write. Each is a separate log entry.
 const STATEMENTS: u32 = 3;
 
 impl Statement {
-    /// The operations of a session are counted from one.
+    /// Operations within a session are numbered from one.
     pub fn of(OperationId(session, number): OperationId) -> Statement {
         let before = number.saturating_sub(1);
         let id = i32::try_from(before % STATEMENTS).unwrap_or_default();
         Statement { session, command: i64::from(before / STATEMENTS) + 1, id }
     }
 
-    /// The same for a session that writes by transactions: each is a command of its own.
+    /// Maps an operation of a transactional session, where each operation has its own transaction
+    /// number.
     pub fn of_transaction(OperationId(session, number): OperationId) -> Statement {
         Statement { session, command: i64::from(number), id: 0 }
     }
 
-    /// By which its transaction is known.
+    /// Returns the session key and transaction number.
     pub fn name(self) -> (SessionKey, i64) {
         (session_key(self.session), self.command)
     }
 
-    /// What the entry that carries it out tells of it.
+    /// Returns the retryable-write record for the statement's log entry.
     pub fn record(self, epoch: u64) -> StatementRecord {
         let statements = vec![(self.id, StatementResult::Updated)];
         let session = session_key(self.session);
         StatementRecord { session, number: self.command, epoch, statements }
     }
 
-    /// Whether it took effect. A client goes on only behind what did.
+    /// Returns whether the statement took effect. A later transaction number implies that it did.
     pub fn is_recorded(self, view: &ReadView) -> Result<bool, EngineError> {
         let session = session_key(self.session);
         let Some(header) = view.session_header(&session)? else { return Ok(false) };
@@ -206,7 +206,7 @@ pub fn session_number(session: &SessionKey) -> u32 {
     session.id.first_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes))
 }
 
-/// The list under a key as a view shows it, if there are lists.
+/// Reads the list under `key`. Returns `None` if the collection does not exist.
 pub fn read_list(view: &ReadView, key: i32) -> Result<Option<Vec<i64>>, EngineError> {
     let Some(lists) = find(view.catalog(), LISTS) else { return Ok(None) };
     let mut list = Vec::new();
@@ -214,7 +214,7 @@ pub fn read_list(view: &ReadView, key: i32) -> Result<Option<Vec<i64>>, EngineEr
     Ok(Some(list))
 }
 
-/// All lists. Where a scan fails they are too few, which the checks find.
+/// Reads all lists. A failed scan omits some, which the checks detect.
 pub fn read_lists(documents: &Documents) -> BTreeMap<i32, Vec<i64>> {
     let mut lists = BTreeMap::new();
     let _ = scan(&documents.view(), LISTS, &mut |doc| {
@@ -225,7 +225,7 @@ pub fn read_lists(documents: &Documents) -> BTreeMap<i32, Vec<i64>> {
     lists
 }
 
-/// An operation of which there is only half. What cannot be read says nothing.
+/// Returns a partially applied operation, if any. Read errors yield `None`.
 pub fn find_half(documents: &Documents) -> Option<i64> {
     let view = documents.view();
     let (mut listed, mut noted) = (BTreeSet::new(), BTreeSet::new());
@@ -234,7 +234,7 @@ pub fn find_half(documents: &Documents) -> Option<i64> {
         noted.extend(doc.get("_id").and_then(|id| id.to_bson().as_i64()));
     })
     .ok()?;
-    // The note goes with the next operation of its session.
+    // A session's next operation deletes its previous note.
     let newest: BTreeMap<i64, i64> = listed.iter().map(|id| (id >> 32, *id)).collect();
     let not_noted = newest.into_values().find(|id| !noted.contains(id));
     not_noted.or_else(|| noted.difference(&listed).next().copied())

@@ -1,7 +1,7 @@
-//! Runs seeds, one after the other or one again.
+//! Command line of the simulator: `quire-sim [--seconds N] [--from N] [--count N]` explores seeds,
+//! and `quire-sim --seed N` replays one.
 //!
-//! Owns the command line: `quire-sim [--seconds N] [--from N] [--count N]` or `quire-sim --seed N`.
-//! Ends with an error at the first seed that breaks a rule, having said which.
+//! Exits with an error at the first seed that violates an invariant.
 
 use quire_sim::{RunStats, run};
 use std::io::Write;
@@ -13,7 +13,7 @@ struct Arguments {
     seconds: u64,
     seed: Option<u64>,
     from: Option<u64>,
-    /// So many seeds, however long they take.
+    /// Number of seeds to run. Overrides the time limit.
     count: Option<u64>,
 }
 
@@ -22,7 +22,7 @@ fn parse() -> Result<Arguments, String> {
     let mut given = std::env::args().skip(1);
     while let Some(name) = given.next() {
         let value = given.next().and_then(|value| value.parse().ok());
-        let value = value.ok_or_else(|| format!("{name} needs a number"))?;
+        let value = value.ok_or_else(|| format!("{name} requires a numeric value"))?;
         match name.as_str() {
             "--seconds" => arguments.seconds = value,
             "--seed" => arguments.seed = Some(value),
@@ -44,25 +44,27 @@ fn main() -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(what) => {
-            // Nobody may be reading.
+            // Ignore a closed stderr.
             let _ = writeln!(std::io::stderr().lock(), "{what}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// One seed, with a line for everything that happens.
+/// Runs one seed and prints its events.
 fn replay(seed: u64) -> Result<(), String> {
     let outcome = run(seed, None, true);
     say(&format!("seed {seed}: trace {:016x}, {:?}", outcome.trace, outcome.figures));
     outcome.wrong.map_or(Ok(()), |wrong| Err(format!("seed {seed}: {wrong}")))
 }
 
-/// Seeds that nobody has tried, unless it is said where to begin, until time is up.
+/// Runs consecutive seeds until the limit. Starts from a clock-derived seed unless `--from` is
+/// given.
 fn explore(Arguments { seconds, from, count, .. }: Arguments) -> Result<(), String> {
     let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let first = from.unwrap_or(clock.as_secs().wrapping_mul(1_000_000));
-    // Members panic by plan, and what is wrong with a seed is told by its outcome. A replay shows all.
+    // Injected faults cause panics, and violations are reported in the outcome. A replay prints the
+    // panics.
     std::panic::set_hook(Box::new(|_| {}));
     let begun = Instant::now();
     let mut figures = RunStats::default();
@@ -75,14 +77,14 @@ fn explore(Arguments { seconds, from, count, .. }: Arguments) -> Result<(), Stri
         let outcome = run(seed, None, false);
         figures.add(&outcome.figures);
         if let Some(wrong) = outcome.wrong {
-            return Err(format!("seed {seed}: {wrong}\nagain: make sim SEED={seed}"));
+            return Err(format!("seed {seed}: {wrong}\nto reproduce: make sim SEED={seed}"));
         }
         seed = seed.wrapping_add(1);
     }
     let seeds = seed.wrapping_sub(first);
     let spent = begun.elapsed().as_secs_f64();
     say(&format!(
-        "seeds {first}..{seed}: {seeds} in {spent:.0} s, {:.0} seeds and {:.0} events a second",
+        "seeds {first}..{seed}: {seeds} in {spent:.0} s, {:.0} seeds and {:.0} events per second",
         seeds as f64 / spent,
         figures.events as f64 / spent
     ));

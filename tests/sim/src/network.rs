@@ -1,17 +1,17 @@
-//! The network: what arrives when, how often, and whether at all.
+//! Simulated network with partitions and message delay, loss and duplication.
 
 use crate::options::{Micros, RunOptions};
 use crate::random::RunRandom;
 use std::collections::BTreeSet;
 
 pub struct RunNetwork {
-    /// From the first place to the second nothing arrives.
+    /// Blocked links as (from, to) node slots.
     cut: BTreeSet<(usize, usize)>,
     pub calm: bool,
 }
 
 impl RunNetwork {
-    /// One where nothing goes wrong yet.
+    /// Creates a network with fault injection disabled.
     pub fn calm() -> RunNetwork {
         RunNetwork { cut: BTreeSet::new(), calm: true }
     }
@@ -24,7 +24,7 @@ impl RunNetwork {
         self.cut.clear();
     }
 
-    /// Cuts some places off from the others, in one direction or both.
+    /// Partitions the nodes into two random groups, in one direction or both.
     pub fn split(&mut self, places: usize, random: &mut RunRandom) -> &'static str {
         let side: Vec<bool> = (0..places).map(|_| random.chance(500)).collect();
         let (there, back) = match random.below(4) {
@@ -39,10 +39,10 @@ impl RunNetwork {
                 }
             }
         }
-        if there && back { "the network splits" } else { "one side hears nothing" }
+        if there && back { "network partition" } else { "one-way network partition" }
     }
 
-    /// Cuts a single connection, in one direction or both.
+    /// Blocks a single link, in one direction or both.
     pub fn cut_one(&mut self, places: usize, random: &mut RunRandom) {
         let place = |random: &mut RunRandom| {
             usize::try_from(random.below(places as u64)).unwrap_or_default()
@@ -54,7 +54,7 @@ impl RunNetwork {
         }
     }
 
-    /// After how long each copy of a message arrives.
+    /// Returns one delay per delivery of a message: none if it is lost, two if it is duplicated.
     pub fn delays(&self, options: &RunOptions, random: &mut RunRandom) -> Vec<Micros> {
         let usual = |random: &mut RunRandom| 100 + random.below(options.delay);
         if self.calm {

@@ -1,4 +1,4 @@
-//! One node: its disk, and the member that runs on it while it is up.
+//! A simulated node: its disk and, while it is up, its Raft member.
 
 use crate::checks::Checks;
 use crate::disk::RunDisk;
@@ -15,23 +15,23 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 pub struct RunNode {
     pub place: usize,
-    /// Another one after every wipe.
+    /// The member id. Changes after every wipe.
     pub id: u64,
     pub disk: RunDisk,
-    /// What a backup of the whole disk holds.
+    /// An earlier backup of the whole disk.
     pub older: Option<RunDisk>,
     pub running: Option<RunningNode>,
-    /// How often it was started.
+    /// Number of times the node has been started.
     pub starts: u64,
-    /// It does nothing before.
+    /// The node is blocked until this time.
     pub busy_until: Micros,
-    /// What it had made known before a sync that takes long, for as long as its heartbeats go on.
+    /// The view published before a slow sync, used for heartbeats until the sync ends.
     pub at_work: Option<MemberView>,
-    /// How far its clock is off.
+    /// Clock skew in seconds.
     pub clock_seconds: i64,
     pub tick: Micros,
     pub candidacy: Candidacy,
-    /// How late it shows what is committed.
+    /// Delay before the node applies committed entries.
     pub delay_seconds: u32,
 }
 
@@ -42,7 +42,7 @@ pub struct RunningNode {
     pub primary: Primary,
 }
 
-/// With what a node is started.
+/// Options for starting a node.
 pub struct StartWith<'a> {
     pub checks: &'a Arc<Mutex<Checks>>,
     pub planted: Option<Planted>,
@@ -70,7 +70,7 @@ impl RunNode {
         }
     }
 
-    /// Everything on its disk is gone, and who it was with it.
+    /// Erases the disk and gives the node a new identity.
     pub fn wipe(&mut self) {
         (self.running, self.at_work) = (None, None);
         self.disk = RunDisk::empty();
@@ -86,7 +86,7 @@ impl RunNode {
 
     pub fn start(&mut self, with: &StartWith<'_>) -> Result<(), String> {
         let log: Arc<dyn LogStore> = Arc::new(self.disk.open_log(with.planted)?);
-        // A disk that fails now fails the member, too.
+        // If the disk fails here, opening the member fails too.
         let _ = log.set_identity(self.id);
         with.checks.lock().started(self.id, log.as_ref(), self.starts == 0);
         let log = with.planted.map_or(log.clone(), |rule| rule.log(log));
@@ -124,12 +124,12 @@ impl RunNode {
         Ok(())
     }
 
-    /// Its process: another one after each start.
+    /// Returns an id that is unique to this run of the node's process.
     pub fn process(&self) -> (u64, u64) {
         (self.id, self.starts)
     }
 
-    /// What its clock shows.
+    /// Returns the node's skewed wall-clock time in seconds.
     pub fn seconds(&self, now: Micros) -> u32 {
         let seconds = 1_000_000 + i64::try_from(now / 1_000_000).unwrap_or_default();
         u32::try_from(seconds.saturating_add(self.clock_seconds).max(1)).unwrap_or(u32::MAX)

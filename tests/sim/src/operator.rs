@@ -1,7 +1,7 @@
-//! The operator: changes who belongs to the set.
+//! Simulated operator that changes the replica set's membership.
 //!
-//! Owns what the layer above consensus does in the server: leaves joint memberships, takes out
-//! members whose disks are lost, and besides that adds, promotes and removes as the run wants it.
+//! Stands in for the server's layer above consensus: it leaves joint configurations, removes
+//! members whose disks were lost, and randomly adds, promotes and removes members.
 
 use crate::clients::RunClient;
 use crate::options::MILLI;
@@ -10,7 +10,7 @@ use crate::world::{Event, World};
 use quire_consensus::Membership;
 use std::collections::BTreeSet;
 
-/// Sets do not get smaller than this.
+/// Minimum number of voters.
 const VOTERS_MIN: usize = 2;
 
 impl World {
@@ -37,8 +37,8 @@ impl World {
         self.forget_sessions(place);
     }
 
-    /// Sessions are forgotten when nobody asks any more for what they did. The server tells by their
-    /// age; here it is known, so that no clock decides whether a rule is broken.
+    /// Expires the sessions that no client will retry. The server decides by age; the simulation
+    /// uses exact knowledge, so that invariants do not depend on a clock.
     fn forget_sessions(&mut self, place: usize) {
         let too_early = self.planted == Some(Planted::ForgetTooEarly);
         let chance = if too_early { 1_000 } else { self.options.forgets };
@@ -108,7 +108,7 @@ impl World {
         let learner = self.random.pick(&learners).copied();
         let removed = self.random.pick(&others).copied();
         if now.incarnation > 0 {
-            // Chance would give votes to those who still follow the history that is given up.
+            // A random change could give votes to members that still follow the abandoned history.
             return None;
         }
         match self.random.below(6) {
@@ -125,7 +125,7 @@ impl World {
             }),
             3 => removed.map(|id| without(now, id)).filter(|next| next.voters.len() >= VOTERS_MIN),
             4 => {
-                // Somebody in, somebody out, in one step.
+                // Swap one voter for another through a joint configuration.
                 let mut next = without(now, removed?);
                 next.voters.insert(learner.or(added)?);
                 next.learners = next.learners.difference(&next.voters).copied().collect();
@@ -136,8 +136,8 @@ impl World {
         }
     }
 
-    /// Gives one who follows a forced configuration its vote back. Who has not taken anything from
-    /// its leader might vote in the history that is given up.
+    /// Promotes a learner after a forced reconfiguration. The learner must have replicated from the
+    /// new leader, or it might vote in the abandoned history.
     fn next_voter(&mut self, leader: usize, now: &Membership) -> Option<Membership> {
         let peers = self.nodes.get(leader)?.running.as_ref()?.member.view().peers.clone();
         let follows = |id: &u64| {
@@ -152,7 +152,7 @@ impl World {
         Some(next)
     }
 
-    /// All the voters a set begins with.
+    /// Returns the joint configuration that adds all initial voters.
     fn first_membership(&self, now: &Membership) -> Option<Membership> {
         let count = usize::try_from(self.options.voters).unwrap_or_default();
         let voters: BTreeSet<u64> = self.nodes.iter().take(count).map(|node| node.id).collect();

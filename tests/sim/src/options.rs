@@ -1,44 +1,44 @@
-//! What a seed makes of a run.
+//! Per-run parameters derived from the seed.
 //!
-//! Owns the choice of which troubles a run has at all: one that has every trouble at once seldom
-//! gets far enough to show what one of them alone would have shown.
+//! Swarm testing: each run enables a random subset of fault types, because a run with all of them
+//! rarely makes enough progress to expose the effect of any one.
 
 use crate::random::RunRandom;
 
-/// Microseconds of a run.
+/// Simulated time in microseconds.
 pub type Micros = u64;
 
 pub const MILLI: Micros = 1_000;
 
-/// How long a tick of a member lasts.
+/// Duration of one Raft tick.
 pub const TICK: Micros = 50 * MILLI;
 
 pub const ELECTION_TIMEOUT: Micros = TICK * quire_consensus::ELECTION_TICKS as u64;
 
-/// The troubles and sizes of one run. Weights say how often a trouble comes when one comes.
+/// Fault weights and sizes for one run. A weight is the relative frequency of a fault type.
 #[derive(Clone, Debug)]
 pub struct RunOptions {
     pub voters: u64,
-    /// Places for members that are added later.
+    /// Number of spare nodes that can be added as members later.
     pub spares: u64,
     pub clients: u64,
-    /// How long there is trouble.
+    /// Duration of the fault injection phase.
     pub trouble: Micros,
-    /// From one trouble to the next, about.
+    /// Approximate interval between faults.
     pub trouble_pause: Micros,
     pub think: Micros,
-    /// Of a thousand messages.
+    /// Message loss rate, per thousand (as are `doubled` and `late`).
     pub lost: u64,
     pub doubled: u64,
     pub late: u64,
     pub delay: Micros,
     pub delay_when_late: Micros,
-    /// One sync of the log takes up to so long.
+    /// Maximum duration of a log sync.
     pub sync: Micros,
-    /// Entries that the log keeps behind what is applied.
+    /// Number of applied entries that the log retains.
     pub retained: u64,
     pub checkpoint_pause: Micros,
-    /// Bytes of one piece of a copy.
+    /// Size of a snapshot chunk.
     pub chunk_bytes: usize,
     pub crashes: u64,
     pub partitions: u64,
@@ -49,24 +49,24 @@ pub struct RunOptions {
     pub wipes: u64,
     pub pauses: u64,
     pub forces: u64,
-    /// Of a thousand times that the operator looks.
+    /// Chance of expiring sessions, per thousand operator steps.
     pub forgets: u64,
-    /// Disks that lose what they had synced, or come back older.
+    /// Weight of disks losing synced data or being restored from a backup.
     pub damages: u64,
-    /// Messages that nobody sent.
+    /// Weight of forged messages.
     pub forgeries: u64,
-    /// Of a thousand syncs: they take longer than an election timeout.
+    /// Syncs that exceed an election timeout, per thousand.
     pub stalls: u64,
-    /// Of a thousand writes: others are put in order between their evaluation and their turn.
+    /// Writes that pause between evaluation and sequencing, per thousand.
     pub lingers: u64,
-    /// Of ten sessions: they write by transactions.
+    /// Sessions that use transactions, out of ten.
     pub transactions: u32,
-    /// Each row of a transaction is an entry of its own, as if it were too large for one.
+    /// Whether each row of a transaction is a separate log entry, as for an oversized transaction.
     pub cuts: bool,
 }
 
 impl RunOptions {
-    /// What this seed has.
+    /// Draws the options of a run from its random generator.
     pub fn draw(random: &mut RunRandom) -> RunOptions {
         let mut some = |of: u64, weight: u64| if random.below(10) < of { weight } else { 0 };
         let (crashes, partitions, disks) = (some(7, 10), some(7, 8), some(5, 8));
@@ -99,7 +99,8 @@ impl RunOptions {
             wipes,
             pauses,
             forces,
-            // Drawn last, so that a run without it is the run that it was.
+            // Drawn last, so that adding these options did not change the earlier draws of existing
+            // seeds.
             forgets: if random.below(10) < 5 { 300 } else { 0 },
             damages: if random.below(10) < 4 { 8 } else { 0 },
             forgeries: if random.below(10) < 4 { 8 } else { 0 },
@@ -110,13 +111,13 @@ impl RunOptions {
         }
     }
 
-    /// Whether a session writes by transactions.
+    /// Returns whether the session uses transactions.
     pub fn has_transactions(&self, session: u32) -> bool {
-        // The first few sessions are of both kinds.
+        // Multiply so that the first few sessions include both kinds.
         session.wrapping_mul(7) % 10 < self.transactions
     }
 
-    /// Nothing goes wrong but that disks are slow.
+    /// Disables all faults except slow syncs.
     #[must_use]
     pub fn only_stalling(self) -> RunOptions {
         RunOptions {

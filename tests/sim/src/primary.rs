@@ -1,7 +1,7 @@
-//! The leader's side of a write: the core of the server's sequencer, and what it needs around it.
+//! The leader's write path in the simulation, built on the server's concurrency control core.
 //!
-//! Owns no rule of its own. As in the server a statement is evaluated first, over what is applied and
-//! pending, and put in order later, when others may have been quicker. Transactions are in `transfers`.
+//! As in the server, a statement is first evaluated against applied and pending writes, and
+//! sequenced later, when it may conflict with others.
 
 mod transfers;
 
@@ -31,22 +31,22 @@ use transfers::OpenTransfer;
 pub struct Primary {
     documents: Arc<Documents>,
     control: ConcurrencyControl,
-    /// How often something was lost.
+    /// Incremented whenever proposed entries are lost.
     epoch: u64,
-    /// What sessions wrote last, until it is known what became of it.
+    /// Each session's last proposed write, until its outcome is known.
     unsure: BTreeMap<u32, ProposedPosition>,
-    /// What sessions have written and not committed.
+    /// Open transactions by session.
     open: BTreeMap<u32, OpenTransfer>,
     planted: Option<Planted>,
     sizes: EntrySizes,
 }
 
-/// Every other session has its documents left out of the log, as if they were long.
+/// Makes every second session omit documents from the log, as if they were large.
 fn left_out_from(session: u32) -> LeftOutFrom {
     if session.is_multiple_of(2) { LeftOutFrom(0) } else { LeftOutFrom::WITH_OTHERS }
 }
 
-/// A statement that was evaluated and has yet to be put in order.
+/// A statement that has been evaluated but not yet sequenced.
 pub struct EvaluatedStatement {
     session: u32,
     into: Written,
@@ -55,29 +55,29 @@ pub struct EvaluatedStatement {
     record: StatementRecord,
 }
 
-/// Why a statement has no place in the log yet.
+/// Why a statement could not be proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delay {
-    /// Somebody was quicker: it has to be evaluated again.
+    /// A concurrent write changed a row, so the statement must be evaluated again.
     Overtaken,
-    /// Nothing is taken now.
+    /// Writes are not accepted at the moment.
     Busy,
 }
 
-/// What follows from a statement.
+/// The result of evaluating a statement.
 pub enum Evaluation {
     Write(Box<EvaluatedStatement>),
-    /// It took effect before.
+    /// The statement has already taken effect.
     Done,
-    /// Something else has to be finished first.
+    /// The statement must wait for other work to finish.
     Wait,
 }
 
 impl Primary {
-    /// Where it `cuts`, each row of a transaction takes an entry.
+    /// With `split_transactions`, each row of a transaction gets its own log entry.
     pub fn new(documents: Arc<Documents>, planted: Option<Planted>, cuts: bool) -> Primary {
         let mut control = ConcurrencyControl::new(progress(&documents, 0));
-        // What is split there is one entry.
+        // The `SplitTransaction` bug needs a single entry to split.
         let sizes = match cuts && planted != Some(Planted::SplitTransaction) {
             true => EntrySizes { whole_bytes_max: 0, part_bytes: 0 },
             false => EntrySizes::default(),
@@ -87,7 +87,7 @@ impl Primary {
         Primary { documents, control, epoch: 0, unsure, open, planted, sizes }
     }
 
-    /// Everything pending is lost.
+    /// Records that all pending entries were lost.
     pub fn note_loss(&mut self) {
         self.epoch += 1;
     }
@@ -100,7 +100,7 @@ impl Primary {
         self.unsure.retain(|_, last| last.epoch == epoch && last.revision > applied);
     }
 
-    /// As if nothing were pending.
+    /// Discards all pending writes, to emulate a planted bug.
     fn forget_pending(&mut self) {
         let last = self.control.horizon().revision;
         self.control = ConcurrencyControl::new(self.control.progress());
@@ -108,7 +108,7 @@ impl Primary {
         self.control.stamp_after(last);
     }
 
-    /// Evaluates the append of an operation to the list under a key.
+    /// Evaluates the append of an operation to the list under `key`.
     pub fn evaluate(&mut self, id: OperationId, key: i32) -> Evaluation {
         self.catch_up();
         let OperationId(session, number) = id;
@@ -120,7 +120,7 @@ impl Primary {
             self.forget_pending();
         }
         let statement = Statement::of(id);
-        // Whoever cannot read cannot plan.
+        // Retry later after a read error.
         let Ok(is_recorded) = statement.is_recorded(&self.documents.view()) else {
             return Evaluation::Wait;
         };
@@ -131,7 +131,7 @@ impl Primary {
         let list = |before: Option<RawDoc<'_>>| Some(list_with(before, key, id));
         let list = self.change(&into.lists, list_key(key), list);
         let note = self.change(&into.notes, note_key(id), |_| Some(note_of(id)));
-        // The note before is gone where a forced configuration gave it up.
+        // The previous note may have been lost in a forced reconfiguration.
         let old = self.change(&into.notes, note_key(before), |_| None);
         let (Ok(Some(list)), Ok(note), Ok(old)) = (list, note, old) else {
             return Evaluation::Wait;
@@ -141,7 +141,8 @@ impl Primary {
         Evaluation::Write(Box::new(EvaluatedStatement { session, into, list, notes, record }))
     }
 
-    /// What becomes of the row with this key; `None` where there is none and none is to be.
+    /// Returns the change that `edit` makes to a row, or `None` if the row neither exists nor is
+    /// created.
     fn change(
         &self,
         collection: &Collection,
@@ -159,7 +160,7 @@ impl Primary {
         Lookup::applied(&self.documents.live(), as_of, collection.id, row_key)
     }
 
-    /// Puts a statement in order and proposes it.
+    /// Sequences an evaluated statement and proposes its entry.
     pub fn carry_out(
         &mut self,
         member: &mut Member,
@@ -196,7 +197,7 @@ impl Primary {
     }
 
     fn propose(&mut self, member: &mut Member, entry: &PlannedEntry) -> Ticket {
-        // Should the member refuse it, that is told as a loss before it takes anything else.
+        // If the member rejects the entry, it reports a loss before accepting another.
         self.control.note_proposed(entry);
         for (time, part) in &entry.parts {
             drop(member.submit(*time, part.encode()));
@@ -219,7 +220,7 @@ impl Primary {
         self.propose(member, &entry)
     }
 
-    /// Makes the collections that clients write to, unless they are there or on their way.
+    /// Creates the workload collections unless they exist or are pending.
     pub fn set_up(&mut self, member: &mut Member, seconds: u32) -> Option<Ticket> {
         self.catch_up();
         self.control.check_not_busy().ok()?;
@@ -228,7 +229,7 @@ impl Primary {
         Some(self.append(member, seconds, effects))
     }
 
-    /// Goes on with the index that comes and goes.
+    /// Proposes the next step of the index create, build, drop cycle.
     pub fn change_indexes(&mut self, member: &mut Member, seconds: u32) -> Option<Ticket> {
         self.catch_up();
         self.control.check_not_busy().ok()?;
@@ -237,9 +238,9 @@ impl Primary {
         (!effects.is_empty()).then(|| self.append(member, seconds, effects))
     }
 
-    /// Forgets what these sessions did, as it is applied here; gives how many there are. What is on
-    /// its way is not looked at: a session that writes meanwhile keeps its record, because the
-    /// effect names the revision that was seen.
+    /// Proposes removal of the applied session records selected by the predicate, and returns their
+    /// number. A session that writes concurrently keeps its record, because the effect names the
+    /// revision that was read.
     pub fn forget(
         &mut self,
         member: &mut Member,
@@ -268,7 +269,7 @@ impl Primary {
         self.propose(member, &entry)
     }
 
-    /// Proposes a membership, in order with all writes.
+    /// Proposes a membership change, ordered with all writes.
     pub fn propose_membership(
         &mut self,
         member: &mut Member,
@@ -283,7 +284,8 @@ impl Primary {
     }
 }
 
-/// What becomes of a row that is edited; `None` where there is none and none is to be.
+/// Converts an edit into an insert, update or delete, or `None` if the row neither exists nor is
+/// created.
 fn edited(
     row: Option<CurrentRow>,
     row_key: Vec<u8>,

@@ -1,9 +1,9 @@
-//! The only source of chance in a run.
+//! The simulation's only source of randomness.
 //!
-//! Owns the stream of numbers that a seed gives. What is drawn in another place draws from a stream
-//! of its own, so that one decision more there does not change everything that follows here.
+//! Independent consumers fork their own stream, so that an extra draw in one does not shift the
+//! others.
 
-/// `SplitMix64`.
+/// SplitMix64 generator.
 pub struct RunRandom(u64);
 
 impl RunRandom {
@@ -11,7 +11,7 @@ impl RunRandom {
         RunRandom(seed)
     }
 
-    /// A stream of its own.
+    /// Returns an independent stream.
     pub fn fork(&mut self) -> RunRandom {
         RunRandom(self.next())
     }
@@ -24,17 +24,17 @@ impl RunRandom {
         z ^ (z >> 31)
     }
 
-    /// Below `end`, or zero when there is nothing below it.
+    /// Returns a number in `0..end`, or zero if `end` is zero.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next().checked_rem(end).unwrap_or_default()
     }
 
-    /// In `from..to`.
+    /// Returns a number in `from..to`.
     pub fn between(&mut self, from: u64, to: u64) -> u64 {
         from.saturating_add(self.below(to.saturating_sub(from)))
     }
 
-    /// True so many times out of a thousand.
+    /// Returns true with probability `per_mille / 1000`.
     pub fn chance(&mut self, per_mille: u64) -> bool {
         self.below(1000) < per_mille
     }

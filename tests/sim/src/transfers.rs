@@ -1,15 +1,15 @@
-//! Clients that write by transactions: a step at a time, with others in between.
+//! Clients that write in transactions, interleaved step by step with other clients.
 
 use crate::checks::SeenLists;
 use crate::node::RunningNode;
 use crate::primary::{Delay, TransferStep};
 use crate::world::World;
 
-/// Of a thousand steps while there is trouble: the client lets others come in between.
+/// Chance per thousand that a client pauses between steps during fault injection.
 const HESITATES: u64 = 400;
 
 impl World {
-    /// Has a client's transaction go on, for a step or to its commit.
+    /// Advances a client's transaction by one or more steps.
     pub fn ask_to_transfer(&mut self, client: usize, place: usize) {
         loop {
             let now = self.now;
@@ -26,7 +26,7 @@ impl World {
                     return self.turn(place);
                 }
                 TransferStep::Done => {
-                    // By an attempt of which nobody knows any more what it saw.
+                    // An earlier attempt committed, and its reads are no longer known.
                     self.checks.lock().acknowledged(wanted.0, member.term(), SeenLists::new());
                     return self.clients[client].finish();
                 }

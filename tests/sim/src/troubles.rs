@@ -1,4 +1,5 @@
-//! What goes wrong.
+//! Fault injection: crashes, partitions, disk errors, clock skew, pauses and administrative
+//! commands.
 
 use crate::options::{MILLI, RunOptions, TICK};
 use crate::world::{Event, World};
@@ -9,7 +10,7 @@ use std::sync::atomic::Ordering;
 type Kind = fn(&mut World, usize);
 type Weight = fn(&RunOptions) -> u64;
 
-/// The kinds of trouble, and how often a run has them.
+/// Fault types and their weights.
 const KINDS: [(Kind, Weight); 15] = [
     (World::lose_power, |options| options.crashes),
     (World::end_process, |options| options.crashes / 2),
@@ -54,7 +55,7 @@ impl World {
     fn lose_power(&mut self, place: usize) {
         let power = self.random.next();
         if self.random.chance(100) {
-            // All of them at once.
+            // Power failure on all nodes.
             for place in 0..self.nodes.len() {
                 self.crash(place, Some(power ^ place as u64));
             }
@@ -74,7 +75,7 @@ impl World {
 
     fn cut_one(&mut self, _: usize) {
         self.network.cut_one(self.nodes.len(), &mut self.random);
-        self.say(|_| "a connection is cut".to_owned());
+        self.say(|_| "a link is cut".to_owned());
     }
 
     fn heal_network(&mut self, _: usize) {
@@ -87,7 +88,7 @@ impl World {
         if self.random.chance(150) {
             let nth = self.random.between(1, 40);
             running.log.failing_read.store(nth, Ordering::Relaxed);
-            self.say(|world| format!("{}: the log cannot be read", world.nodes[place].id));
+            self.say(|world| format!("{}: a log read will fail", world.nodes[place].id));
             return;
         }
         let what = self.nodes[place].disk.fail(&mut self.random);
@@ -99,7 +100,7 @@ impl World {
         if let Some(running) = &self.nodes[place].running {
             running.log.failing_read.store(0, Ordering::Relaxed);
         }
-        self.say(|world| format!("{}: the disk is well", world.nodes[place].id));
+        self.say(|world| format!("{}: disk faults cleared", world.nodes[place].id));
     }
 
     fn change_clock(&mut self, place: usize) {
@@ -108,7 +109,7 @@ impl World {
         let node = &mut self.nodes[place];
         node.clock_seconds = jump;
         node.tick = tick;
-        self.say(|world| format!("{}: a clock is {jump} s off", world.nodes[place].id));
+        self.say(|world| format!("{}: clock skewed by {jump} s", world.nodes[place].id));
     }
 
     fn pause(&mut self, place: usize) {
@@ -116,7 +117,7 @@ impl World {
         let until = self.now + pause;
         let node = &mut self.nodes[place];
         node.busy_until = node.busy_until.max(until);
-        // All of its threads stand still.
+        // The whole process pauses, including its heartbeat thread.
         node.at_work = None;
         self.say(|world| format!("{}: pauses", world.nodes[place].id));
     }
@@ -134,24 +135,24 @@ impl World {
         match self.random.below(7) {
             0 => {
                 let Some(leader) = self.leader() else { return };
-                self.order(leader, "is to hand over", |member| member.transfer(to));
+                self.order(leader, "transfers leadership", |member| member.transfer(to));
             }
             1 => {
                 let Some(leader) = self.leader() else { return };
-                self.order(leader, "is to resign", Member::resign);
+                self.order(leader, "steps down", Member::resign);
             }
-            2 => self.order(place, "is to stand", Member::campaign),
-            // At once, so that votes are split.
+            2 => self.order(place, "starts an election", Member::campaign),
+            // Simultaneous candidates split the vote.
             3 => (0..self.nodes.len()).filter(|at| at % 2 == place % 2).for_each(|at| {
-                self.order(at, "is to stand", Member::campaign);
+                self.order(at, "starts an election", Member::campaign);
             }),
-            4 => self.order(place, "believes another to be dead", |member| {
+            4 => self.order(place, "suspects that a peer is dead", |member| {
                 member.peer_is_dead(to);
             }),
             5 => {
                 let delay = u32::try_from(self.random.below(10)).unwrap_or_default();
                 self.nodes[place].delay_seconds = delay;
-                self.order(place, "shows what is committed later", |member| {
+                self.order(place, "changes its apply delay", |member| {
                     member.set_delay(delay);
                 });
             }
@@ -160,14 +161,14 @@ impl World {
                 let delay_ticks = u32::try_from(self.random.below(30)).unwrap_or_default();
                 let candidacy = Candidacy { stands, delay_ticks };
                 self.nodes[place].candidacy = candidacy;
-                self.order(place, "has another priority", |member| {
+                self.order(place, "changes its election priority", |member| {
                     member.set_candidacy(candidacy);
                 });
             }
         }
     }
 
-    /// A disk is lost, if the set can do without it: nobody else is down, copying or lost.
+    /// Wipes a disk if the replica set can afford it: all other members are up and caught up.
     fn wipe(&mut self, place: usize) {
         if !self.may_lose(place) {
             return;
@@ -175,7 +176,7 @@ impl World {
         self.replace(place);
     }
 
-    /// A member's disk is gone, and another one comes with an empty one.
+    /// Replaces a member with a new one that has an empty disk.
     pub fn replace(&mut self, place: usize) {
         let id = self.nodes[place].id;
         self.say(|_| format!("{id} is wiped"));
@@ -198,7 +199,7 @@ impl World {
             let remains = |voters: &std::collections::BTreeSet<u64>| {
                 voters.iter().filter(|voter| !lost(voter)).count() * 2 > voters.len()
             };
-            // Whoever is not a member yet may be behind.
+            // A node that is not yet a member may lag.
             let outside = !members.contains(node.id);
             outside || (settled && !view.partial && !members.is_joint() && remains(&members.voters))
         })

@@ -1,4 +1,4 @@
-//! What a node does when something reaches it.
+//! Node event handling: ticks, message delivery, checkpoints and crashes.
 
 use crate::checks::Sight;
 use crate::node::RunningNode;
@@ -13,10 +13,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// How often a member that is long at work says that it lives.
+/// Heartbeat interval of a member that is stalled in a sync.
 const HEARTBEAT: Micros = 2 * TICK;
 
-/// What a turn sends, and whether it did so before it had synced anything.
+/// Collects the messages of one step, each with whether a sync preceded it.
 struct Outbox {
     log: Arc<WatchedLog>,
     syncs: u64,
@@ -31,7 +31,7 @@ impl Transport for Outbox {
 }
 
 impl World {
-    /// The place of the leader that takes writes, of the highest term.
+    /// Returns the slot of the writable leader with the highest term.
     pub fn leader(&self) -> Option<usize> {
         let members = self.nodes.iter().filter_map(|node| Some((node, node.running.as_ref()?)));
         let leaders = members.filter(|(_, running)| running.member.view().writable);
@@ -43,7 +43,7 @@ impl World {
         Some(running.member.view().membership.clone())
     }
 
-    /// A node that is busy gets to it later.
+    /// Returns the time until which the node is blocked, if it is.
     pub fn busy(&mut self, place: usize) -> Option<Micros> {
         let until = self.nodes.get(place)?.busy_until;
         (until > self.now).then_some(until)
@@ -73,7 +73,7 @@ impl World {
         let Some(node) = self.nodes.get_mut(to).filter(|node| node.id == id) else { return };
         let Some(running) = &mut node.running else { return };
         let Some(message) = Message::decode(&bytes) else {
-            return self.fail("a message does not come back as it was sent".to_owned());
+            return self.fail("a message failed to decode".to_owned());
         };
         if let Some(rule) = self.planted {
             let term = running.member.term();
@@ -83,7 +83,7 @@ impl World {
         if received.is_none() {
             return;
         }
-        // Some turns take several messages.
+        // Sometimes batch several messages into one step.
         if self.random.chance(200) {
             let pause = self.random.below(2 * MILLI);
             self.after(pause, Event::Settle(to));
@@ -92,7 +92,7 @@ impl World {
         }
     }
 
-    /// What the second thread of a member does while the first is at a sync that takes long.
+    /// Emulates the heartbeat thread of a member that is stalled in a sync.
     pub fn keep_alive(&mut self, place: usize) {
         let is_busy = self.busy(place).is_some();
         let Some(node) = self.nodes.get_mut(place) else { return };
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// How long the syncs of a turn take, and whether that is so long that others would wonder.
+    /// Returns the sync latency of a step and whether it is a stall.
     fn latency(&mut self, synced: u64) -> (Micros, bool) {
         if synced == 0 {
             return (0, false);
@@ -128,7 +128,7 @@ impl World {
         (latency + self.random.below(3 * ELECTION_TIMEOUT), true)
     }
 
-    /// Makes the applied state durable, and lets the log forget.
+    /// Flushes the applied state and compacts the log.
     pub fn checkpoint(&mut self, place: usize) {
         let pause = self.options.checkpoint_pause;
         let pause = pause / 2 + self.random.below(pause);
@@ -146,8 +146,8 @@ impl World {
         self.turn(place);
     }
 
-    /// Has a process do something; nothing where there is none. The core ends it when the log cannot
-    /// be read, for it does not know what it would have read.
+    /// Runs `act` on a node that is up. Returns `None` if the node is down, or if a failed log read
+    /// made the member panic, which counts as a crash.
     pub fn unless_it_ends<T>(
         &mut self,
         place: usize,
@@ -166,7 +166,7 @@ impl World {
         }
     }
 
-    /// Has a member do what follows from everything it was told.
+    /// Runs one step of a member: processes its input, checks invariants and sends its messages.
     pub fn turn(&mut self, place: usize) {
         let planted = self.planted;
         let Some(node) = self.nodes.get_mut(place) else { return };
@@ -250,7 +250,7 @@ impl World {
             return self.crash(place, None);
         }
         if has_voted && planted == Some(Planted::ForgetVote) {
-            // Seldom does a process end in the moment in which its vote matters.
+            // A random crash rarely hits the moment at which the vote matters, so force one.
             self.crash(place, None);
             return self.start(place);
         }
@@ -272,7 +272,7 @@ impl World {
         }
     }
 
-    /// A process ends, and comes back after a while.
+    /// Crashes a node and schedules its restart.
     pub fn crash(&mut self, place: usize, power: Option<u64>) {
         let Some(node) = self.nodes.get_mut(place) else { return };
         if node.running.is_none() {
@@ -302,7 +302,7 @@ fn describe(sight: &Sight<'_>) -> String {
     let role = match role {
         Role::Leader => "leads",
         Role::Follower => "follows",
-        Role::PreCandidate => "would stand",
+        Role::PreCandidate => "is pre-candidate",
         Role::Candidate => "stands",
     };
     let Membership { voters, outgoing, learners, .. } = members;

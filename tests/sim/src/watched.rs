@@ -1,7 +1,7 @@
-//! Log and state of a node, with somebody looking on.
+//! Instrumented log and state machine wrappers that report writes and applies to the invariant
+//! checks.
 //!
-//! Owns telling the checks what was written and applied. Besides that, copies leave in small
-//! pieces, so that something can happen between two of them.
+//! Snapshots are exported in small chunks, so that faults can occur between chunks.
 
 use crate::checks::Checks;
 use parking_lot::Mutex;
@@ -14,18 +14,18 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// States are compared at every so manieth entry.
+/// States are compared at log indexes that are multiples of this.
 const COMPARED_EVERY: u64 = 16;
 
 pub struct WatchedLog {
     pub node: u64,
     pub inner: Arc<dyn LogStore>,
     pub checks: Arc<Mutex<Checks>>,
-    /// How often it was synced.
+    /// Number of syncs so far.
     pub syncs: AtomicU64,
-    /// So many reads from now on, one fails; none does at zero.
+    /// Countdown to an injected read failure; zero disables it.
     pub failing_read: AtomicU64,
-    /// A read has failed.
+    /// Whether an injected read failure has occurred.
     pub has_failed: AtomicBool,
 }
 
@@ -130,7 +130,7 @@ impl LogStore for WatchedLog {
 pub struct WatchedState {
     pub node: u64,
     pub documents: Arc<Documents>,
-    /// The documents, or what stands between.
+    /// The document store, possibly wrapped with a planted bug.
     pub below: Arc<dyn StateMachine>,
     pub checks: Arc<Mutex<Checks>>,
     pub chunk_bytes: usize,
@@ -149,7 +149,7 @@ impl StateMachine for WatchedState {
         for part in entries.chunk_by(|entry, _| entry.index.0 % COMPARED_EVERY != 0) {
             let Some(last) = part.last() else { continue };
             if last.index <= self.below.applied().index {
-                // An earlier attempt got further than this part.
+                // An earlier attempt already applied this part.
                 continue;
             }
             self.checks.lock().applying(self.node, part);
@@ -157,7 +157,7 @@ impl StateMachine for WatchedState {
                 // The member would resynchronise and so hide that an effect did not match its state.
                 if error.kind == FatalKind::Corruption {
                     self.checks.lock().note(Err(format!(
-                        "effects did not fit the state of {}: {error}",
+                        "effects did not match the state of {}: {error}",
                         self.node
                     )));
                 }

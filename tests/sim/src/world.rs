@@ -1,7 +1,4 @@
-//! Everything there is in a run, and what happens next.
-//!
-//! Owns time and the order of events. What an event does is in `turns`, `clients`, `troubles` and
-//! `operator`.
+//! The simulation's global state, clock and event queue.
 
 use crate::RunStats;
 use crate::checks::Checks;
@@ -42,15 +39,15 @@ pub struct World {
     pub checks: Arc<Mutex<Checks>>,
     pub planted: Option<Planted>,
     pub spoken: Spoken,
-    /// The node by which a set without a majority is to go on.
+    /// The node on which a forced reconfiguration is in progress.
     pub survivor: Option<u64>,
-    /// Ids whose disks were wiped.
+    /// Ids of members whose disks were wiped.
     pub dead: BTreeSet<u64>,
     pub hash: TraceHash,
     pub figures: RunStats,
-    /// Trouble is over, or has not begun.
+    /// Whether fault injection is disabled.
     pub calm: bool,
-    /// Clients begin nothing new.
+    /// Whether clients have stopped starting new operations.
     pub closing: bool,
     narrate: bool,
 }
@@ -87,12 +84,12 @@ impl World {
         world
     }
 
-    /// One line of what happens, if anybody wants to read it.
+    /// Prints a line of the event log if `narrate` is set.
     pub fn say(&self, line: impl FnOnce(&World) -> String) {
         if self.narrate {
             use std::io::Write;
             let seconds = self.now as f64 / 1e6;
-            // Nobody reads on.
+            // Ignore a closed stdout.
             let _ = writeln!(std::io::stdout().lock(), "{seconds:9.4} {}", line(self));
         }
     }
@@ -130,13 +127,13 @@ impl World {
         }
     }
 
-    /// From the first start to the last check; gives what was wrong.
+    /// Runs the whole simulation and returns the first violation.
     pub fn run(&mut self) -> Option<String> {
         self.begin();
         if self.wrong().is_none() {
             self.calm = false;
             self.network.calm = false;
-            self.say(|_| "trouble begins".to_owned());
+            self.say(|_| "fault injection started".to_owned());
             self.after(self.options.trouble_pause, Event::Trouble);
             let end = self.now + self.options.trouble;
             self.until(end, |_| false);
@@ -147,7 +144,7 @@ impl World {
         self.wrong()
     }
 
-    /// Starts every node, and makes a set of the voters.
+    /// Starts all nodes and forms a replica set of the voters.
     fn begin(&mut self) {
         for place in 0..self.nodes.len() {
             self.start(place);
@@ -162,7 +159,7 @@ impl World {
         self.after(10 * MILLI, Event::Operator);
         let node = self.nodes.first_mut().and_then(|node| node.running.as_mut());
         if let Some(Err(error)) = node.map(|running| running.member.bootstrap()) {
-            self.fail(format!("a set cannot begin: {error}"));
+            self.fail(format!("failed to bootstrap the replica set: {error}"));
         }
         self.turn(0);
         let voters = usize::try_from(self.options.voters).unwrap_or_default();
@@ -174,11 +171,11 @@ impl World {
                 .is_some_and(|members| members.voters.len() == voters && !members.is_joint())
         });
         if !complete {
-            self.fail("the set does not come together".to_owned());
+            self.fail("the replica set did not form in time".to_owned());
         }
     }
 
-    /// Lets things happen until `done`, or until a rule is broken; false when time is up.
+    /// Processes events until `done` holds. Returns false on a violation or at time `end`.
     pub fn until(&mut self, end: Micros, done: impl Fn(&World) -> bool) -> bool {
         while self.wrong().is_none() {
             let Some(next) = self.queue.first_entry() else { return false };
@@ -229,7 +226,7 @@ impl World {
         let started = node.start(&with);
         if let Err(what) = started {
             let is_damaged = self.checks.lock().is_damaged(self.nodes[place].id);
-            // Whoever runs it is told so, and gives it another disk.
+            // An operator would see the error and replace the disk.
             return if is_damaged { self.replace(place) } else { self.fail(what) };
         }
         self.say(|world| format!("{} starts", world.nodes[place].id));

@@ -1,25 +1,25 @@
-//! The simulation itself: seeds hold, a seed is always the same run, and a broken rule is found.
+//! Tests of the simulator: invariants hold, runs are deterministic, and planted bugs are detected.
 
 #![allow(clippy::print_stdout)]
 
 use quire_sim::{Planted, RunOutcome, RunStats, run, run_on_slow_disks};
 
-/// Seeds that are run with every change; `make sim` tries fresh ones.
+/// Seeds that run on every change. `make sim` tries fresh ones.
 const SEEDS: std::ops::Range<u64> = 1..33;
 
-/// A broken rule is found in fewer seeds than this, which takes less than a minute.
+/// Number of seeds within which a planted bug must be detected (under a minute).
 const FOUND_WITHIN: u64 = 200;
 
 #[test]
-fn every_rule_holds_whatever_goes_wrong() {
+fn invariants_hold_under_fault_injection() {
     let mut sum = RunStats::default();
     for seed in SEEDS {
         let RunOutcome { figures, wrong, .. } = run(seed, None, false);
-        assert_eq!(wrong, None, "seed {seed}; again: make sim SEED={seed}");
+        assert_eq!(wrong, None, "seed {seed}; to reproduce: make sim SEED={seed}");
         sum.add(&figures);
     }
     println!("{sum:?}");
-    // Seeds under which nothing happens would hold too.
+    // Guard against passing vacuously: every kind of event must have occurred.
     let RunStats { elections, crashes, wipes, damages, copies, memberships, .. } = sum;
     let RunStats { forced, given_up, acknowledged, reads, overtaken, forgotten, .. } = sum;
     let writes = [forced, given_up, acknowledged, reads, overtaken, forgotten];
@@ -30,7 +30,7 @@ fn every_rule_holds_whatever_goes_wrong() {
 }
 
 #[test]
-fn a_term_survives_disks_that_are_slower_than_an_election() {
+fn slow_disks_cause_no_election() {
     for seed in 1..33 {
         let RunOutcome { figures, wrong, .. } = run_on_slow_disks(seed);
         assert_eq!(wrong, None, "seed {seed}");
@@ -38,15 +38,15 @@ fn a_term_survives_disks_that_are_slower_than_an_election() {
     }
 }
 
-/// Its log is full and its data cannot be written when a copy of the state is to be taken over.
+/// Regression seed: the log is full and the data store is unwritable during a snapshot install.
 #[test]
-fn a_member_that_can_write_nothing_waits_and_does_not_try_again_at_once() {
+fn unwritable_member_backs_off_before_retrying() {
     let outcome = run(1_795_214_908_000_107, None, false);
     assert_eq!(outcome.wrong, None);
 }
 
 #[test]
-fn a_seed_is_the_same_run_every_time() {
+fn same_seed_produces_same_trace() {
     for seed in [3, 14] {
         let (first, again) = (run(seed, None, false), run(seed, None, false));
         assert_eq!((first.trace, first.figures), (again.trace, again.figures), "seed {seed}");
@@ -62,10 +62,10 @@ fn is_found(planted: Planted, words: &[&str]) {
             return;
         }
     }
-    panic!("{planted:?} was not found");
+    panic!("planted bug {planted:?} was not detected");
 }
 
-/// Tests that find a planted fault, each by words that stand in what is then wrong.
+/// Defines one test per planted bug. The violation message must contain one of the given words.
 macro_rules! found {
     ($($name:ident: $planted:ident by $($word:literal),+;)+) => {$(
         #[test]

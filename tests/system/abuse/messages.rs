@@ -1,16 +1,16 @@
-//! The broken messages, byte by byte, and what becomes of each.
+//! Malformed wire messages and the expected outcome of each.
 
 use AbuseOutcome::{Closed, Code};
 use quire_bson::{DocBuf, Document, doc};
 use quire_protocol::{Compressor, MessageFlags, compress};
 use quire_tests::message;
 
-/// What the server does.
+/// The server's expected reaction to a malformed message.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum AbuseOutcome {
-    /// Ends the connection without an answer.
+    /// Closes the connection without a reply.
     Closed,
-    /// Answers with this error, and the connection goes on.
+    /// Replies with this error code and keeps the connection open.
     Code(i32),
 }
 
@@ -32,25 +32,25 @@ const OP_COMPRESSED: i32 = 2012;
 const OP_MSG: i32 = 2013;
 
 pub(super) const CASES: &[Case] = &[
-    case("a length below a header's", Closed, || with_length(ping(), 15)),
+    case("length shorter than the header", Closed, || with_length(ping(), 15)),
     case("a length of zero", Closed, || with_length(ping(), 0)),
     case("a negative length", Closed, || with_length(ping(), -1)),
     case("the smallest length", Closed, || with_length(ping(), i32::MIN)),
     case("a length above the limit", Closed, || with_length(ping(), 48_000_001)),
     case("the largest length", Closed, || with_length(ping(), i32::MAX)),
-    case("an op code that never was", Closed, || framed(1234, &[0; 8])),
-    case("an op code that has gone", Closed, || framed(OP_INSERT, &[0; 8])),
+    case("unknown opcode", Closed, || framed(1234, &[0; 8])),
+    case("removed opcode", Closed, || framed(OP_INSERT, &[0; 8])),
     case("a reply as a request", Closed, || framed(OP_REPLY, &[0; 20])),
-    case("an old getMore", Code(5_739_101), || framed(OP_GET_MORE, &[0; 32])),
-    case("an old find", Code(5_739_101), || query("test.c", 0, 1, &doc! { "a": 1 })),
-    case("an old command that is no handshake", Code(352), || {
+    case("legacy OP_GET_MORE", Code(5_739_101), || framed(OP_GET_MORE, &[0; 32])),
+    case("legacy OP_QUERY find", Code(5_739_101), || query("test.c", 0, 1, &doc! { "a": 1 })),
+    case("OP_QUERY command other than the handshake", Code(352), || {
         query("test.$cmd", 0, 1, &doc! { "find": "c" })
     }),
-    case("an old command that wants two answers", Code(16979), || {
+    case("OP_QUERY command with numberToReturn 2", Code(16979), || {
         query("test.$cmd", 0, 2, &doc! { "hello": 1 })
     }),
     case("no flags", Closed, || framed(OP_MSG, &[0; 3])),
-    case("a flag nobody knows", Closed, || msg(1 << 2, &[body(&ping_command())])),
+    case("unknown required flag", Closed, || msg(1 << 2, &[body(&ping_command())])),
     case("a checksum that is wrong", Closed, || {
         let mut bytes = msg(1, &[body(&ping_command())]);
         bytes.extend([1, 2, 3, 4]);
@@ -94,7 +94,7 @@ pub(super) const CASES: &[Case] = &[
         msg(0, &[raw_body(&[element(0x10, "ping", &1_i32.to_le_bytes()), pair].concat())])
     }),
     case("an empty database name", Code(73), || msg(0, &[body(&doc! { "ping": 1, "$db": "" })])),
-    case("a command nobody knows", Code(59), || {
+    case("unknown command", Code(59), || {
         msg(0, &[body(&doc! { "unheardOf": 1, "$db": "admin" })])
     }),
     case("an empty command", Code(59), || msg(0, &[body(&doc! { "$db": "admin" })])),
@@ -103,22 +103,22 @@ pub(super) const CASES: &[Case] = &[
         section[1..5].copy_from_slice(&1_000_i32.to_le_bytes());
         msg(0, &[section])
     }),
-    case("a document without its end", Code(22), || {
+    case("unterminated document", Code(22), || {
         let mut section = body(&ping_command());
         *section.last_mut().expect("bytes") = 1;
         msg(0, &[section])
     }),
-    case("a type nobody knows", Code(22), || msg(0, &[raw_body(&element(0x42, "a", &[]))])),
-    case("a string without its end", Code(22), || {
+    case("unknown BSON type", Code(22), || msg(0, &[raw_body(&element(0x42, "a", &[]))])),
+    case("unterminated string", Code(22), || {
         msg(0, &[raw_body(&element(0x02, "a", &[2, 0, 0, 0, b'x', b'y']))])
     }),
     case("a string of a negative length", Code(22), || {
         msg(0, &[raw_body(&element(0x02, "a", &[255, 255, 255, 255, 0]))])
     }),
-    case("a boolean that is neither", Code(22), || msg(0, &[raw_body(&element(0x08, "a", &[7]))])),
+    case("invalid boolean", Code(22), || msg(0, &[raw_body(&element(0x08, "a", &[7]))])),
     case("nesting beyond the limit", Code(15), || msg(0, &[nested(201)])),
     case("nesting beyond any limit", Code(15), || msg(0, &[nested(100_000)])),
-    case("a compressor nobody knows", Closed, || compressed(OP_MSG, 100, 9, b"data")),
+    case("unknown compressor", Closed, || compressed(OP_MSG, 100, 9, b"data")),
     case("a compressed length above the limit", Closed, || {
         compressed(OP_MSG, 48_000_000, 2, b"data")
     }),
@@ -128,12 +128,12 @@ pub(super) const CASES: &[Case] = &[
     case("compressed rubbish", Closed, || compressed(OP_MSG, 100, 1, &[0xFF; 50])),
     case("compression within compression", Closed, || compressed(OP_COMPRESSED, 100, 0, &[0; 100])),
     case("compression without a header", Closed, || framed(OP_COMPRESSED, &[0; 4])),
-    case("a thousand times larger when opened", Code(22), bomb),
+    case("decompression bomb", Code(22), bomb),
     case("more writes than a batch may hold", Code(16), || {
         let documents: Vec<Document> = (0..100_001).map(|_| doc! {}).collect();
         msg(0, &[body(&insert_command()), sequence("documents", &documents)])
     }),
-    case("more about a client than may be told", Code(185), || {
+    case("oversized client metadata", Code(185), || {
         let driver = doc! { "name": "x".repeat(600), "version": "1" };
         let client = doc! { "driver": driver, "os": { "type": "Linux" } };
         msg(0, &[body(&doc! { "hello": 1, "client": client, "$db": "admin" })])
@@ -157,7 +157,7 @@ fn with_length(mut bytes: Vec<u8>, length: i32) -> Vec<u8> {
     bytes
 }
 
-/// A message of any kind with its true length.
+/// Prepends a header with the correct length to any payload.
 fn framed(op_code: i32, payload: &[u8]) -> Vec<u8> {
     let length = i32::try_from(16 + payload.len()).expect("short");
     let header = [length, 1, 0, op_code].map(i32::to_le_bytes).concat();
@@ -178,12 +178,12 @@ fn query(namespace: &str, flags: i32, to_return: i32, document: &Document) -> Ve
     framed(OP_QUERY, &payload)
 }
 
-/// A section of kind 0.
+/// Builds a body section (kind 0).
 fn body(document: &Document) -> Vec<u8> {
     [&[0], DocBuf::from(document).as_bytes()].concat()
 }
 
-/// A section of kind 0 around these elements.
+/// Builds a body section from raw BSON elements.
 fn raw_body(elements: &[u8]) -> Vec<u8> {
     [&[0], wrapped(elements).as_slice()].concat()
 }
@@ -202,9 +202,9 @@ fn string(text: &str) -> Vec<u8> {
     [&length.to_le_bytes(), text.as_bytes(), &[0]].concat()
 }
 
-/// Documents within documents; built from the inside with every length known before.
+/// Builds a body section with documents nested `levels` deep.
 fn nested(levels: usize) -> Vec<u8> {
-    // An innermost document of 5 bytes, and 8 more around each level: tag, key, length, end.
+    // The innermost document is 5 bytes, and each level adds 8: tag, key, length and terminator.
     let mut bytes = vec![0];
     for level in (0..=levels).rev() {
         let length = i32::try_from(5 + level * 8).expect("short");
@@ -217,7 +217,7 @@ fn nested(levels: usize) -> Vec<u8> {
     bytes
 }
 
-/// A section of kind 1.
+/// Builds a document sequence section (kind 1).
 fn sequence(name: &str, documents: &[Document]) -> Vec<u8> {
     let mut content = name.as_bytes().to_vec();
     content.push(0);
@@ -233,7 +233,7 @@ fn compressed(op_code: i32, claimed: i32, compressor: u8, data: &[u8]) -> Vec<u8
     framed(OP_COMPRESSED, &[&fields, [compressor].as_slice(), data].concat())
 }
 
-/// A sound compressed message that claims to be longer or shorter than it is.
+/// Builds a compressed message whose declared uncompressed size is off by `by`.
 fn lying(by: i32) -> Vec<u8> {
     let filler = doc! { "ping": 1, "filler": "x".repeat(1000), "$db": "admin" };
     let mut bytes = msg(0, &[body(&filler)]);
@@ -244,7 +244,7 @@ fn lying(by: i32) -> Vec<u8> {
     bytes
 }
 
-/// Forty megabytes of zeros, which are not a document.
+/// Builds a decompression bomb: 40 MB of zeros, which is not a valid document.
 fn bomb() -> Vec<u8> {
     let mut bytes = framed(OP_MSG, &vec![0; 40_000_000]);
     compress(&mut bytes, 0, Compressor::Zlib);

@@ -1,23 +1,23 @@
-//! Commands that would take hours over one document.
+//! Commands that would take hours on a single document.
 
 use quire_bson::{Bson, Document, bson, doc};
 use quire_tests::Connection;
 
 pub(super) const DATABASE: &str = "expensive";
 
-/// One kind of expense.
+/// A named CPU-bound command.
 pub(super) struct Expense {
     pub(super) name: &'static str,
     pub(super) command: fn() -> Document,
 }
 
-/// Items of the array in the one document.
+/// Length of the array in the test document.
 const ITEMS: i32 = 100_000;
 
-/// Branches and values that no item has.
+/// Number of non-matching `$or` branches.
 const MISSES: i32 = 100_000;
 
-/// Makes the document and the collections that everything here is about.
+/// Creates the test document and collections.
 pub(super) fn prepare(connection: &mut Connection) {
     let items: Vec<Document> = (0..ITEMS).map(|v| doc! { "v": v }).collect();
     let long = "a".repeat(8 << 20);
@@ -27,7 +27,7 @@ pub(super) fn prepare(connection: &mut Connection) {
     connection.ok(DATABASE, doc! { "create": "strict", "validator": validator });
 }
 
-/// A number that takes a thousand times a thousand times a thousand times a thousand steps.
+/// Returns an expression that takes 10^12 steps to evaluate.
 fn steps() -> Bson {
     nested(bson!("$n"))
 }
@@ -50,12 +50,12 @@ fn find(filter: Document) -> Document {
     doc! { "find": "c", "filter": filter }
 }
 
-/// `$or` of many conditions on a field, none of which holds.
+/// Returns many conditions on `field` for an `$or`, none of which matches.
 fn misses(field: &str) -> Vec<Document> {
     (1..=MISSES).map(|n| doc! { field: -n }).collect()
 }
 
-/// Every pair of items, one by one.
+/// Builds a pipeline that unwinds every pair of items and then runs `then`.
 fn pairs(then: Bson) -> Document {
     aggregate(bson!([
         { "$project": { "a": "$items.v", "b": "$items.v" } },
@@ -156,7 +156,7 @@ pub(super) const EXPENSES: &[Expense] = &[
         command: || doc! { "insert": "strict", "documents": [{ "n": 1000 }] },
     },
     Expense {
-        name: "an index of some documents",
+        name: "a partial index",
         command: || {
             let some = doc! { "$or": misses("items.v") };
             let index = doc! { "key": { "n": 1 }, "name": "n", "partialFilterExpression": some };

@@ -1,25 +1,24 @@
-//! What one writer knows: which of its rows must be there with which content, and which one may be.
-//!
-//! Pure bookkeeping; it neither sends nor reads anything.
+//! One writer's record of its acknowledged rows and its write in flight, for verification after a
+//! crash.
 
 use quire_bson::{Document, doc};
 use std::collections::BTreeMap;
 
-/// How far apart the ids of two writers are.
+/// Size of each writer's id range.
 const IDS_PER_WRITER: i64 = 1_000_000_000;
 
-/// A row as its writer wants it.
+/// The expected state of a row.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct LedgerRow {
-    /// Counts the updates of this row.
+    /// Number of updates to this row.
     pub(super) version: i64,
 }
 
-/// A write whose answer has not come.
+/// A write that has not been acknowledged.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct UnansweredWrite {
     pub(super) id: i64,
-    /// What the row becomes; `None` when it goes.
+    /// The new state of the row, or `None` for a delete.
     pub(super) becomes: Option<LedgerRow>,
 }
 
@@ -36,13 +35,13 @@ impl WriteLedger {
         WriteLedger { first_id, next_id: first_id, rows: BTreeMap::new(), in_flight: None }
     }
 
-    /// The whole row, whose fields all follow from its id and version.
+    /// Returns the row's document, which is derived from its id and version.
     pub(super) fn document(id: i64, row: LedgerRow) -> Document {
         let payload = (id ^ row.version).wrapping_mul(0x9E37_79B9) % 1_000;
         doc! { "_id": id, "unique": id, "version": row.version, "payload": payload }
     }
 
-    /// The answer to the write in flight has come and says that it is done.
+    /// Applies the write in flight to the ledger.
     pub(super) fn acknowledge(&mut self) {
         if let Some(UnansweredWrite { id, becomes }) = self.in_flight.take() {
             match becomes {
@@ -52,8 +51,8 @@ impl WriteLedger {
         }
     }
 
-    /// Finds every row of ours among all, and takes the one in flight as it is found. Gives the
-    /// number of our rows.
+    /// Verifies this writer's rows in `all`, resolves the write in flight from what is found, and
+    /// returns the row count.
     pub(super) fn settle(&mut self, all: &[Document], when: &str) -> usize {
         let mut found: BTreeMap<i64, &Document> = all
             .iter()
@@ -65,7 +64,7 @@ impl WriteLedger {
             let there = found.get(&id).map(|document| (*document).clone());
             let done = becomes.map(|row| WriteLedger::document(id, row));
             let before = self.rows.get(&id).map(|row| WriteLedger::document(id, *row));
-            assert!(there == done || there == before, "{when}: half a write: {id}: {there:?}");
+            assert!(there == done || there == before, "{when}: partial write of {id}: {there:?}");
             if there == done {
                 self.acknowledge();
             }
@@ -75,9 +74,9 @@ impl WriteLedger {
             let Some(document) = found.remove(id) else {
                 panic!("{when}: the acknowledged write of {id} is lost");
             };
-            assert_eq!(*document, WriteLedger::document(*id, *row), "{when}: an old or torn row");
+            assert_eq!(*document, WriteLedger::document(*id, *row), "{when}: stale or torn row");
         }
-        assert!(found.is_empty(), "{when}: deleted rows are back: {:?}", found.keys());
+        assert!(found.is_empty(), "{when}: deleted rows reappeared: {:?}", found.keys());
         count
     }
 }

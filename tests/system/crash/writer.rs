@@ -1,4 +1,4 @@
-//! One client that writes as fast as it is answered, and keeps its ledger.
+//! A client that writes continuously and records its writes in a ledger.
 
 use super::ledger::{LedgerRow, UnansweredWrite, WriteLedger};
 use super::{COLLECTION, DATABASE};
@@ -6,7 +6,6 @@ use quire_bson::{Document, doc};
 use quire_tests::{Connection, failure};
 use std::sync::mpsc::Sender;
 
-/// The code of a duplicate key.
 const DUPLICATE_KEY: i32 = 11000;
 
 pub(super) struct CrashWriter<'a> {
@@ -19,7 +18,7 @@ impl<'a> CrashWriter<'a> {
         CrashWriter { connection, ledger }
     }
 
-    /// Writes until the server is gone; tells of every acknowledged write.
+    /// Writes until the connection breaks, signalling each acknowledged write.
     pub(super) fn write_until_the_end(mut self, acknowledge: &Sender<()>) {
         for turn in 0.. {
             let (id, becomes, command) = self.next_write(turn);
@@ -28,7 +27,7 @@ impl<'a> CrashWriter<'a> {
             assert_eq!(failure(&reply), None, "{reply}");
             assert_eq!(reply.get_i32("n").ok(), Some(1), "{reply}");
             self.ledger.acknowledge();
-            // The receiver counts only so far.
+            // The receiver may have stopped counting.
             let _ = acknowledge.send(());
             if turn % 16 == 0 && !self.is_refused_a_duplicate(id) {
                 return;
@@ -36,7 +35,7 @@ impl<'a> CrashWriter<'a> {
         }
     }
 
-    /// Inserts mostly, then changes and removes what it has inserted.
+    /// Returns the next write: an insert, or an update or delete of an earlier row.
     fn next_write(&mut self, turn: u64) -> (i64, Option<LedgerRow>, Document) {
         let some = self.ledger.rows.iter().nth(usize::try_from(turn % 7).unwrap_or(0));
         match (turn % 5, some) {
@@ -59,7 +58,7 @@ impl<'a> CrashWriter<'a> {
         }
     }
 
-    /// Tries a second row with a unique value that is there; false when the server is gone.
+    /// Asserts that a duplicate unique key is rejected. Returns false if the connection breaks.
     fn is_refused_a_duplicate(&mut self, id: i64) -> bool {
         if !self.ledger.rows.contains_key(&id) {
             return true;

@@ -1,12 +1,12 @@
-//! Write concerns that name members by their tags.
+//! Write concerns based on member tags.
 
 use quire_bson::{Bson, Document, doc};
 use quire_tests::{Connection, TestReplicaSet, failure, members_of};
 
-/// The place of the only member in the west.
+/// Slot of the only member tagged `west`.
 const WEST: usize = 2;
 
-/// Two in the east and one in the west, which never leads.
+/// Starts two members tagged `east` and one non-electable member tagged `west`.
 fn coasts() -> TestReplicaSet {
     let set = TestReplicaSet::started_with(3, &[], |config| {
         let mut members = members_of(config);
@@ -29,30 +29,30 @@ fn insert(connection: &mut Connection, id: i32, w: impl Into<Bson>, wtimeout: i3
 }
 
 #[test]
-fn a_mode_is_met_by_members_of_as_many_kinds_as_it_names() {
+fn tag_write_concern_waits_for_distinct_tags() {
     let mut set = coasts();
     let primary = set.primary();
     let mut client = set.connect(primary);
     for (id, w) in [(0, Bson::from("both")), (1, Bson::from(doc! { "coast": 2 }))] {
         let reply = insert(&mut client, id, w, 60_000);
         assert_eq!(failure(&reply), None, "{reply}");
-        assert_eq!(set.count_on(WEST), id + 1, "acknowledged before it was there");
+        assert_eq!(set.count_on(WEST), id + 1, "acknowledged before the tagged member had the write");
     }
 
-    // The other coast is out of reach: time passes, and what was written stays.
+    // With the west member paused, the write concern times out but the write persists.
     set.pause(WEST);
     for (id, w) in [(2, Bson::from("both")), (3, Bson::from(doc! { "coast": 2 }))] {
         let reply = insert(&mut client, id, w, 300);
         let error = reply.get_document("writeConcernError").expect("a timeout");
         assert_eq!(error.get_i32("code").ok(), Some(64), "{reply}");
-        let info = error.get_document("errInfo").expect("what was asked for");
+        let info = error.get_document("errInfo").expect("errInfo is present");
         assert_eq!(info.get_bool("wtimeout").ok(), Some(true), "{reply}");
         assert_eq!(reply.get_i32("n").ok(), Some(1), "{reply}");
     }
-    // What makes no sense is told at once: nothing was written that could be waited for.
+    // An invalid command fails immediately, without waiting for the write concern.
     let nonsense = doc! { "insert": "c", "documents": 5, "writeConcern": { "w": "both" } };
     assert_eq!(client.fails("test", nonsense).0, 14);
-    // Everybody else's concerns are as before.
+    // Other write concerns are unaffected.
     let reply = insert(&mut client, 4, "majority", 60_000);
     assert_eq!(failure(&reply), None, "{reply}");
     set.resume(WEST);
@@ -62,7 +62,7 @@ fn a_mode_is_met_by_members_of_as_many_kinds_as_it_names() {
 }
 
 #[test]
-fn what_no_members_can_meet_is_refused_by_its_code() {
+fn unsatisfiable_write_concern_is_rejected() {
     let set = coasts();
     let mut client = set.connect(set.primary());
     let cases: [(Bson, i32); 5] = [
@@ -77,6 +77,6 @@ fn what_no_members_can_meet_is_refused_by_its_code() {
         let reply = insert(&mut client, id, w, 60_000);
         let error = failure(&reply).unwrap_or_else(|| panic!("{shown}: {reply}"));
         assert_eq!(error.0, code, "{shown}: {reply}");
-        assert_eq!(set.count_on(set.primary()), id + 1, "{shown}: the write itself is made");
+        assert_eq!(set.count_on(set.primary()), id + 1, "{shown}: the write itself takes effect");
     }
 }

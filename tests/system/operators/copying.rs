@@ -1,24 +1,24 @@
-//! Copies of the state: their progress, and copies that are cut short.
+//! Initial sync by snapshot: progress reporting and interrupted transfers.
 //!
-//! The log is kept so short here that nobody can catch up by it, and whoever is killed is held still
-//! first, so that what its log says by then proves that the copy was running.
+//! The log is kept too short for catching up. A member is paused before it is killed, so that its
+//! server log proves that the transfer was in progress.
 
 use super::writing::while_writing;
 use quire_bson::{Document, doc};
 use quire_tests::{TestReplicaSet, members_of};
 use std::time::Duration;
 
-/// Enough to take a while.
+/// Enough documents to make the transfer take noticeable time.
 const DOCUMENTS: i32 = 400;
 const FILLER_BYTES: usize = 100_000;
 
-/// What a member says when a copy begins to arrive, and when all of it has.
+/// Log ids for the start and the completion of a snapshot transfer.
 const GETTING_A_COPY: i64 = 7_200_010;
 const COPY_IS_WHOLE: i64 = 7_200_014;
 
 const SHORT_LOG: [&str; 2] = ["--setParameter", "quireLogRetainEntries=5"];
 
-/// A set whose log begins behind more data than comes over in a moment.
+/// Starts a replica set with a large data set and a truncated log.
 fn filled(count: usize) -> TestReplicaSet {
     let set = TestReplicaSet::started_with(count, &SHORT_LOG, |_| ());
     let primary = set.wait_until_whole();
@@ -36,7 +36,7 @@ fn filled(count: usize) -> TestReplicaSet {
     set
 }
 
-/// Starts one more member, which is to receive a copy.
+/// Adds a member, which will need a snapshot.
 fn add(set: &mut TestReplicaSet) -> usize {
     let primary = set.primary();
     let new = set.add_started(&SHORT_LOG);
@@ -55,29 +55,29 @@ fn says(set: &TestReplicaSet, place: usize, id: i64) -> bool {
     set.daemon(place).log().lines().iter().any(|line| line.contains(&mark))
 }
 
-/// How many bytes of a copy a member says have arrived, while it is arriving.
+/// Returns the bytes received so far, if an initial sync is in progress.
 fn copied(set: &TestReplicaSet, place: usize) -> Option<i64> {
     let status = set.connect(place).reply("admin", doc! { "replSetGetStatus": 1 });
     status.get_document("initialSyncStatus").ok()?.get_i64("approxTotalBytesCopied").ok()
 }
 
-/// Waits until a copy is running and holds its receiver still in the middle of it.
+/// Waits until a snapshot transfer starts, then pauses the receiver.
 fn pause_amid_a_copy(set: &mut TestReplicaSet, receiver: usize) {
     set.daemon(receiver).logged(GETTING_A_COPY);
-    // Something arrives in this time, and by far not all.
+    // Long enough for some chunks to arrive, but not all.
     std::thread::sleep(Duration::from_millis(20));
     set.pause(receiver);
-    assert!(!says(set, receiver, COPY_IS_WHOLE), "the copy was over too soon to be cut short");
+    assert!(!says(set, receiver, COPY_IS_WHOLE), "the snapshot transfer finished before it could be interrupted");
 }
 
 #[test]
-fn a_copy_shows_its_progress_while_clients_write() {
+fn initial_sync_reports_progress_under_writes() {
     let mut set = filled(1);
     let mut new = 0;
     let mut shown: Vec<i64> = Vec::new();
     let written = while_writing(&mut set, DOCUMENTS, |set| {
         new = add(set);
-        set.wait_until("the copy is whole", |set| {
+        set.wait_until("the snapshot transfer completes", |set| {
             let state = set.state(new);
             if let Some(bytes) = copied(set, new) {
                 assert!(["STARTUP2", "SECONDARY"].contains(&state.as_str()), "{state}");
@@ -89,14 +89,14 @@ fn a_copy_shows_its_progress_while_clients_write() {
     });
     assert!(shown.is_sorted(), "{shown:?}");
     shown.dedup();
-    assert!(shown.iter().filter(|bytes| **bytes > 0).count() >= 2, "it did not grow: {shown:?}");
+    assert!(shown.iter().filter(|bytes| **bytes > 0).count() >= 2, "progress did not increase: {shown:?}");
     assert!(written > DOCUMENTS);
     set.wait_for_count(new, written);
     set.wait_until_equal();
 }
 
 #[test]
-fn a_copy_whose_receiver_dies_begins_again() {
+fn initial_sync_restarts_after_receiver_crash() {
     let mut set = filled(1);
     let mut new = 0;
     let written = while_writing(&mut set, DOCUMENTS, |set| {
@@ -114,14 +114,14 @@ fn a_copy_whose_receiver_dies_begins_again() {
 }
 
 #[test]
-fn a_copy_whose_sender_dies_begins_again() {
+fn initial_sync_restarts_after_sender_crash() {
     let mut set = filled(3);
     let sender = set.primary();
     let new = add(&mut set);
     pause_amid_a_copy(&mut set, new);
     set.kill(sender);
     set.resume(new);
-    // Whoever leads now goes on taking writes, and gives the copy.
+    // The new primary accepts writes and sends the snapshot.
     let next = set.primary();
     set.insert(next, DOCUMENTS..DOCUMENTS + 10, 2);
     set.daemon(new).logged(COPY_IS_WHOLE);

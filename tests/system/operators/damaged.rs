@@ -1,4 +1,4 @@
-//! Members whose disks lost what they had acknowledged: the set loses nothing, and they heal.
+//! A member whose disk lost acknowledged entries recovers, and the replica set loses no data.
 
 use crate::corruption::copy;
 use quire_bson::{Bson, Document, doc};
@@ -7,15 +7,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// More than a file of the log holds.
+/// Number of 1 MiB documents, enough to fill more than one log segment.
 const FILLING: i32 = 18;
 const FILLER_BYTES: usize = 1 << 20;
 
-/// Writes that a majority acknowledges and one member never hears of.
+/// Number of majority-acknowledged writes that one member misses.
 const WRITES: i32 = 50;
 
-/// The files of a log, oldest first, and where what was written to each ends; not those that are only
-/// prepared.
+/// Returns the non-empty log segments, oldest first, each with the end offset of its data.
 fn written(data: &Path) -> Vec<(PathBuf, usize)> {
     let files = fs::read_dir(data.join("log")).expect("readable");
     let files = files.map(|file| file.expect("readable").path());
@@ -77,22 +76,22 @@ fn fill(set: &TestReplicaSet, primary: usize) {
     }
 }
 
-/// For more than two election timeouts.
+/// Asserts that neither member becomes primary for more than two election timeouts.
 fn elects_nobody(set: &TestReplicaSet, places: [usize; 2], what: &str) {
     let since = Instant::now();
     while since.elapsed() < Duration::from_secs(7) {
         for place in places {
             let leads = set.hello(place).get_bool("isWritablePrimary").unwrap_or(false);
-            assert!(!leads, "{what}: a primary without what was acknowledged");
+            assert!(!leads, "{what}: elected a primary that lacks acknowledged writes");
         }
         std::thread::sleep(Duration::from_millis(100));
     }
 }
 
 #[test]
-fn one_damaged_log_costs_a_set_nothing_that_a_majority_has() {
+fn damaged_log_loses_no_majority_writes() {
     let damages: [(&str, Damage); 5] = [
-        ("cut to nothing", cut_to_nothing),
+        ("newest segment truncated", cut_to_nothing),
         ("newest removed", remove_the_newest),
         ("last sector zero", zero_the_last_sector),
         ("a bit flipped", flip_a_bit),
@@ -113,8 +112,8 @@ fn one_damaged_log_costs_a_set_nothing_that_a_majority_has() {
         damage(set.data(damaged));
         set.start(damaged);
         set.start(behind);
-        // The two are a majority, and one of them lacks what was acknowledged.
-        set.wait_until(&format!("{what}: the damaged member says so"), |set| {
+        // These two form a majority, but neither has the acknowledged writes.
+        set.wait_until(&format!("{what}: the damaged member reports the damage"), |set| {
             own_status(set, damaged)
                 .is_some_and(|own| !own.get_str("infoMessage").unwrap_or("").is_empty())
         });
@@ -132,7 +131,7 @@ fn one_damaged_log_costs_a_set_nothing_that_a_majority_has() {
 }
 
 #[test]
-fn an_older_copy_of_a_whole_directory_elects_nobody_who_lacks_what_it_had_acknowledged() {
+fn restored_backup_cannot_elect_stale_primary() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 3);
@@ -142,7 +141,7 @@ fn an_older_copy_of_a_whole_directory_elects_nobody_who_lacks_what_it_had_acknow
     let backup = place.path().join("copy");
     copy(set.data(older), &backup);
     if fs::metadata(backup.join("log.acknowledged")).expect("a note").created().is_err() {
-        return not_tested_without("birth-times", "no file here says when it came to be");
+        return not_tested_without("birth-times", "the file system does not report creation times");
     }
     set.start(older);
     set.wait_until_whole();
@@ -164,9 +163,9 @@ fn an_older_copy_of_a_whole_directory_elects_nobody_who_lacks_what_it_had_acknow
     }
 }
 
-/// After a move of all directories everybody is a copy, and none of them is older than the others.
+/// When all data directories are moved, every member detects a copy, but none is stale.
 #[test]
-fn a_set_whose_directories_were_all_copied_goes_on() {
+fn replica_set_survives_copying_all_directories() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 3);
@@ -185,7 +184,7 @@ fn a_set_whose_directories_were_all_copied_goes_on() {
 }
 
 #[test]
-fn a_member_alone_whose_directory_was_copied_leads_again() {
+fn single_member_survives_copying_its_directory() {
     let mut set = TestReplicaSet::started(1);
     set.insert(0, 0..10, 1);
     assert_eq!(set.stop(0).code, Some(0));

@@ -1,17 +1,17 @@
-//! Going on without a majority, because an operator says so.
+//! Forced reconfiguration after the loss of a majority.
 
 use quire_bson::{Document, doc};
 use quire_protocol::MessageFlags;
 use quire_tests::{TestReplicaSet, failure, members_of};
 
-/// What a member gave up: the positions of its entries, file by file.
+/// Returns the log indexes of the entries that a member discarded, grouped by file.
 fn given_up(set: &TestReplicaSet, place: usize) -> Vec<Vec<i64>> {
     let Ok(files) = std::fs::read_dir(set.data(place).join("discarded")) else { return Vec::new() };
     let positions = |path: std::path::PathBuf| {
         let mut bytes = &std::fs::read(path).expect("readable")[..];
         let mut found = Vec::new();
         while !bytes.is_empty() {
-            let entry = Document::from_reader(&mut bytes).expect("documents one after the other");
+            let entry = Document::from_reader(&mut bytes).expect("concatenated BSON documents");
             found.push(entry.get_i64("index").expect("a position"));
         }
         found
@@ -19,7 +19,7 @@ fn given_up(set: &TestReplicaSet, place: usize) -> Vec<Vec<i64>> {
     files.flatten().map(|file| positions(file.path())).collect()
 }
 
-/// The configuration of a member, with only these places.
+/// Returns a member's configuration, reduced to the members in `kept`.
 fn with_only(set: &TestReplicaSet, place: usize, kept: &[usize]) -> Document {
     let mut config = set.config(place);
     let hosts: Vec<String> = kept.iter().map(|place| set.host(*place)).collect();
@@ -33,7 +33,7 @@ fn with_only(set: &TestReplicaSet, place: usize, kept: &[usize]) -> Document {
 }
 
 #[test]
-fn a_lone_survivor_goes_on_by_force_and_the_others_give_up_what_it_never_had() {
+fn forced_reconfig_discards_entries_survivor_lacks() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 3);
@@ -51,7 +51,7 @@ fn a_lone_survivor_goes_on_by_force_and_the_others_give_up_what_it_never_had() {
     let id = members_of(&config)[0].get_i32("_id").expect("an id");
     let mut connection = set.connect(survivor);
     let (code, _) = connection.fails("admin", doc! { "replSetReconfig": config.clone() });
-    assert_eq!(code, 10107, "only a primary changes it without force");
+    assert_eq!(code, 10107, "a reconfiguration without force requires a primary");
     connection.ok("admin", doc! { "replSetReconfig": config, "force": true });
     assert_eq!(set.primary(), survivor);
     let forced = set.config(survivor);
@@ -60,7 +60,7 @@ fn a_lone_survivor_goes_on_by_force_and_the_others_give_up_what_it_never_had() {
     assert_eq!(set.count_on(survivor), 10);
     set.insert(survivor, 100..101, 1);
 
-    // The others come back and are taken in again, one after the other.
+    // Restart the other members and add them back one at a time.
     for (id, back) in [(20, primary), (21, other)] {
         set.start(back);
         let host = set.host(back);
@@ -73,12 +73,12 @@ fn a_lone_survivor_goes_on_by_force_and_the_others_give_up_what_it_never_had() {
         set.wait_for_state(back, "SECONDARY");
         set.wait_for_count(back, 11);
         let files = given_up(&set, back);
-        assert!(files.iter().any(|entries| !entries.is_empty()), "nothing was kept: {files:?}");
+        assert!(files.iter().any(|entries| !entries.is_empty()), "no discarded entries were saved: {files:?}");
     }
 }
 
 #[test]
-fn those_who_are_ahead_or_cut_off_follow_a_forced_configuration_that_names_them() {
+fn ahead_and_partitioned_members_follow_forced_config() {
     let mut set = TestReplicaSet::started(5);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 5);
@@ -86,7 +86,7 @@ fn those_who_are_ahead_or_cut_off_follow_a_forced_configuration_that_names_them(
     let [survivor, ahead, lost, gone] = others[..] else { panic!("{others:?}") };
     set.kill(survivor);
     set.insert(primary, 10..20, 4);
-    // The primary alone takes one more entry, and is cut off before anybody hears of it.
+    // The primary appends one more entry, which no other member receives.
     for place in [lost, gone, ahead] {
         set.pause(place);
     }
@@ -96,7 +96,7 @@ fn those_who_are_ahead_or_cut_off_follow_a_forced_configuration_that_names_them(
     let reply = writer.receive().expect("an answer");
     assert!(
         failure(&reply.body().to_document()).is_some(),
-        "nobody else was there to acknowledge it"
+        "no other member could acknowledge the write"
     );
     set.pause(primary);
     for place in [lost, gone] {
@@ -114,7 +114,7 @@ fn those_who_are_ahead_or_cut_off_follow_a_forced_configuration_that_names_them(
     assert_eq!(set.count_on(survivor), 10);
     set.wait_for_state(ahead, "SECONDARY");
     set.wait_for_count(ahead, 10);
-    // The two of them are a majority without the one that is still cut off.
+    // These two form a majority without the paused old primary.
     set.insert(survivor, 100..105, 2);
     set.resume(primary);
     set.wait_for_count(primary, 15);
@@ -130,7 +130,7 @@ fn those_who_are_ahead_or_cut_off_follow_a_forced_configuration_that_names_them(
     }
     assert_eq!(given_up(&set, survivor), Vec::<Vec<i64>>::new());
 
-    // They are one set again: any of them may lead.
+    // The replica set is healthy again and can fail over.
     set.kill(survivor);
     let next = set.primary();
     assert_eq!(set.count_on(next), 16);

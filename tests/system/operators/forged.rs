@@ -1,4 +1,4 @@
-//! Packets of somebody who speaks the members' language and is none.
+//! Forged peer messages from a non-member.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_consensus::{Consensus, ConsensusKind, Message};
@@ -13,13 +13,13 @@ fn opening(node: i64, host: &str, purpose: &str) -> Document {
     "purpose": purpose }
 }
 
-/// The number by which a member is known, which it tells anybody.
+/// Returns a member's node id, which it reveals to any client.
 fn node_of(set: &TestReplicaSet, place: usize) -> i64 {
     let challenge = set.connect(place).ok("admin", opening(99, "127.0.0.1:1", "probe"));
     challenge.get_i64("node").expect("a number")
 }
 
-/// A request for a vote in the last term there is, in the name of another member.
+/// Sends a forged vote request with the maximum term, in the name of another member.
 fn ask_for_a_vote(set: &TestReplicaSet, to: usize, from: usize) {
     let (own, node) = (node_of(set, to), node_of(set, from));
     let mut connection: Connection = set.connect(to);
@@ -38,13 +38,13 @@ fn ask_for_a_vote(set: &TestReplicaSet, to: usize, from: usize) {
         commit_term: Term(0),
         reject: false,
         reject_hint: LogIndex::ZERO,
-        // As when leadership is handed over: a leader that is well does not protect from it.
+        // Mark it as a leadership transfer, which bypasses the leader lease check.
         context: b"CampaignTransfer".to_vec(),
         entries: Vec::new(),
     };
     let bytes = Message::Consensus(vote).encode();
     let length = u32::try_from(bytes.len()).expect("short").to_be_bytes();
-    // Who was found out may be hung up on already.
+    // The member may already have closed the connection.
     let _ = connection.send_bytes(&[&length[..], &bytes].concat());
     std::thread::sleep(Duration::from_millis(50));
 }
@@ -54,7 +54,7 @@ fn term(set: &TestReplicaSet, place: usize) -> i64 {
 }
 
 #[test]
-fn a_forged_packet_ends_no_elections() {
+fn forged_max_term_does_not_break_elections() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 3);

@@ -1,9 +1,9 @@
-//! The start of a set as PyMongo's guide shows it, with its failover.
+//! Replica set initiation, including the setup and failover example from PyMongo's guide.
 
 use quire_bson::{Document, doc};
 use quire_tests::{TestReplicaSet, free_port};
 
-/// Three processes that were told of each other as in the guide, the first one last.
+/// Starts three processes with seed lists in `--replSet`, as in the guide.
 fn as_in_the_guide() -> TestReplicaSet {
     let ports = [free_port(), free_port(), free_port()];
     let mut set = TestReplicaSet::uninitiated(0, &[]);
@@ -16,7 +16,7 @@ fn as_in_the_guide() -> TestReplicaSet {
 }
 
 #[test]
-fn three_processes_that_name_each_other_become_a_set_by_a_command_without_argument() {
+fn initiate_without_config_uses_seed_list() {
     let mut set = as_in_the_guide();
     let mut first = set.connect(0);
     first.fails("test", doc! { "insert": "test", "documents": [{ "_id": 1 }] });
@@ -47,7 +47,7 @@ fn three_processes_that_name_each_other_become_a_set_by_a_command_without_argume
 }
 
 #[test]
-fn a_node_that_waits_to_be_initiated_says_so() {
+fn uninitiated_node_reports_its_state() {
     let set = TestReplicaSet::uninitiated(1, &[]);
     let mut connection = set.connect(0);
     let hello = connection.ok("admin", doc! { "hello": 1 });
@@ -71,9 +71,9 @@ fn a_node_that_waits_to_be_initiated_says_so() {
 }
 
 #[test]
-fn data_may_be_on_the_initiating_node_alone() {
+fn only_initiating_node_may_have_data() {
     let mut set = TestReplicaSet::uninitiated(0, &[]);
-    // As standalones they can be given data of their own.
+    // Start without `--replSet`, so that each node can get its own data.
     for _ in 0..2 {
         set.add_launched(free_port(), &[]);
     }
@@ -92,13 +92,13 @@ fn data_may_be_on_the_initiating_node_alone() {
 
     let alone = doc! { "_id": quire_tests::SET_NAME, "members": [member(0, 0)] };
     first.ok("admin", doc! { "replSetInitiate": alone.clone() });
-    assert_eq!(set.count_on(0), 7, "a standalone's data has become the set's");
+    assert_eq!(set.count_on(0), 7, "the initiating node keeps its data");
     let (code, _) = first.fails("admin", doc! { "replSetInitiate": alone });
     assert_eq!(code, 23);
 }
 
 #[test]
-fn a_configuration_that_makes_no_sense_is_refused_by_its_code() {
+fn invalid_initial_config_is_rejected() {
     let set = TestReplicaSet::uninitiated(2, &[]);
     let (own, other) = (set.host(0), set.host(1));
     let nobody = format!("127.0.0.1:{}", free_port());

@@ -1,17 +1,17 @@
-//! Members that come, go, and come back with another disk.
+//! Adding and removing members, and rejoining with a new disk.
 
 use super::writing::while_writing;
 use quire_bson::doc;
 use quire_tests::{TestReplicaSet, members_of};
 
-/// What a member says when a copy of the state begins to arrive.
+/// Log id for the start of a snapshot transfer.
 const GETTING_A_COPY: i64 = 7_200_010;
 
-/// What a primary says when another node than before answers at a member's address.
+/// Log id that the primary writes when a different node answers at a member's address.
 const ANOTHER_DISK: i64 = 7_200_043;
 
 #[test]
-fn an_empty_member_is_taken_in_while_clients_write_and_let_go_again() {
+fn member_is_added_and_removed_under_writes() {
     let mut set = TestReplicaSet::started(1);
     set.primary();
     set.insert(0, 0..1000, 1);
@@ -37,18 +37,18 @@ fn an_empty_member_is_taken_in_while_clients_write_and_let_go_again() {
         config.insert("members", members);
     });
     assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
-    set.wait_until("the member that was let go says nothing of a set", |set| {
+    set.wait_until("the removed member reports no replica set", |set| {
         let hello = set.hello(new);
         !hello.contains_key("hosts")
             && hello.get_bool("secondary").ok() == Some(false)
             && hello.get_bool("isWritablePrimary").ok() == Some(false)
     });
-    assert_eq!(set.state(new), "error 93", "it has no status to tell");
+    assert_eq!(set.state(new), "error 93", "a removed member has no status");
     set.insert(0, written + 1..written + 2, 1);
 }
 
 #[test]
-fn a_member_with_a_new_disk_comes_back_as_somebody_else() {
+fn wiped_member_rejoins_with_new_identity() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..500, 3);
@@ -62,14 +62,14 @@ fn a_member_with_a_new_disk_comes_back_as_somebody_else() {
     set.wait_for_count(lost, written);
     set.daemon(primary).logged(ANOTHER_DISK);
     set.wait_until_all_vote();
-    // It counts again: with it and the primary alone there is a majority.
+    // The member votes again: it forms a majority with the primary.
     let other = set.secondaries().into_iter().find(|place| *place != lost).expect("a third one");
     set.kill(other);
     set.insert(primary, written..written + 1, 2);
 }
 
 #[test]
-fn a_member_that_was_gone_for_longer_than_the_log_is_kept_gets_a_copy() {
+fn member_behind_truncated_log_gets_snapshot() {
     let words = ["--setParameter", "quireLogRetainEntries=50"];
     let mut set = TestReplicaSet::started_with(3, &words, |_| ());
     let primary = set.wait_until_whole();

@@ -1,4 +1,4 @@
-//! Members that share a secret, and those that do not know it.
+//! Replica sets with key file authentication.
 
 use crate::directory;
 use quire_bson::{Binary, BinarySubtype, Bson, doc};
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 const UNAUTHORIZED: i32 = 13;
 
-/// A key file as a server takes it.
+/// Writes a key file with permissions that the server accepts.
 pub(crate) fn key_file(directory: &Path, name: &str, key: &str) -> PathBuf {
     let path = directory.join(name);
     std::fs::write(&path, key).expect("the key is written");
@@ -17,11 +17,11 @@ pub(crate) fn key_file(directory: &Path, name: &str, key: &str) -> PathBuf {
 }
 
 #[test]
-fn members_with_the_same_key_are_a_set_and_others_stay_outside() {
+fn members_without_matching_key_cannot_join() {
     let directory = directory();
     let right = key_file(directory.path(), "right", "c2VjcmV0IG9mIHRoZSBzZXQ=");
     let wrong = key_file(directory.path(), "wrong", "c29tZWJvZHkgZWxzZSdzIGtleQ==");
-    // Who is a member is asked all the same.
+    // Members authenticate to each other even with `--noauth`.
     let words = ["--noauth", "--keyFile", right.to_str().expect("a path")];
     let mut set = TestReplicaSet::started_with(2, &words, |_| ());
     let primary = set.wait_until_whole();
@@ -38,14 +38,14 @@ fn members_with_the_same_key_are_a_set_and_others_stay_outside() {
             config.insert("members", members);
         });
         std::thread::sleep(std::time::Duration::from_secs(3));
-        assert_eq!(set.state(stranger), "error 94", "it has heard nothing of {SET_NAME}");
+        assert_eq!(set.state(stranger), "error 94", "it must not have joined {SET_NAME}");
         set.kill(stranger);
     }
     set.insert(primary, 5..6, 2);
 }
 
 #[test]
-fn all_members_of_a_guarded_set_know_its_users() {
+fn users_replicate_to_all_members() {
     const KEY: &str = "c2VjcmV0IG9mIHRoZSBzZXQ=";
     let directory = directory();
     let file = key_file(directory.path(), "key", KEY);
@@ -63,20 +63,21 @@ fn all_members_of_a_guarded_set_know_its_users() {
     let mut clients: Vec<_> = (0..3).map(|place| set.daemon(place).connect()).collect();
     for client in &mut clients {
         assert_eq!(client.fails("test", look()).0, UNAUTHORIZED);
-        set.wait_until("all members know him", |_| client.log_in(reader).is_ok());
+        set.wait_until("the user exists on all members", |_| client.log_in(reader).is_ok());
         client.documents("test", look());
         assert_eq!(client.fails("test", write()).0, UNAUTHORIZED);
     }
     set.admin(primary, doc! { "dropUser": "reader" });
     for client in &mut clients {
-        set.wait_until("he is gone everywhere", |_| {
+        set.wait_until("the user is dropped on all members", |_| {
             let failed = failure(&client.reply("test", look()));
             failed.is_some_and(|(code, _)| code == UNAUTHORIZED)
         });
     }
 }
 
-/// Two members with a key, of which the first one that is given takes writes, and an operator, as whom they are asked.
+/// Starts two members with a key file and logs in as `root`. Returns the replica set, the primary
+/// and the secondary.
 fn guarded_pair(directory: &Path) -> (TestReplicaSet, usize, usize) {
     const KEY: &str = "c2VjcmV0IG9mIHRoZSBzZXQ=";
     let file = key_file(directory, "key", KEY);
@@ -90,13 +91,13 @@ fn guarded_pair(directory: &Path) -> (TestReplicaSet, usize, usize) {
 }
 
 #[test]
-fn users_of_a_guarded_set_see_elsewhere_what_they_wrote() {
+fn causal_reads_work_on_secured_secondary() {
     let directory = directory();
     let (set, primary, secondary) = guarded_pair(directory.path());
     let (mut writer, mut reader) = (set.connect(primary), set.connect(secondary));
     for id in 0..50 {
         let wrote = writer.ok("test", doc! { "insert": "kept", "documents": [{ "_id": id }] });
-        // What drivers bring along in a session, though none of it is the user's to set.
+        // Send the fields that drivers add in a causally consistent session.
         let time = wrote.get_timestamp("operationTime").expect("a time");
         let mut find = doc! { "find": "kept", "filter": { "_id": id } };
         find.insert("readConcern", doc! { "afterClusterTime": time });
@@ -107,7 +108,7 @@ fn users_of_a_guarded_set_see_elsewhere_what_they_wrote() {
 }
 
 #[test]
-fn what_a_secondary_hands_on_runs_in_the_session_of_its_client() {
+fn forwarded_command_runs_in_client_session() {
     let directory = directory();
     let (set, primary, secondary) = guarded_pair(directory.path());
     set.insert(primary, 0..5, 2);

@@ -1,4 +1,4 @@
-//! Members that are not like the others.
+//! Special member types: priority, hidden, arbiter, delayed and non-voting.
 
 use quire_bson::{Document, doc};
 use quire_tests::{TestReplicaSet, members_of};
@@ -18,7 +18,7 @@ fn with_member(config: &mut Document, id: i32, fields: Document) {
 }
 
 #[test]
-fn the_member_of_the_highest_priority_takes_over() {
+fn highest_priority_member_takes_over() {
     let set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let preferred = set.secondaries()[0];
@@ -32,7 +32,7 @@ fn the_member_of_the_highest_priority_takes_over() {
 }
 
 #[test]
-fn a_hidden_member_has_data_and_is_not_shown() {
+fn hidden_member_replicates_but_is_unlisted() {
     let set = TestReplicaSet::started_with(3, &[], |config| {
         with_member(config, 2, doc! { "priority": 0, "hidden": true, "tags": { "use": "backup" } });
     });
@@ -48,26 +48,26 @@ fn a_hidden_member_has_data_and_is_not_shown() {
     assert_eq!(tags.get_str("use").ok(), Some("backup"));
 }
 
-/// The bytes under a directory.
+/// Returns the total size of the files under a directory.
 fn bytes_under(path: &Path) -> u64 {
     let entries = std::fs::read_dir(path).expect("a directory");
     entries
         .map(|entry| entry.expect("an entry"))
         .map(|entry| match entry.metadata() {
             Ok(known) if known.is_dir() => bytes_under(&entry.path()),
-            // A file that is gone meanwhile takes no room.
+            // A file may be deleted concurrently.
             known => known.map_or(0, |known| known.len()),
         })
         .sum()
 }
 
-/// What a member has on its disk besides the log.
+/// Returns a member's disk usage, excluding the log.
 fn bytes_of_data(set: &TestReplicaSet, place: usize) -> u64 {
     let data = set.data(place);
     bytes_under(data) - bytes_under(&data.join("log"))
 }
 
-/// Adds a member that is running already, as what `fields` say.
+/// Adds a running process as a member with the given configuration fields.
 fn add(set: &TestReplicaSet, primary: usize, place: usize, id: i32, fields: &Document) {
     let host = set.host(place);
     let reply = set.reconfigure(primary, |config| {
@@ -80,10 +80,10 @@ fn add(set: &TestReplicaSet, primary: usize, place: usize, id: i32, fields: &Doc
     assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
 }
 
-/// Waits until three members vote.
+/// Waits until the primary counts three voters.
 fn wait_for_vote(set: &TestReplicaSet, primary: usize) {
     let mark = format!("\"id\":{GET_THEIR_VOTES},");
-    set.wait_until("it has its vote", |set| {
+    set.wait_until("the new member becomes a voter", |set| {
         let lines = set.daemon(primary).log().lines();
         lines.iter().any(|line| line.contains(&mark) && line.contains("\"voters\":3"))
     });
@@ -99,15 +99,16 @@ fn remove(set: &TestReplicaSet, primary: usize, place: usize) {
     assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
 }
 
-/// Entries that stay, so that whoever is added later is behind the log.
+/// Retains few log entries, so that new members need a snapshot.
 const SHORT_LOG: [&str; 2] = ["--setParameter", "quireLogRetainEntries=5"];
 
-/// What a primary says when members that were added have caught up.
+/// Log id that the primary writes when new members have caught up and become voters.
 const GET_THEIR_VOTES: i64 = 7_200_042;
 
 const MEGABYTE: u64 = 1 << 20;
 
-/// Two members with some megabytes of data, and one process that is none yet.
+/// Starts two members with 8 MB of data and a spare process. Returns the replica set, the primary
+/// and the spare.
 fn with_data(words: &[&str]) -> (TestReplicaSet, usize, usize) {
     let mut set = TestReplicaSet::started_with(2, words, |_| ());
     let primary = set.wait_until_whole();
@@ -115,19 +116,20 @@ fn with_data(words: &[&str]) -> (TestReplicaSet, usize, usize) {
     let text = "x".repeat(100_000);
     let mut writer = set.connect(primary);
     for id in 0..80 {
-        // What does not compress is seen on the disk.
+        // Use incompressible text, so that it shows in disk usage.
         let text: String = text.chars().enumerate().map(|(n, _)| letter(id, n)).collect();
         writer.ok("test", doc! { "insert": "large", "documents": [{ "_id": id, "text": text }] });
     }
     set.admin(primary, doc! { "fsync": 1 });
-    // Without one, no arbiter may be added that changes what writes wait for.
+    // Adding an arbiter that changes the implicit default write concern requires an explicit
+    // default.
     let concern = doc! { "setDefaultRWConcern": 1, "defaultWriteConcern": { "w": 1 } };
     set.admin(primary, concern);
     let place = set.add_started(words);
     (set, primary, place)
 }
 
-/// Some letter, another one for each place.
+/// Returns a pseudo-random printable character for a document and position.
 fn letter(id: i32, place: usize) -> char {
     let mixed =
         (u64::from(id.unsigned_abs()) << 32 | place as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -136,8 +138,8 @@ fn letter(id: i32, place: usize) -> char {
 }
 
 #[test]
-fn a_new_arbiter_gets_the_position_and_no_data() {
-    // Behind a log that is short, and behind one that holds everything.
+fn new_arbiter_receives_no_data() {
+    // Test with both a truncated and a complete log.
     for words in [&SHORT_LOG[..], &[]] {
         let (set, primary, place) = with_data(words);
         add(&set, primary, place, 2, &doc! { "arbiterOnly": true, "priority": 0 });
@@ -151,14 +153,14 @@ fn a_new_arbiter_gets_the_position_and_no_data() {
 }
 
 #[test]
-fn a_former_arbiter_that_gets_data_gets_all_of_it() {
+fn former_arbiter_gets_full_initial_sync() {
     let (mut set, primary, place) = with_data(&SHORT_LOG);
     add(&set, primary, place, 2, &doc! { "arbiterOnly": true, "priority": 0 });
     set.wait_for_state(place, "ARBITER");
     wait_for_vote(&set, primary);
     set.insert(primary, 20..30, 2);
     remove(&set, primary, place);
-    set.wait_until("the arbiter is no member", |set| !set.hello(place).contains_key("hosts"));
+    set.wait_until("the arbiter is removed", |set| !set.hello(place).contains_key("hosts"));
     set.insert(primary, 30..32, 2);
     set.kill(place);
     set.start(place);
@@ -170,11 +172,11 @@ fn a_former_arbiter_that_gets_data_gets_all_of_it() {
         let reply = set.connect(place).ok("test", doc! { "dbHash": 1 });
         reply.get_str("md5").expect("a hash").to_owned()
     };
-    assert_eq!(hash(place), hash(primary), "what an arbiter has missed is not missing");
+    assert_eq!(hash(place), hash(primary), "the former arbiter has all data");
 }
 
 #[test]
-fn an_arbiter_stays_one_over_a_restart_and_remembers_that_it_has_no_data() {
+fn arbiter_survives_restart_without_data() {
     let (mut set, primary, place) = with_data(&SHORT_LOG);
     add(&set, primary, place, 2, &doc! { "arbiterOnly": true, "priority": 0 });
     set.wait_for_state(place, "ARBITER");
@@ -183,7 +185,7 @@ fn an_arbiter_stays_one_over_a_restart_and_remembers_that_it_has_no_data() {
     set.kill(place);
     set.start(place);
     set.wait_for_state(place, "ARBITER");
-    // With the other member gone, its vote is what somebody leads by.
+    // With the secondary down, the primary depends on the arbiter's vote.
     set.kill(1 - primary);
     set.wait_until("the primary leads by the arbiter's vote", |set| {
         let command = doc! { "insert": "kept", "documents": [{ "_id": 30 }] };
@@ -194,7 +196,7 @@ fn an_arbiter_stays_one_over_a_restart_and_remembers_that_it_has_no_data() {
 }
 
 #[test]
-fn an_arbiter_votes_holds_no_data_and_never_leads() {
+fn arbiter_votes_but_never_leads() {
     let mut set = TestReplicaSet::started_with(3, &[], |config| {
         with_member(config, 2, doc! { "arbiterOnly": true });
     });
@@ -221,22 +223,22 @@ fn an_arbiter_votes_holds_no_data_and_never_leads() {
 }
 
 #[test]
-fn a_delayed_member_shows_writes_late() {
+fn delayed_member_applies_writes_late() {
     let set = TestReplicaSet::started_with(3, &[], |config| {
         with_member(config, 2, doc! { "priority": 0, "hidden": true, "secondaryDelaySecs": 3 });
     });
     let primary = set.wait_until_whole();
     let begun = Instant::now();
     set.insert(primary, 0..1, 2);
-    assert!(begun.elapsed() < Duration::from_secs(3), "the delay is nobody else's");
+    assert!(begun.elapsed() < Duration::from_secs(3), "the delay must not affect other members");
     assert_ne!(set.count_on(2), 1);
     set.wait_for_count(2, 1);
-    assert!(begun.elapsed() >= Duration::from_secs(2), "it came after {:?}", begun.elapsed());
+    assert!(begun.elapsed() >= Duration::from_secs(2), "the write appeared after {:?}", begun.elapsed());
 }
 
 #[test]
-fn a_majority_needs_not_wait_for_what_a_delayed_member_shows() {
-    // Long enough for everything here to happen before anything is shown.
+fn delayed_member_acknowledges_majority_before_applying() {
+    // The delay is longer than the test, so nothing is applied.
     let mut set = TestReplicaSet::started_with(3, &[], |config| {
         with_member(config, 2, doc! { "priority": 0, "hidden": true, "secondaryDelaySecs": 60 });
     });
@@ -248,15 +250,15 @@ fn a_majority_needs_not_wait_for_what_a_delayed_member_shows() {
         let command = doc! { "insert": "kept", "documents": [document], "writeConcern": concern };
         set.connect(primary).ok("test", command);
     }
-    assert_eq!(set.count_on(2), 0, "the delayed member shows it already");
-    // It has it all the same: whoever lost the primary finds it there.
+    assert_eq!(set.count_on(2), 0, "the delayed member applied the writes early");
+    // The restarted secondary catches up on the writes.
     set.start(1 - primary);
     set.wait_for_state(1 - primary, "SECONDARY");
     set.wait_for_count(1 - primary, 3);
 }
 
 #[test]
-fn members_without_votes_follow_and_do_not_count() {
+fn non_voting_members_do_not_count_for_majority() {
     let mut set = TestReplicaSet::started_with(3, &[], |config| {
         with_member(config, 1, doc! { "votes": 0, "priority": 0 });
         with_member(config, 2, doc! { "votes": 0, "priority": 0 });

@@ -1,14 +1,15 @@
-//! A primary that loses the others, and directories that belong to a set.
+//! Loss of a majority, restarts of a single member, and conversion of a standalone to a replica
+//! set.
 
 use quire_bson::doc;
 use quire_protocol::MessageFlags;
 use quire_tests::{Connection, TestReplicaSet, failure, free_port};
 use std::time::{Duration, Instant};
 
-/// Long beside what a busy machine adds to it.
+/// Election timeout, long relative to the delays of a loaded machine.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A connection on which a member tells of its next change.
+/// Returns a connection with an awaitable `hello` pending on the primary.
 fn watched(set: &TestReplicaSet, place: usize) -> Connection {
     let mut monitor = set.connect(place);
     let now = monitor.ok("admin", doc! { "hello": 1 });
@@ -20,7 +21,7 @@ fn watched(set: &TestReplicaSet, place: usize) -> Connection {
 }
 
 #[test]
-fn an_isolated_primary_resigns_and_what_it_never_acknowledged_vanishes() {
+fn isolated_primary_steps_down_and_fails_writes() {
     let mut set = TestReplicaSet::started_with(3, &[], |config| {
         let millis = i32::try_from(TIMEOUT.as_millis()).expect("a few seconds");
         config.insert("settings", doc! { "electionTimeoutMillis": millis });
@@ -43,13 +44,13 @@ fn an_isolated_primary_resigns_and_what_it_never_acknowledged_vanishes() {
     assert_eq!(told.get_bool("isWritablePrimary").ok(), Some(false), "{told}");
     assert_eq!(told.get_bool("secondary").ok(), Some(true), "{told}");
     let resigned_after = begun.elapsed();
-    assert!(resigned_after < 3 * TIMEOUT, "it resigned only after {resigned_after:?}");
+    assert!(resigned_after < 3 * TIMEOUT, "the primary took {resigned_after:?} to step down");
     let reply = writer.receive().expect("an answer").body().to_document();
     let (code, message) = failure(&reply).expect("a failure");
     assert!([189, 10107, 11602, 91, 13435].contains(&code), "{code} {message}");
     let labels = reply.get_array("errorLabels").map(|labels| format!("{labels:?}"));
     assert!(labels.is_ok_and(|labels| labels.contains("RetryableWriteError")), "{reply}");
-    // The others still know nothing of it, and nobody is let write here any more.
+    // The former primary now rejects writes.
     let (code, message) =
         writer.fails("test", doc! { "insert": "kept", "documents": [{ "_id": 98 }] });
     assert_eq!(code, 10107, "{message}");
@@ -58,7 +59,8 @@ fn an_isolated_primary_resigns_and_what_it_never_acknowledged_vanishes() {
     for other in &others {
         set.resume(*other);
     }
-    // It had been sent, so it may have been kept; but everybody is of one mind.
+    // The write had been sent to the other members, so it may or may not survive, but all members
+    // must agree.
     set.wait_until_whole();
     let next = set.primary();
     set.insert(next, 200..201, 3);
@@ -70,7 +72,7 @@ fn an_isolated_primary_resigns_and_what_it_never_acknowledged_vanishes() {
 }
 
 #[test]
-fn what_reached_nobody_else_vanishes() {
+fn unreplicated_write_is_discarded() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 3);
@@ -98,7 +100,7 @@ fn what_reached_nobody_else_vanishes() {
 }
 
 #[test]
-fn a_member_alone_leads_again_after_every_start() {
+fn single_member_is_reelected_after_restart() {
     let mut set = TestReplicaSet::started(1);
     set.primary();
     set.insert(0, 0..1, 1);
@@ -114,7 +116,7 @@ fn a_member_alone_leads_again_after_every_start() {
 }
 
 #[test]
-fn a_standalones_data_becomes_that_of_a_set() {
+fn standalone_converts_to_replica_set() {
     let mut set = TestReplicaSet::uninitiated(0, &[]);
     set.add_launched(free_port(), &[]);
     set.insert(0, 0..100, 1);
@@ -134,7 +136,7 @@ fn a_standalones_data_becomes_that_of_a_set() {
     daemon.connect().ok("admin", doc! { "replSetInitiate": config });
     let patience = Instant::now() + quire_tests::PATIENCE;
     while set.count_on(new) != 100 {
-        assert!(Instant::now() < patience, "the data never came: {}", set.state(new));
+        assert!(Instant::now() < patience, "the data was not replicated: {}", set.state(new));
         std::thread::sleep(Duration::from_millis(50));
     }
 }

@@ -1,10 +1,10 @@
-//! Configurations that are refused.
+//! Validation and propagation of `replSetReconfig`.
 
 use quire_bson::{Document, doc};
 use quire_tests::{TestReplicaSet, failure, free_port, members_of};
 
 #[test]
-fn a_change_that_makes_no_sense_is_refused_by_its_code() {
+fn invalid_reconfig_is_rejected() {
     let set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let version = set.config(primary).get_i32("version").expect("a version");
@@ -63,7 +63,7 @@ fn a_change_that_makes_no_sense_is_refused_by_its_code() {
 }
 
 #[test]
-fn a_longer_election_timeout_is_kept_to() {
+fn election_timeout_change_reaches_all_members() {
     let set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let reply = set.reconfigure(primary, |config| {
@@ -74,7 +74,7 @@ fn a_longer_election_timeout_is_kept_to() {
     let settings = settings.get_document("settings").expect("settings");
     assert_eq!(settings.get_i32("electionTimeoutMillis").ok(), Some(4000));
     for secondary in set.secondaries() {
-        set.wait_until("everybody knows the change", |set| {
+        set.wait_until("all members have the new configuration", |set| {
             set.config(secondary).get("version") == set.config(primary).get("version")
         });
     }

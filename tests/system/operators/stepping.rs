@@ -1,10 +1,10 @@
-//! Handing over and taking over, because an operator says so.
+//! Tests of `replSetStepDown`, `replSetStepUp`, `replSetFreeze` and `replSetMaintenance`.
 
 use quire_bson::doc;
 use quire_tests::{TestReplicaSet, failure, members_of};
 
 #[test]
-fn a_step_down_keeps_connections_and_cursors() {
+fn step_down_keeps_connections_and_cursors() {
     let set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 3);
@@ -25,13 +25,13 @@ fn a_step_down_keeps_connections_and_cursors() {
 }
 
 #[test]
-fn orders_to_step_are_taken_by_who_can_follow_them() {
+fn state_commands_require_matching_role() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let secondary = set.secondaries()[0];
     let mut on_primary = set.connect(primary);
     let mut on_secondary = set.connect(secondary);
-    // Shorter than the catch-up it grants.
+    // The step-down period is shorter than the catch-up period.
     let hasty = doc! { "replSetStepDown": 5, "secondaryCatchUpPeriodSecs": 10 };
     assert_eq!(on_primary.fails("admin", hasty).0, 2);
     assert_eq!(on_secondary.fails("admin", doc! { "replSetStepDown": 60 }).0, 10107);
@@ -51,7 +51,7 @@ fn orders_to_step_are_taken_by_who_can_follow_them() {
     set.wait_for_state(primary, "SECONDARY");
     assert_eq!(on_primary.documents("test", find).len(), 1);
 
-    // Frozen members do not follow a primary that is gone.
+    // A frozen member does not stand for election.
     let third = (0..3).find(|place| ![primary, secondary].contains(place)).expect("a third");
     set.admin(third, doc! { "replSetFreeze": 120 });
     set.kill(secondary);
@@ -60,7 +60,7 @@ fn orders_to_step_are_taken_by_who_can_follow_them() {
 }
 
 #[test]
-fn whoever_has_caught_up_takes_over_however_little_time_is_granted_for_it() {
+fn step_down_succeeds_with_zero_catch_up_period() {
     let set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 3);
@@ -72,7 +72,7 @@ fn whoever_has_caught_up_takes_over_however_little_time_is_granted_for_it() {
 }
 
 #[test]
-fn nobody_steps_down_without_a_successor_unless_forced() {
+fn step_down_without_successor_requires_force() {
     let set = TestReplicaSet::started_with(3, &[], |config| {
         let mut members = members_of(config);
         for member in members.iter_mut().skip(1) {
@@ -86,7 +86,7 @@ fn nobody_steps_down_without_a_successor_unless_forced() {
     let order = doc! { "replSetStepDown": 5, "secondaryCatchUpPeriodSecs": 1 };
     assert_eq!(client.fails("admin", order).0, 262);
     set.insert(0, 1..2, 3);
-    // Whoever ordered it goes away before it has come to anything.
+    // A step-down that exceeds `maxTimeMS` is cancelled.
     let order = doc! { "replSetStepDown": 60, "secondaryCatchUpPeriodSecs": 50, "maxTimeMS": 200 };
     assert_eq!(client.fails("admin", order).0, 50);
     set.insert(0, 5..6, 3);
@@ -98,7 +98,7 @@ fn nobody_steps_down_without_a_successor_unless_forced() {
 }
 
 #[test]
-fn a_primary_that_is_told_to_end_hands_over_first() {
+fn primary_transfers_leadership_on_shutdown() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..10, 3);

@@ -1,10 +1,10 @@
-//! Clients that write while something happens to the set.
+//! Background write load for replica set tests.
 
 use quire_bson::{Document, doc};
 use quire_tests::{Connection, TestReplicaSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Writes to the primary while something else happens; returns how many were acknowledged.
+/// Inserts ids from `first` into the primary while `act` runs. Returns the next unused id.
 pub(super) fn while_writing(
     set: &mut TestReplicaSet,
     first: i32,
@@ -30,7 +30,7 @@ pub(super) fn while_writing(
     })
 }
 
-/// Ends the writing, also when what happens meanwhile fails.
+/// Stops the background writer on drop, including during a panic.
 pub(crate) struct EndOfWriting<'a>(pub(crate) &'a AtomicBool);
 
 impl Drop for EndOfWriting<'_> {

@@ -1,4 +1,4 @@
-//! A set under writes that take long: on the way, on the disks, or because they are many.
+//! Replica set stability under slow disks, slow members and bulk writes.
 
 use quire_bson::{Document, doc};
 use quire_tests::{Connection, PATIENCE, TestReplicaSet, failure};
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 const WORDS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
 
-/// Long enough for a busy machine, and far shorter than what a write takes here.
+/// Election timeout: long enough for a loaded machine, but much shorter than a delayed write.
 const ELECTION_MILLIS: i32 = 2_000;
 const WRITE_MILLIS: i32 = 3 * ELECTION_MILLIS;
 
@@ -15,7 +15,7 @@ fn term(set: &TestReplicaSet, place: usize) -> i64 {
     set.figure(place, "quire_replica_set_term")
 }
 
-/// Has the next write to each member's disk, or to those of some, take longer than an election.
+/// Delays the next disk write of each given member beyond the election timeout.
 fn slow_disks(set: &TestReplicaSet, places: &[usize], target: &str) {
     for place in places {
         let data = doc! { "target": target, "action": "delay", "delayMS": WRITE_MILLIS };
@@ -26,7 +26,7 @@ fn slow_disks(set: &TestReplicaSet, places: &[usize], target: &str) {
 }
 
 #[test]
-fn a_term_survives_disks_that_are_slower_than_an_election() {
+fn slow_disks_cause_no_election() {
     let set = TestReplicaSet::started_with(3, &WORDS, |config| {
         config.insert("settings", doc! { "electionTimeoutMillis": ELECTION_MILLIS });
     });
@@ -42,7 +42,7 @@ fn a_term_survives_disks_that_are_slower_than_an_election() {
 }
 
 #[test]
-fn a_set_is_initiated_though_a_member_takes_its_time_to_answer() {
+fn initiate_waits_for_slow_member() {
     let set = TestReplicaSet::uninitiated(3, &[]);
     let slow = set.daemon(2);
     slow.pause();
@@ -65,7 +65,7 @@ fn long_ids(from: i32) -> Vec<Document> {
 }
 
 #[test]
-fn a_capped_collection_that_was_made_smaller_costs_nobody_anything() {
+fn shrinking_capped_collection_blocks_no_writes() {
     let set = TestReplicaSet::started_with(3, &WORDS, |_| ());
     let primary = set.wait_until_whole();
     let mut client = set.connect(primary);
@@ -80,7 +80,7 @@ fn a_capped_collection_that_was_made_smaller_costs_nobody_anything() {
     while count(&mut client) != 10 {
         assert!(since.elapsed() < PATIENCE, "{} are left", count(&mut client));
         let other = client.reply("test", doc! { "insert": "other", "documents": [{}] });
-        assert_eq!(failure(&other), None, "others go on meanwhile");
+        assert_eq!(failure(&other), None, "other writes succeed meanwhile");
     }
     let newest = doc! { "find": "capped", "sort": { "$natural": -1 }, "limit": 1 };
     assert_eq!(client.documents("test", newest), [doc! { "_id": "last" }]);

@@ -1,5 +1,5 @@
-//! A primary that cannot apply what it has committed, on real processes: the scenario that
-//! `server/consensus/tests/traces` runs on the core.
+//! A primary that fails to apply a committed entry, on real processes.
+//! `server/consensus/tests/traces` runs the same scenario on the Raft core.
 
 use quire_bson::{Document, doc};
 use quire_tests::TestReplicaSet;
@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 
 const STATE_CHANGED: i32 = 11602;
 
-/// An idle primary writes an entry of its own after ten seconds; a machine so slow tells nothing.
+/// An idle primary writes a no-op after ten seconds, so a slower run cannot check the entry count.
 const IDLE: Duration = Duration::from_secs(8);
 
 fn insert(id: i32) -> Document {
     doc! { "insert": "kept", "documents": [{ "_id": id }] }
 }
 
-/// The next entry cannot be applied, and goes on failing until `mode` is `off`.
+/// Sets the mode of the fail point that makes applying entries fail.
 fn switch(set: &TestReplicaSet, place: usize, mode: &str) {
     set.admin(place, doc! { "configureFailPoint": "quireFailApply", "mode": mode });
 }
 
-/// A set whose election timeout is long enough for a look at a primary that cannot apply, before it
-/// hands over to one that can.
+/// Starts a replica set whose election timeout is long enough to inspect a failing primary before
+/// it transfers leadership.
 fn patient_set() -> TestReplicaSet {
     let words = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
     TestReplicaSet::started_with(3, &words, |config| {
@@ -29,7 +29,7 @@ fn patient_set() -> TestReplicaSet {
 }
 
 #[test]
-fn the_client_hears_at_once_the_entry_stays_and_takes_effect_once_everywhere() {
+fn apply_failure_is_reported_and_retried_once() {
     let set = patient_set();
     let leader = set.wait_until_whole();
     let mut good = insert(1);
@@ -50,7 +50,7 @@ fn the_client_hears_at_once_the_entry_stays_and_takes_effect_once_everywhere() {
         assert_eq!(set.count_on(follower), 2);
     }
     assert_eq!(set.positions(leader), [before + 1, before + 1, before]);
-    assert_eq!(set.count_on(leader), 1, "it is not there where it could not be applied");
+    assert_eq!(set.count_on(leader), 1, "the primary has not applied the entry");
 
     switch(&set, leader, "off");
     set.wait_for_count(leader, 2);
@@ -66,7 +66,7 @@ fn the_client_hears_at_once_the_entry_stays_and_takes_effect_once_everywhere() {
 }
 
 #[test]
-fn there_is_no_such_switch_without_test_commands() {
+fn fail_apply_requires_test_commands() {
     let fresh = crate::Fresh::start();
     let setting = doc! { "configureFailPoint": "quireFailApply", "mode": "alwaysOn" };
     let (code, message) = fresh.daemon.connect().fails("admin", setting);

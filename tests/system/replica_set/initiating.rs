@@ -1,18 +1,18 @@
-//! A set that makes itself of the members that were named at the start.
+//! Automatic replica set initiation with `--replSetInitiate`.
 
 use quire_bson::Document;
 use quire_tests::{DaemonLaunch, SET_NAME, TestReplicaSet, free_port, members_of};
 
-/// The lines that a set was initiated, and why it cannot be.
+/// Log ids for a successful initiation and for a postponed one.
 const INITIATED: i64 = 7_200_050;
 const NOT_YET: i64 = 7_200_051;
 
 fn set_id(config: &Document) -> String {
     let settings = config.get_document("settings").expect("settings");
-    settings.get_object_id("replicaSetId").expect("the set's identity").to_hex()
+    settings.get_object_id("replicaSetId").expect("a replicaSetId").to_hex()
 }
 
-/// Three that were told of each other when they were started.
+/// Starts three members with `--replSetInitiate`.
 fn named() -> TestReplicaSet {
     let ports = [free_port(), free_port(), free_port()];
     let hosts = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
@@ -24,7 +24,7 @@ fn named() -> TestReplicaSet {
 }
 
 #[test]
-fn named_members_become_a_set_once_and_a_wiped_first_one_joins_it_again() {
+fn wiped_first_member_rejoins_without_reinitiating() {
     let mut set = named();
     let primary = set.wait_until_whole();
     set.daemon(0).logged(INITIATED);
@@ -46,7 +46,7 @@ fn named_members_become_a_set_once_and_a_wiped_first_one_joins_it_again() {
 }
 
 #[test]
-fn the_first_waits_for_all_others_and_tells_each_reason_once() {
+fn initiation_waits_and_logs_reason_once() {
     let nobody = free_port();
     let directory = crate::directory();
     let port = free_port().to_string();
@@ -56,7 +56,7 @@ fn the_first_waits_for_all_others_and_tells_each_reason_once() {
         .with(&[directory.path()])
         .start();
     daemon.logged(NOT_YET);
-    // Long enough for more attempts.
+    // Wait for several more attempts.
     std::thread::sleep(std::time::Duration::from_millis(1_500));
     let hello = daemon.connect().ok("admin", quire_bson::doc! { "hello": 1 });
     assert_eq!(hello.get_bool("isWritablePrimary").ok(), Some(false), "{hello}");
@@ -66,7 +66,7 @@ fn the_first_waits_for_all_others_and_tells_each_reason_once() {
 }
 
 #[test]
-fn members_without_a_set_or_twice_end_it_with_exit_code_2() {
+fn invalid_initiate_list_exits_with_code_2() {
     let cases: [&[&str]; 4] = [
         &["--replSetInitiate", "a:1"],
         &["--replSet", "rs0", "--replSetInitiate", ""],

@@ -1,4 +1,4 @@
-//! The log of a member as its oplog: read, sized, and bounded by its size.
+//! Oplog tests: reading, resizing and size-based truncation.
 
 use quire_bson::{Document, Timestamp, doc};
 use quire_tests::TestReplicaSet;
@@ -23,7 +23,7 @@ fn oldest(set: &TestReplicaSet, place: usize) -> Timestamp {
 }
 
 #[test]
-fn every_member_shows_the_same_operations() {
+fn oplog_is_identical_on_all_members() {
     let set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..20, 3);
@@ -44,7 +44,7 @@ fn every_member_shows_the_same_operations() {
 }
 
 #[test]
-fn a_new_size_holds_after_a_crash_and_for_one_member_alone() {
+fn oplog_resize_is_durable_and_per_member() {
     let words = ["--oplogSize", "40", "--oplogMinRetentionHours", "0.5"];
     let mut set = TestReplicaSet::started_with(3, &words, |_| ());
     set.wait_until_whole();
@@ -63,7 +63,7 @@ fn a_new_size_holds_after_a_crash_and_for_one_member_alone() {
 }
 
 #[test]
-fn the_log_forgets_what_does_not_fit_and_a_tail_notices() {
+fn oplog_truncation_invalidates_tailable_cursor() {
     let set = TestReplicaSet::started_with(1, &["--oplogSize", "4"], |_| ());
     let primary = set.wait_until_whole();
     let first = oldest(&set, primary);
@@ -80,13 +80,13 @@ fn the_log_forgets_what_does_not_fit_and_a_tail_notices() {
     set.admin(primary, doc! { "fsync": 1 });
     let now = stats(&set, primary);
     let size = now.get_i32("size").expect("a size");
-    assert!((1..=6).contains(&size), "sixteen were written: {now}");
+    assert!((1..=6).contains(&size), "16 MB were written: {now}");
     let later = oldest(&set, primary);
     assert!(later > first, "{first:?} {later:?}");
     let rows = doc! { "filter": { "op": "i", "ns": "test.large" }, "projection": { "ts": 1 } };
-    assert!(operations(&set, primary, rows).len() >= 20, "a quarter fits");
+    assert!(operations(&set, primary, rows).len() >= 20, "a quarter of the entries fit");
     let (code, says) = tail.fails("local", doc! { "getMore": id, "collection": "oplog.rs" });
     assert_eq!(code, 136, "{says}");
     let count = writer.ok("test", doc! { "count": "large" });
-    assert_eq!(count.get_i32("n").ok(), Some(160), "the data is not the log's");
+    assert_eq!(count.get_i32("n").ok(), Some(160), "truncation does not affect the data");
 }

@@ -1,10 +1,10 @@
-//! The database `local`: each member has it for itself.
+//! The `local` database is not replicated.
 
 use quire_bson::doc;
 use quire_tests::TestReplicaSet;
 
 #[test]
-fn members_keep_marks_of_their_own() {
+fn local_database_is_per_member() {
     let mut set = TestReplicaSet::uninitiated(3, &[]);
     for (id, place) in (0_i32..).zip(0..3) {
         let mark = doc! { "insert": "marks", "documents": [{ "_id": id }] };

@@ -1,10 +1,10 @@
-//! What an operator sets for queries, on every member of a set.
+//! Query settings in a replica set.
 
 use quire_bson::doc;
 use quire_tests::TestReplicaSet;
 
 #[test]
-fn what_is_set_for_queries_holds_on_all_members_and_after_a_crash() {
+fn query_settings_replicate_and_survive_crash() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..5, 3);
@@ -18,9 +18,9 @@ fn what_is_set_for_queries_holds_on_all_members_and_after_a_crash() {
         "setQuerySettings": query, "settings": settings, "writeConcern": { "w": 3 },
     };
     set.admin(primary, command);
-    // A member that has just started may not have come so far in the log yet.
+    // A restarted member may not have applied the setting yet.
     let wait_until_refused = |set: &TestReplicaSet, place: usize| {
-        set.wait_until("the query is refused", |set| {
+        set.wait_until("the query is rejected", |set| {
             set.connect(place).reply("test", find(1)).get_i32("code").ok() == Some(411)
         });
     };

@@ -1,14 +1,14 @@
-//! Numbered writes that are sent again: no statement is carried out twice, whoever leads by then.
+//! Retryable writes: no statement executes twice, across failovers, restarts and initial sync.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::{Connection, PATIENCE, TestReplicaSet, failure, members_of};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// What a member says when a copy of the state begins to arrive.
+/// Log id for the start of a snapshot transfer.
 const GETTING_A_COPY: i64 = 7_200_010;
 
-/// The command with a number, in a session of its own.
+/// Adds a session id and a transaction number to a command.
 fn numbered(mut command: Document, session: u8, number: i64) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![session; 16] };
     command.insert("lsid", doc! { "id": id });
@@ -20,7 +20,7 @@ fn majority() -> Document {
     doc! { "w": "majority", "wtimeout": 60_000 }
 }
 
-/// One command of every kind, each in its session.
+/// Returns one retryable write of each kind, each in its own session.
 fn commands() -> Vec<Document> {
     let upsert = doc! { "q": { "_id": 50 }, "u": { "$inc": { "n": 1 } }, "upsert": true };
     let increment = |id: i32| doc! { "q": { "_id": id }, "u": { "$inc": { "n": 1 } } };
@@ -38,7 +38,7 @@ fn commands() -> Vec<Document> {
     (1..).zip(all).map(|(session, command)| numbered(command, session, 1)).collect()
 }
 
-/// Writes everything once, and gives the commands with what was told.
+/// Runs every command once and returns each with its reply.
 fn write(set: &TestReplicaSet, primary: usize) -> Vec<(Document, Document)> {
     let documents: Vec<_> = (1..=5).map(|id| doc! { "_id": id, "n": 0 }).collect();
     let insert = doc! { "insert": "kept", "documents": documents, "writeConcern": majority() };
@@ -48,7 +48,7 @@ fn write(set: &TestReplicaSet, primary: usize) -> Vec<(Document, Document)> {
     commands().into_iter().map(told).collect()
 }
 
-/// A reply without what belongs to every one.
+/// Removes the cluster time fields from a reply.
 fn own(mut reply: Document) -> Document {
     for name in ["$clusterTime", "operationTime"] {
         reply.remove(name);
@@ -60,20 +60,20 @@ fn contents(set: &TestReplicaSet, primary: usize) -> Vec<Document> {
     set.connect(primary).documents("test", doc! { "find": "kept", "sort": { "_id": 1 } })
 }
 
-/// Sends every command again, to whoever leads now.
+/// Retries every command and asserts that it returns the original result without executing again.
 fn assert_remembered(set: &TestReplicaSet, primary: usize, told: &[(Document, Document)]) {
     let before = contents(set, primary);
     for (command, first) in told {
         let mut again = own(set.connect(primary).ok("test", command.clone()));
         let retried = again.remove("retriedStmtIds").or_else(|| again.remove("retriedStmtId"));
-        assert!(retried.is_some(), "{command} was carried out again: {again}");
+        assert!(retried.is_some(), "{command} was executed again: {again}");
         assert_eq!(&again, first, "{command}");
     }
     assert_eq!(contents(set, primary), before);
 }
 
 #[test]
-fn a_new_primary_knows_what_the_one_before_has_done() {
+fn retry_is_recognised_after_failover() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let told = write(&set, primary);
@@ -86,7 +86,7 @@ fn a_new_primary_knows_what_the_one_before_has_done() {
 }
 
 #[test]
-fn what_was_done_is_known_after_all_members_were_killed() {
+fn retry_is_recognised_after_full_restart() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let told = write(&set, primary);
@@ -101,12 +101,12 @@ fn what_was_done_is_known_after_all_members_were_killed() {
 }
 
 #[test]
-fn a_member_that_got_a_copy_knows_what_was_done_before_it_came() {
+fn retry_is_recognised_after_initial_sync() {
     let words = ["--setParameter", "quireLogRetainEntries=50"];
     let mut set = TestReplicaSet::started_with(1, &words, |_| ());
     let primary = set.primary();
     let told = write(&set, primary);
-    // The log no longer begins where the set did.
+    // Write enough to truncate the log.
     for id in 1000..1200 {
         set.insert(primary, id..id + 1, 1);
     }
@@ -122,22 +122,22 @@ fn a_member_that_got_a_copy_knows_what_was_done_before_it_came() {
     set.wait_for_state(new, "SECONDARY");
     set.daemon(new).logged(GETTING_A_COPY);
     set.wait_until_all_vote();
-    // It may not stand before it knows that it votes.
+    // The member cannot stand until it knows that it is a voter.
     set.wait_until("it stands for election", |set| {
         let told = set.connect(new).reply("admin", doc! { "replSetStepUp": 1 });
         failure(&told).is_none()
     });
     set.wait_for_state(new, "PRIMARY");
-    set.wait_until("it takes writes", |set| set.primary() == new);
+    set.wait_until("the new member becomes writable", |set| set.primary() == new);
     assert_remembered(&set, new, &told);
 }
 
-/// Sends a command until it is answered, as a driver does: again after a broken connection and after
-/// an error that says that it may be.
+/// Retries a command until it succeeds, after network errors and errors labelled
+/// `RetryableWriteError`.
 fn insist(ports: &[u16], command: &Document) -> Document {
     let patience = Instant::now() + PATIENCE;
     for port in ports.iter().cycle() {
-        assert!(Instant::now() < patience, "nobody took {command}");
+        assert!(Instant::now() < patience, "timed out retrying {command}");
         let answer = Connection::try_open(*port)
             .and_then(|mut connection| connection.command("test", command.clone()));
         match answer {
@@ -150,11 +150,11 @@ fn insist(ports: &[u16], command: &Document) -> Document {
         }
         std::thread::sleep(Duration::from_millis(5));
     }
-    unreachable!("the ports go round")
+    unreachable!("the port iterator is infinite")
 }
 
 #[test]
-fn writes_that_are_sent_until_they_are_answered_count_once_while_primaries_die() {
+fn retried_writes_apply_once_across_failovers() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let clients = 4_u8;
@@ -186,7 +186,7 @@ fn writes_that_are_sent_until_they_are_answered_count_once_while_primaries_die()
         }
         set.wait_until_whole();
         stop.store(true, Ordering::Release);
-        let ended = counting.into_iter().map(|client| client.join().expect("it counted"));
+        let ended = counting.into_iter().map(|client| client.join().expect("the client thread finishes"));
         ended.collect::<Vec<i64>>()
     });
     let primary = set.primary();
@@ -197,9 +197,9 @@ fn writes_that_are_sent_until_they_are_answered_count_once_while_primaries_die()
 }
 
 #[test]
-fn a_retry_waits_for_a_write_that_is_committed_and_could_not_be_applied_yet() {
+fn retry_waits_for_committed_unapplied_write() {
     let words = ["--setParameter", "enableTestCommands=1"];
-    // Long enough for a look at a primary that cannot apply, before it hands over to one that can.
+    // Use a timeout long enough to inspect the failing primary before it transfers leadership.
     let set = TestReplicaSet::started_with(3, &words, |config| {
         config.insert("settings", doc! { "electionTimeoutMillis": 10_000 });
     });
@@ -218,7 +218,7 @@ fn a_retry_waits_for_a_write_that_is_committed_and_could_not_be_applied_yet() {
     let retried = std::thread::scope(|scope| {
         let retry = scope.spawn(|| set.connect(primary).ok("test", command.clone()));
         std::thread::sleep(Duration::from_millis(300));
-        assert!(!retry.is_finished(), "nobody knows yet what became of the first attempt");
+        assert!(!retry.is_finished(), "the outcome of the first attempt is still unknown");
         switch("off");
         retry.join().expect("it is answered")
     });

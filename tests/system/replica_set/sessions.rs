@@ -1,4 +1,4 @@
-//! Sessions of all members in one collection, and cursors that end with their session everywhere.
+//! Logical sessions of all members are stored in `config.system.sessions`.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::TestReplicaSet;
@@ -7,7 +7,7 @@ fn lsid(n: u8) -> Document {
     doc! { "id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] } }
 }
 
-/// The sessions that a member sees in the collection.
+/// Counts the stored sessions as seen by one member.
 fn stored_on(set: &TestReplicaSet, place: usize) -> usize {
     let command = doc! {
         "aggregate": "system.sessions", "pipeline": [{ "$listSessions": { "allUsers": true } }],
@@ -19,7 +19,7 @@ fn stored_on(set: &TestReplicaSet, place: usize) -> usize {
 }
 
 #[test]
-fn a_session_that_is_used_on_any_member_stands_in_the_collection_of_all() {
+fn sessions_from_any_member_are_stored() {
     let words = ["--setParameter", "enableTestCommands=1"];
     let set = TestReplicaSet::started_with(3, &words, |_| ());
     let primary = set.wait_until_whole();

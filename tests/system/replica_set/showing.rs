@@ -1,9 +1,9 @@
-//! What the admin port shows of a member.
+//! Health, readiness, status page and metrics of replica set members on the admin port.
 
 use quire_tests::{TestReplicaSet, get};
 
 #[test]
-fn health_readiness_status_and_metrics_follow_the_member() {
+fn admin_pages_reflect_member_state() {
     let set = TestReplicaSet::uninitiated(3, &["--httpPort", "0"]);
     for number in 0..3 {
         let admin = set.admin_address(number);
@@ -41,7 +41,7 @@ fn health_readiness_status_and_metrics_follow_the_member() {
         }
         assert!(page.contains("PRIMARY") && page.contains("SECONDARY"), "{page}");
         assert!(page.contains("Behind") && page.contains("Oplog covers"), "{page}");
-        // A set that was just made covers the minutes since.
+        // A new replica set has a short oplog window.
         let window = set.figure(number, "quire_oplog_window_seconds");
         assert!((0..3_600).contains(&window), "{window}");
     }

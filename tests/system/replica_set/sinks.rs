@@ -1,4 +1,4 @@
-//! Pipelines that write: sent to a secondary, and cut off in the middle of a `$out`.
+//! `$out` and `$merge` in a replica set: forwarding from a secondary, and failover during `$out`.
 
 use quire_bson::{Document, doc};
 use quire_tests::{PATIENCE, TestReplicaSet, failure};
@@ -19,7 +19,7 @@ fn aggregate(stages: &[Document]) -> Document {
     doc! { "aggregate": "source", "pipeline": stages.to_vec(), "cursor": {} }
 }
 
-/// The names of the collections as a member knows them.
+/// Returns the collection names on one member.
 fn names(set: &TestReplicaSet, place: usize) -> Vec<String> {
     let list = doc! {
         "listCollections": 1, "nameOnly": true,
@@ -34,7 +34,7 @@ fn has_temporary(set: &TestReplicaSet, place: usize) -> bool {
 }
 
 #[test]
-fn a_secondary_hands_a_pipeline_that_writes_on_and_has_read_what_it_wrote() {
+fn secondary_forwards_writing_pipeline_and_reads_result() {
     let set = TestReplicaSet::started_with(3, &WORDS, |_| ());
     let primary = set.wait_until_whole();
     fill(&set, primary);
@@ -57,7 +57,7 @@ fn a_secondary_hands_a_pipeline_that_writes_on_and_has_read_what_it_wrote() {
     let failing = doc! { "$merge": { "into": "target0", "whenMatched": "fail" } };
     let refused = client.reply("test", sent(&[failing]));
     assert_eq!(refused.get_i32("code").expect("a code"), 11000, "{refused}");
-    assert_eq!(refused.get_document("keyValue").expect("what is there"), &doc! { "_id": 1 });
+    assert_eq!(refused.get_document("keyValue").expect("the duplicate key"), &doc! { "_id": 1 });
     assert!(!refused.contains_key("writeConcernError"), "{refused}");
     let mut unmet = sent(&[doc! { "$merge": "merged" }]);
     unmet.insert("writeConcern", doc! { "w": 4 });
@@ -69,13 +69,14 @@ fn a_secondary_hands_a_pipeline_that_writes_on_and_has_read_what_it_wrote() {
     assert_eq!(client.fails("test", unasked).0, 13435);
 }
 
-/// A stage that takes as long as its server lives.
+/// Returns a stage that effectively never finishes.
 fn endless() -> Document {
     let script = doc! { "body": "function() { sleep(1000000); }", "args": [], "lang": "js" };
     doc! { "$set": { "never": { "$function": script } } }
 }
 
-/// Sends an endless pipeline to a secondary, and waits until the primary is filling what it makes.
+/// Sends an endless `$out` pipeline to a secondary and waits until its temporary collection exists
+/// on all members.
 fn begin_elsewhere(set: &TestReplicaSet, primary: usize) -> JoinHandle<Document> {
     let places = 0..set.count();
     let secondary = places.clone().find(|place| *place != primary).expect("a secondary");
@@ -85,7 +86,7 @@ fn begin_elsewhere(set: &TestReplicaSet, primary: usize) -> JoinHandle<Document>
     let waiting = std::thread::spawn(move || client.reply("test", command));
     let begun = Instant::now();
     while !places.clone().all(|place| has_temporary(set, place)) {
-        assert!(begun.elapsed() < PATIENCE, "the temporary collection does not come");
+        assert!(begun.elapsed() < PATIENCE, "timed out waiting for the temporary collection");
     }
     waiting
 }
@@ -98,7 +99,7 @@ fn assert_deposed(waiting: JoinHandle<Document>) {
 }
 
 #[test]
-fn a_client_of_a_secondary_does_not_wait_for_ever_where_no_majority_is_left() {
+fn forwarded_pipeline_fails_without_majority() {
     let mut set = TestReplicaSet::started_with(2, &WORDS, |_| ());
     let primary = set.wait_until_whole();
     fill(&set, primary);
@@ -106,46 +107,46 @@ fn a_client_of_a_secondary_does_not_wait_for_ever_where_no_majority_is_left() {
     set.pause(primary);
     assert_deposed(waiting);
     set.resume(primary);
-    set.wait_until("somebody drops it", |set| (0..2).all(|place| !has_temporary(set, place)));
+    set.wait_until("the temporary collection is dropped", |set| (0..2).all(|place| !has_temporary(set, place)));
 }
 
 #[test]
-fn a_client_of_a_secondary_hears_that_the_primary_which_wrote_for_it_is_none_any_more() {
+fn forwarded_pipeline_fails_on_primary_change() {
     let mut set = TestReplicaSet::started_with(3, &WORDS, |_| ());
     let primary = set.wait_until_whole();
     fill(&set, primary);
-    // That something else of the set changes is nothing to it.
+    // An unrelated reconfiguration must not interrupt the pipeline.
     let waiting = begin_elsewhere(&set, primary);
     let answer = set.reconfigure(primary, |config| {
         config.get_document_mut("settings").expect("settings").insert("heartbeatTimeoutSecs", 11);
     });
     assert_eq!(failure(&answer), None);
     let version = set.config(primary).get_i32("version").expect("a version");
-    set.wait_until("all know it", |set| {
+    set.wait_until("all members have the new configuration", |set| {
         (0..3).all(|place| set.hello(place).get_i32("setVersion").ok() == Some(version))
     });
     assert!(!waiting.is_finished(), "{:?}", waiting.join());
-    // It keeps its connections, and answers nothing.
+    // A paused primary keeps its connections open but does not reply.
     set.pause(primary);
     let next = set.primary();
     assert_deposed(waiting);
     set.resume(primary);
-    // Until it hears of the next, it takes itself for primary.
+    // The old primary considers itself primary until it hears from the new one.
     set.wait_for_state(primary, "SECONDARY");
     set.wait_until_whole();
-    set.wait_until("it is gone everywhere", |set| (0..3).all(|place| !has_temporary(set, place)));
-    // A process that is gone is known at once.
+    set.wait_until("the temporary collection is dropped on all members", |set| (0..3).all(|place| !has_temporary(set, place)));
+    // A killed primary is detected immediately.
     let waiting = begin_elsewhere(&set, next);
     set.kill(next);
     let told = waiting.join().expect("a reply");
     assert_eq!(told.get_i32("code").expect("a code"), 6, "{told}");
     let after = set.primary();
-    set.wait_until("it is dropped", |set| !has_temporary(set, after));
+    set.wait_until("the temporary collection is dropped", |set| !has_temporary(set, after));
     assert_eq!(names(&set, after), ["source"]);
 }
 
 #[test]
-fn what_a_killed_primary_was_filling_is_dropped_by_the_next() {
+fn new_primary_drops_orphaned_temporary_collection() {
     let mut set = TestReplicaSet::started_with(3, &WORDS, |_| ());
     let primary = set.wait_until_whole();
     fill(&set, primary);
@@ -155,16 +156,16 @@ fn what_a_killed_primary_was_filling_is_dropped_by_the_next() {
     });
     let begun = Instant::now();
     while !(0..3).all(|place| has_temporary(&set, place)) {
-        assert!(begun.elapsed() < PATIENCE, "the temporary collection does not come");
+        assert!(begun.elapsed() < PATIENCE, "timed out waiting for the temporary collection");
     }
     set.kill(primary);
-    waiting.join().expect("the client hears of the end");
+    waiting.join().expect("the client thread finishes");
     let next = set.primary();
-    set.wait_until("it is dropped", |set| !has_temporary(set, next));
+    set.wait_until("the temporary collection is dropped", |set| !has_temporary(set, next));
     set.start(primary);
     set.wait_until_whole();
-    set.wait_until("it is gone everywhere", |set| (0..3).all(|place| !has_temporary(set, place)));
+    set.wait_until("the temporary collection is dropped on all members", |set| (0..3).all(|place| !has_temporary(set, place)));
     assert_eq!(names(&set, next), ["source"]);
     let left = set.connect(next).documents("test", doc! { "find": "source" });
-    assert_eq!(left.len(), 5, "the target is what it was");
+    assert_eq!(left.len(), 5, "the target collection is unchanged");
 }

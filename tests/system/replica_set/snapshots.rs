@@ -1,4 +1,4 @@
-//! Reading the state of one moment, on whichever member: what one chose, the others show as it was.
+//! Snapshot read concern: every member can serve a read at a timestamp that any member chose.
 
 use quire_bson::{Bson, Document, Timestamp, doc};
 use quire_tests::{Connection, TestReplicaSet};
@@ -25,11 +25,11 @@ fn time(doc: &Document, name: &str) -> Timestamp {
     }
 }
 
-/// The moment that a read saw, and how many documents there were in it, batch by batch.
+/// Runs a snapshot read to completion and returns its `atClusterTime` and document count.
 fn read(connection: &mut Connection, at: Option<Timestamp>) -> (Timestamp, usize) {
     let mut command = find(snapshot(at));
     if let Some(at) = at {
-        // As drivers do: whoever lags has to hear of the time.
+        // Gossip the cluster time, as drivers do, in case the member lags.
         command.insert("$clusterTime", doc! { "clusterTime": at });
     }
     let opened = connection.ok("test", command);
@@ -47,7 +47,7 @@ fn read(connection: &mut Connection, at: Option<Timestamp>) -> (Timestamp, usize
     (snapshot, count)
 }
 
-/// Ends the writer however the readers end.
+/// Stops the writer on drop, including during a panic.
 struct Over<'a>(&'a AtomicBool);
 
 impl Drop for Over<'_> {
@@ -57,11 +57,11 @@ impl Drop for Over<'_> {
 }
 
 #[test]
-fn every_member_shows_the_moment_that_any_of_them_chose() {
+fn snapshot_reads_agree_across_members() {
     let set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..5, 3);
-    // From the first read on, which the members tell each other of, they keep the past.
+    // Members start retaining snapshots after the first snapshot read on any of them.
     for place in 0..3 {
         read(&mut set.connect(place), None);
     }
@@ -87,7 +87,7 @@ fn every_member_shows_the_moment_that_any_of_them_chose() {
 }
 
 #[test]
-fn a_new_primary_shows_what_was_read_and_written_before_it() {
+fn snapshot_reads_survive_failover() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     set.insert(primary, 0..5, 3);

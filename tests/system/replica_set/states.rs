@@ -1,9 +1,10 @@
-//! Saved states are the set's: every member has them, over elections, crashes and copies.
+//! Named snapshots and database forks are replicated, and survive elections, crashes and initial
+//! sync.
 
 use quire_bson::{Document, doc};
 use quire_tests::TestReplicaSet;
 
-/// A log that forgets soon, so that whoever lost his data gets a copy of the state.
+/// Retains few log entries, so that a wiped member needs an initial sync.
 const WORDS: [&str; 4] =
     ["--setParameter", "enableTestCommands=1", "--setParameter", "quireLogRetainEntries=50"];
 
@@ -19,7 +20,7 @@ fn hash(set: &TestReplicaSet, place: usize, database: &str) -> String {
 }
 
 fn assert_same_everywhere(set: &TestReplicaSet, primary: usize, after: &str) {
-    // With it all have what was there before.
+    // A `w: 3` write ensures that all members have applied everything before it.
     insert(set, primary, "last", vec![doc! { "after": after }]);
     for database in ["shop", "fork", "last"] {
         let wanted = hash(set, primary, database);
@@ -30,7 +31,7 @@ fn assert_same_everywhere(set: &TestReplicaSet, primary: usize, after: &str) {
 }
 
 #[test]
-fn a_state_is_restored_on_all_members_whoever_saved_it() {
+fn named_snapshot_restores_on_all_members() {
     let mut set = TestReplicaSet::started_with(3, &WORDS, |_| ());
     let primary = set.wait_until_whole();
     insert(&set, primary, "shop", (0..100).map(|n| doc! { "_id": n }).collect());

@@ -1,9 +1,9 @@
-//! Transactions over the death of their primary, and before one that is none any more.
+//! Transactions across failovers and on a stale primary.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::{Connection, TestReplicaSet, failure};
 
-/// A command of the first transaction of a session.
+/// Makes a command part of a session's first transaction.
 fn within(mut command: Document, session: u8, starts: bool) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![session; 16] };
     command.insert("lsid", doc! { "id": id });
@@ -39,7 +39,7 @@ fn started(words: &[&str]) -> (TestReplicaSet, usize) {
     (set, primary)
 }
 
-/// Increments both documents in a transaction that is yet to be committed.
+/// Increments both documents in a new transaction, without committing it.
 fn increment_both(client: &mut Connection, session: u8) {
     client.ok("test", within(increment(1), session, true));
     client.ok("test", within(increment(2), session, false));
@@ -52,7 +52,7 @@ fn contents(set: &TestReplicaSet, primary: usize) -> Vec<i32> {
 }
 
 #[test]
-fn the_next_primary_knows_what_was_committed_and_nothing_of_what_was_not() {
+fn failover_keeps_only_committed_transactions() {
     let (mut set, primary) = started(&[]);
     let mut client = set.connect(primary);
     increment_both(&mut client, 1);
@@ -66,13 +66,13 @@ fn the_next_primary_knows_what_was_committed_and_nothing_of_what_was_not() {
     let lost = client.reply("admin", commit(2));
     assert_eq!(failure(&lost).map(|(code, _)| code), Some(251), "{lost}");
     assert!(is_transient(&lost), "{lost}");
-    // Its rows are anybody's again.
+    // The lost transaction's row locks are released.
     client.ok("test", increment(1));
     assert_eq!(contents(&set, next), [2, 1]);
 }
 
 #[test]
-fn a_primary_that_is_none_any_more_does_not_deny_a_commit() {
+fn stale_primary_does_not_deny_commit() {
     let (mut set, primary) = started(&[]);
     let mut stale = set.connect(primary);
     set.pause(primary);
@@ -80,22 +80,22 @@ fn a_primary_that_is_none_any_more_does_not_deny_a_commit() {
     let mut client = set.connect(next);
     increment_both(&mut client, 1);
     client.ok("admin", commit(1));
-    // The question waits for it, and is the first thing that it hears.
+    // Queue the commit, so that it is the first thing that the resumed primary reads.
     let told = std::thread::scope(|scope| {
         let asked = scope.spawn(|| stale.command("admin", commit(1)));
         std::thread::sleep(std::time::Duration::from_millis(100));
         set.resume(primary);
-        asked.join().expect("it was asked")
+        asked.join().expect("the client thread finishes")
     });
-    // It may also hang up when it finds out.
+    // The stale primary may also close the connection.
     let told = told.unwrap_or_default();
-    assert!(!is_transient(&told), "its client would do all of it again: {told}");
+    assert!(!is_transient(&told), "a transient label would make the client rerun the transaction: {told}");
 }
 
-/// So many documents of a megabyte make a transaction of hundreds of entries of the log.
+/// Number of 1 MiB documents, enough for a transaction of hundreds of log entries.
 const LARGE: i32 = 200;
 
-/// Increments both documents and inserts the large ones, in a transaction that is yet to be committed.
+/// Increments both documents and inserts the large ones, without committing.
 fn write_large(client: &mut Connection, session: u8) {
     increment_both(client, session);
     let text = "x".repeat(1 << 20);
@@ -107,7 +107,7 @@ fn write_large(client: &mut Connection, session: u8) {
     }
 }
 
-/// The small documents of a member, and how many it has in all.
+/// Returns a member's counter values and its total document count.
 fn seen_on(set: &TestReplicaSet, place: usize) -> (Vec<i32>, i32) {
     let small = doc! { "find": "kept", "filter": { "_id": { "$lt": 1000 } }, "sort": { "_id": 1 } };
     let found = set.connect(place).documents("test", small);
@@ -121,20 +121,20 @@ fn log_megabytes(set: &TestReplicaSet, place: usize) -> i32 {
 }
 
 #[test]
-fn a_commit_of_many_entries_is_there_as_a_whole_or_not_at_all_when_its_primary_dies() {
+fn large_commit_is_atomic_across_failover() {
     let (mut set, primary) = started(&["--requestMemoryGB", "1"]);
     let secondary = set.secondaries()[0];
     let before = log_megabytes(&set, secondary);
     let mut client = set.connect(primary);
     write_large(&mut client, 1);
     let committing = std::thread::spawn(move || client.command("admin", commit(1)));
-    set.wait_until("a part of it has come to others", |set| {
+    set.wait_until("part of the commit has replicated", |set| {
         let count = set.count_on(secondary);
         assert!([-1, 2, 2 + LARGE].contains(&count), "{count} documents are seen");
         log_megabytes(set, secondary) > before + LARGE / 4
     });
     set.kill(primary);
-    let told = committing.join().expect("it was asked").unwrap_or_default();
+    let told = committing.join().expect("the client thread finishes").unwrap_or_default();
     let next = set.primary();
     let mut client = set.connect(next);
     let again = client.reply("admin", commit(1));
@@ -146,7 +146,7 @@ fn a_commit_of_many_entries_is_there_as_a_whole_or_not_at_all_when_its_primary_d
         client.ok("admin", commit(2));
     }
     assert_eq!(seen_on(&set, next), (vec![1, 1], 2 + LARGE));
-    // Whoever was away has the beginning of what was lost in its log.
+    // The old primary's log contains the start of the interrupted commit.
     set.start(primary);
     set.wait_until_whole();
     set.wait_until_equal();

@@ -1,10 +1,9 @@
-//! Change streams over the death of a primary: whoever goes on from its place, on any member, hears of
-//! each change once.
+//! Change streams resume on any member after a failover and report each change exactly once.
 
 use quire_bson::{Document, doc};
 use quire_tests::{Connection, TestReplicaSet};
 
-/// Reads on from a place until nothing more comes, and moves the place.
+/// Reads all available events after the resume token and advances the token.
 fn watch(connection: &mut Connection, place: &mut Option<Document>) -> Vec<i32> {
     let options = place.as_ref().map_or(doc! {}, |token| doc! { "resumeAfter": token });
     let opened = connection.ok(
@@ -33,7 +32,7 @@ fn watch(connection: &mut Connection, place: &mut Option<Document>) -> Vec<i32> 
 }
 
 #[test]
-fn a_stream_goes_on_after_its_primary_died() {
+fn change_stream_resumes_after_failover() {
     let mut set = TestReplicaSet::started(3);
     let primary = set.wait_until_whole();
     let mut place = None;
@@ -46,7 +45,7 @@ fn a_stream_goes_on_after_its_primary_died() {
     let next = set.primary();
     set.insert(next, 10..12, 2);
     assert_eq!(watch(&mut set.connect(next), &mut place), [7, 8, 9, 10, 11]);
-    assert!(watch(&mut set.connect(next), &mut place).is_empty(), "nothing comes twice");
+    assert!(watch(&mut set.connect(next), &mut place).is_empty(), "no event is repeated");
     set.start(primary);
     set.wait_until_whole();
     for member in 0..3 {

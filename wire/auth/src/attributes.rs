@@ -1,17 +1,15 @@
-//! The form of SCRAM's messages: `n=user,r=nonce`.
-//!
-//! Owns reading and writing them. Everything that arrives is short text: a message that is longer than any can
-//! be is refused before it is looked at.
+//! Parsing and encoding of SCRAM messages, such as `n=user,r=nonce`.
 
 use crate::ScramFault;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::str::Split;
 
-/// The bytes of a message. A name takes three for each of its own at most, and is the longest of it.
+/// Maximum message size, checked before parsing. The user name is the longest part, and escaping
+/// can triple it.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// What follows in a message.
+/// The unread attributes of a SCRAM message.
 pub(crate) struct Attributes<'a> {
     rest: Split<'a, char>,
 }
@@ -21,29 +19,29 @@ impl<'a> Attributes<'a> {
         Attributes { rest: text.split(',') }
     }
 
-    /// The value of the next one, which must have this name.
+    /// Returns the value of the next attribute, which must be called `name`.
     pub(crate) fn take(&mut self, name: char) -> Result<&'a str, ScramFault> {
         let next = self.rest.next().and_then(|next| next.strip_prefix(name)?.strip_prefix('='));
-        next.ok_or(ScramFault::Malformed("an attribute is missing"))
+        next.ok_or(ScramFault::Malformed("missing attribute"))
     }
 }
 
 pub(crate) fn text(message: &[u8]) -> Result<&str, ScramFault> {
     if message.len() > MESSAGE_BYTES_MAX {
-        return Err(ScramFault::Malformed("it is too long"));
+        return Err(ScramFault::Malformed("message too long"));
     }
-    std::str::from_utf8(message).map_err(|_| ScramFault::Malformed("it is no text"))
+    std::str::from_utf8(message).map_err(|_| ScramFault::Malformed("invalid UTF-8"))
 }
 
 pub(crate) fn decode(text: &str) -> Result<Vec<u8>, ScramFault> {
-    STANDARD.decode(text).map_err(|_| ScramFault::Malformed("it has what is not base64"))
+    STANDARD.decode(text).map_err(|_| ScramFault::Malformed("invalid base64"))
 }
 
 pub(crate) fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-/// A name as it stands in a message, where commas and equals signs mean something else.
+/// Escapes the commas and equals signs of a user name.
 pub(crate) fn escape(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
@@ -55,7 +53,7 @@ pub(crate) fn unescape(written: &str) -> Result<String, ScramFault> {
         let (sign, rest) = match (part.strip_prefix("2C"), part.strip_prefix("3D")) {
             (Some(rest), _) => (',', rest),
             (_, Some(rest)) => ('=', rest),
-            _ => return Err(ScramFault::Malformed("a name has an equals sign")),
+            _ => return Err(ScramFault::Malformed("unescaped '=' in user name")),
         };
         name.push(sign);
         name.push_str(rest);

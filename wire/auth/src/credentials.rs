@@ -1,14 +1,14 @@
-//! What a server keeps of a password.
+//! Stored SCRAM credentials.
 
 use crate::{ScramFault, ScramMechanism, SecretBytes};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-/// Fewer iterations than the standard asks for, and more than anybody waits for, are refused.
+/// Allowed PBKDF2 iteration counts: the RFC's minimum, and a maximum that bounds CPU time.
 const ITERATIONS_MIN: u32 = 4096;
 const ITERATIONS_MAX: u32 = 10_000_000;
 
-/// The credentials of one user for one mechanism. Who has them can check a proof, but cannot make one.
+/// One user's credentials for one mechanism. They can verify a client proof but cannot produce one.
 #[derive(Clone)]
 pub struct ScramCredentials {
     mechanism: ScramMechanism,
@@ -19,7 +19,7 @@ pub struct ScramCredentials {
 }
 
 impl ScramCredentials {
-    /// Of a password as a user knows it.
+    /// Derives credentials from a plaintext password.
     pub fn of_password(
         mechanism: ScramMechanism,
         (user, password): (&str, &str),
@@ -30,7 +30,7 @@ impl ScramCredentials {
         ScramCredentials::of_prepared(mechanism, &prepared, salt, iterations)
     }
 
-    /// Of a password that went through [`ScramMechanism::prepare`].
+    /// Derives credentials from the output of [`ScramMechanism::prepare`].
     pub fn of_prepared(
         mechanism: ScramMechanism,
         prepared: &str,
@@ -58,7 +58,8 @@ impl ScramCredentials {
         })
     }
 
-    /// As they were stored; `None` when they cannot be credentials of this mechanism.
+    /// Rebuilds credentials from their stored fields. Returns `None` if the fields are invalid for
+    /// the mechanism.
     pub fn stored(
         mechanism: ScramMechanism,
         iterations: u32,
@@ -74,8 +75,8 @@ impl ScramCredentials {
         fits.then_some(ScramCredentials { mechanism, iterations, salt, stored_key, server_key })
     }
 
-    /// For a name that nobody has. They look like those of a user, are the same each time, and no password
-    /// fits them: so whoever asks does not learn which names there are.
+    /// Returns deterministic mock credentials that match no password. They stand in for an unknown
+    /// user, which prevents user enumeration.
     pub fn of_nobody(
         mechanism: ScramMechanism,
         name: &str,
@@ -111,7 +112,7 @@ impl ScramCredentials {
         &self.server_key
     }
 
-    /// Whether they are of this password, for whoever shows it as it is.
+    /// Returns whether the credentials were derived from this plaintext password.
     pub fn are_of(&self, user: &str, password: &str) -> bool {
         let (salt, iterations) = (&self.salt, self.iterations);
         let shown =
@@ -119,7 +120,7 @@ impl ScramCredentials {
         shown.is_ok_and(|shown| bool::from(shown.stored_key.ct_eq(&self.stored_key)))
     }
 
-    /// Whether a proof was made with the password, for this conversation. Takes as long for each wrong one.
+    /// Verifies a client proof for this conversation, using a constant-time comparison.
     pub(crate) fn believes(&self, proof: &[u8], conversation: &[u8]) -> Result<bool, ScramFault> {
         let signature = self.mechanism.hmac(&self.stored_key, conversation)?;
         if proof.len() != signature.len() {
@@ -130,7 +131,7 @@ impl ScramCredentials {
         Ok(bool::from(found.ct_eq(&self.stored_key)))
     }
 
-    /// By what the client sees that this server knows it.
+    /// Returns the server signature, which authenticates the server to the client.
     pub(crate) fn signature(&self, conversation: &[u8]) -> Result<SecretBytes, ScramFault> {
         self.mechanism.hmac(&self.server_key, conversation)
     }
@@ -143,7 +144,7 @@ pub(crate) fn check_iterations(iterations: u32) -> Result<(), ScramFault> {
     }
 }
 
-/// Of two that are equally long.
+/// XORs two slices of equal length.
 pub(crate) fn xor(one: &[u8], other: &[u8]) -> SecretBytes {
     Zeroizing::new(one.iter().zip(other).map(|(a, b)| a ^ b).collect())
 }

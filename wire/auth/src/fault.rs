@@ -1,20 +1,21 @@
-//! Why a conversation fails.
+//! SCRAM errors.
 
-/// For the log alone: a client is told that it failed, and nothing else.
+/// Why a SCRAM conversation failed. For the log only: the client gets a generic authentication
+/// error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScramFault {
-    #[error("a message is not of the form that it must have: {0}")]
+    #[error("malformed SCRAM message: {0}")]
     Malformed(&'static str),
-    #[error("channel binding is asked for, and not supported")]
+    #[error("SCRAM channel binding is not supported")]
     ChannelBinding,
-    #[error("a message belongs to another conversation")]
+    #[error("SCRAM nonce mismatch")]
     WrongNonce,
-    #[error("the password is wrong")]
+    #[error("incorrect password")]
     WrongProof,
-    #[error("the server does not know the password")]
+    #[error("invalid SCRAM server signature")]
     WrongServer,
-    #[error("{0} iterations are too few to keep a password safe, or too many to compute")]
+    #[error("SCRAM iteration count {0} is out of range")]
     Iterations(u32),
-    #[error("the password has characters that no password may have")]
+    #[error("password is empty or contains characters prohibited by SASLprep")]
     Unprintable,
 }

@@ -1,10 +1,9 @@
-//! Proving who one is, without I/O: the messages of SCRAM (RFC 5802, RFC 7677), and the
-//! tokens of identity providers.
+//! Authentication protocols without I/O: SCRAM (RFC 5802, RFC 7677) and JWT validation for OpenID
+//! Connect.
 //!
-//! Owns what is computed of passwords and how it is compared. Each step of a conversation is a type that is
-//! used up by the next one, so that no step can be left out or taken twice. Knows no users, no commands, no
-//! clock and no randomness: whoever converses brings them. What is secret is cleared when it is given up, and
-//! has no `Debug`.
+//! Each step of a SCRAM conversation is a type that the next step consumes, so no step can be
+//! skipped or repeated. The caller supplies users, time and randomness. Secrets are zeroised on
+//! drop and do not implement `Debug`.
 
 mod attributes;
 mod credentials;
@@ -27,11 +26,11 @@ pub use stringprep::saslprep;
 pub use token::{TokenClaims, TokenFault, TokenKeys, TokenOrigin, TokenRules};
 pub use zeroize::{Zeroize, Zeroizing};
 
-/// By which name clients log in with the certificate of their connection.
+/// Name of the mechanism that authenticates a client by its TLS certificate.
 pub const X509: &str = "MONGODB-X509";
 
-/// And by which with the token of an identity provider.
+/// Name of the mechanism that authenticates a client by an OpenID Connect token.
 pub const OIDC: &str = "MONGODB-OIDC";
 
-/// Bytes that are cleared when they are given up.
+/// Bytes that are zeroised on drop.
 pub type SecretBytes = Zeroizing<Vec<u8>>;

@@ -1,4 +1,4 @@
-//! The two hash functions of SCRAM, and what is computed by them.
+//! The SCRAM-SHA-1 and SCRAM-SHA-256 mechanisms and their cryptographic primitives.
 
 use crate::{ScramFault, SecretBytes};
 use hmac::{EagerHash, Hmac, KeyInit, Mac};
@@ -8,7 +8,6 @@ use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use zeroize::Zeroizing;
 
-/// How a password is proven.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ScramMechanism {
     Sha1,
@@ -16,7 +15,7 @@ pub enum ScramMechanism {
 }
 
 impl ScramMechanism {
-    /// In the order in which MongoDB lists them.
+    /// All mechanisms, in the order in which MongoDB lists them.
     pub const ALL: [ScramMechanism; 2] = [ScramMechanism::Sha1, ScramMechanism::Sha256];
 
     pub fn name(self) -> &'static str {
@@ -30,7 +29,7 @@ impl ScramMechanism {
         ScramMechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// The length of every key and proof.
+    /// Returns the length of keys and proofs.
     pub fn digest_bytes(self) -> usize {
         match self {
             ScramMechanism::Sha1 => 20,
@@ -38,7 +37,7 @@ impl ScramMechanism {
         }
     }
 
-    /// The length of a salt as MongoDB makes them.
+    /// Returns the salt length that MongoDB uses.
     pub fn salt_bytes(self) -> usize {
         self.digest_bytes() - 4
     }
@@ -57,7 +56,8 @@ impl ScramMechanism {
         }
     }
 
-    /// What takes long on purpose: whoever steals credentials has to do it for each guess.
+    /// Computes the salted password with PBKDF2, which is deliberately slow to hinder offline
+    /// guessing.
     pub(crate) fn salted(self, password: &str, salt: &[u8], iterations: u32) -> SecretBytes {
         let mut salted = Zeroizing::new(vec![0; self.digest_bytes()]);
         let password = password.as_bytes();
@@ -72,8 +72,8 @@ impl ScramMechanism {
         salted
     }
 
-    /// A password as it goes into the computation. With SHA-1 that is a digest from before SCRAM, so that
-    /// MongoDB could carry over the users of its time.
+    /// Prepares a password for hashing: SASLprep for SCRAM-SHA-256, MongoDB's legacy MD5 digest for
+    /// SCRAM-SHA-1.
     pub fn prepare(self, user: &str, password: &str) -> Result<Zeroizing<String>, ScramFault> {
         match self {
             ScramMechanism::Sha1 => {
@@ -101,8 +101,8 @@ fn hex(digit: u8) -> char {
 }
 
 fn hmac<D: EagerHash>(key: &[u8], data: &[u8]) -> Result<SecretBytes, ScramFault> {
-    // Keys may have any length, so this does not happen.
-    let no_key = |_| ScramFault::Malformed("a key");
+    // Unreachable: HMAC accepts keys of any length.
+    let no_key = |_| ScramFault::Malformed("invalid HMAC key");
     let mut mac = Hmac::<D>::new_from_slice(key).map_err(no_key)?;
     mac.update(data);
     Ok(Zeroizing::new(mac.finalize().into_bytes().to_vec()))

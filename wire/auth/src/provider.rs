@@ -1,6 +1,4 @@
-//! An identity provider for tests, which vouches for whomever it is asked to.
-//!
-//! Whatever goes wrong here is a mistake of the test, and ends it.
+//! An OpenID Connect identity provider for tests, which signs any claims. Panics on error.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -8,7 +6,7 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
 
-/// A provider with one key of its own.
+/// A test identity provider with one ES256 signing key.
 pub struct TestProvider {
     key: EcdsaKeyPair,
     key_name: &'static str,
@@ -17,14 +15,14 @@ pub struct TestProvider {
 impl TestProvider {
     pub fn new(key_name: &'static str) -> TestProvider {
         let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
-        let made = EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("random bits");
-        let key = EcdsaKeyPair::from_pkcs8(algorithm, made.as_ref(), &random).expect("a key");
+        let made = EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("key generation failed");
+        let key = EcdsaKeyPair::from_pkcs8(algorithm, made.as_ref(), &random).expect("generated key is invalid");
         TestProvider { key, key_name }
     }
 
-    /// What it publishes.
+    /// Returns the provider's JSON Web Key Set.
     pub fn keys(&self) -> String {
-        // Behind a byte that tells their form stand the two halves of a point.
+        // An uncompressed point is a format byte followed by the x and y coordinates.
         let point: &[u8] = self.key.public_key().as_ref();
         let (x, y) = point[1..].split_at(point.len() / 2);
         let (x, y) = (URL_SAFE_NO_PAD.encode(x), URL_SAFE_NO_PAD.encode(y));
@@ -32,12 +30,12 @@ impl TestProvider {
         json!({ "keys": [key] }).to_string()
     }
 
-    /// A token that says this, in JSON.
+    /// Returns a signed JWT with the given JSON claims.
     pub fn sign(&self, claims: &str) -> String {
         let header = json!({ "alg": "ES256", "kid": self.key_name }).to_string();
         let part = |text: &str| URL_SAFE_NO_PAD.encode(text);
         let signed = format!("{}.{}", part(&header), part(claims));
         let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes());
-        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature.expect("random bits")))
+        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature.expect("signing failed")))
     }
 }

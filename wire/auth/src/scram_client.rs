@@ -1,4 +1,4 @@
-//! The client's side of a conversation, by which members know each other.
+//! The client side of SCRAM, which replica set members use to authenticate to each other.
 
 use crate::attributes::{Attributes, decode, encode, escape, text};
 use crate::credentials::{check_iterations, xor};
@@ -6,10 +6,10 @@ use crate::{ScramFault, ScramMechanism, SecretBytes};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-/// What stands before the first message: no channel binding, and nobody else to act as.
+/// GS2 header of the client-first message: no channel binding and no authorisation identity.
 const HEADER: &str = "n,,";
 
-/// It has said who it is.
+/// Client state after sending the client-first message.
 pub struct ScramAsking {
     mechanism: ScramMechanism,
     prepared: Zeroizing<String>,
@@ -18,7 +18,8 @@ pub struct ScramAsking {
 }
 
 impl ScramAsking {
-    /// Begins, with a nonce that was never used: text without commas.
+    /// Starts a conversation and returns the client-first message. `nonce` must be fresh and
+    /// contain no commas.
     pub fn begin(
         mechanism: ScramMechanism,
         (user, password): (&str, &str),
@@ -30,7 +31,8 @@ impl ScramAsking {
         Ok((ScramAsking { mechanism, prepared, nonce: nonce.to_owned(), bare }, message))
     }
 
-    /// Proves that it knows the password.
+    /// Processes the server-first message and returns the client-final message, which carries the
+    /// proof.
     pub fn prove(self, answer: &[u8]) -> Result<(ScramProving, Vec<u8>), ScramFault> {
         let answer = text(answer)?;
         let mut attributes = Attributes::of(answer);
@@ -41,7 +43,7 @@ impl ScramAsking {
         let salt = decode(attributes.take('s')?)?;
         let iterations = attributes.take('i')?.parse();
         let iterations =
-            iterations.map_err(|_| ScramFault::Malformed("no number of iterations"))?;
+            iterations.map_err(|_| ScramFault::Malformed("invalid iteration count"))?;
         check_iterations(iterations)?;
         let unproven = format!("c={},r={nonce}", encode(HEADER.as_bytes()));
         let conversation = format!("{},{answer},{unproven}", self.bare);
@@ -56,13 +58,13 @@ impl ScramAsking {
     }
 }
 
-/// It has proven it, and wants to know with whom it speaks.
+/// Client state after sending the proof, while it awaits the server signature.
 pub struct ScramProving {
     expected: SecretBytes,
 }
 
 impl ScramProving {
-    /// Whether the server knows the password too.
+    /// Verifies the signature in the server-final message.
     pub fn confirm(self, message: &[u8]) -> Result<(), ScramFault> {
         let signature = decode(Attributes::of(text(message)?).take('v')?)?;
         match bool::from(signature.ct_eq(&self.expected)) {

@@ -1,22 +1,22 @@
-//! The server's side of a conversation.
+//! The server side of SCRAM.
 //!
 //! ```text
-//! ScramOpening::read(first message) -> whose password it is
-//!        .answer(credentials, nonce) -> ScramAnswered, and what to send
-//!        .judge(second message)      -> what to send: the client is who it says
+//! client-first message -> parse the user name
+//! user's credentials   -> reply with nonce, salt and iteration count
+//! client-final message -> verify the proof, reply with the server signature
 //! ```
 
 use crate::attributes::{Attributes, decode, encode, text, unescape};
 use crate::{ScramCredentials, ScramFault};
 
-/// A client has said who it is.
+/// Server state after parsing the client-first message.
 #[derive(Debug)]
 pub struct ScramOpening {
     user: String,
     nonce: String,
-    /// What stands before the message proper, for the client to repeat.
+    /// The GS2 header, which the client must repeat in its final message.
     header: String,
-    /// The message without it.
+    /// The client-first message without the GS2 header.
     bare: String,
 }
 
@@ -26,26 +26,27 @@ impl ScramOpening {
         let mut parts = whole.splitn(3, ',');
         let (Some(binding), Some(acts_as), Some(bare)) = (parts.next(), parts.next(), parts.next())
         else {
-            return Err(ScramFault::Malformed("it is too short"));
+            return Err(ScramFault::Malformed("message too short"));
         };
         match binding {
-            // It could bind the proof to an encrypted channel; "y" believes that this server could not.
+            // "n": the client has no channel binding. "y": it has, but assumes that the server has
+            // not.
             "n" | "y" => {}
             _ if binding.starts_with("p=") => return Err(ScramFault::ChannelBinding),
-            _ => return Err(ScramFault::Malformed("it begins with no flag")),
+            _ => return Err(ScramFault::Malformed("invalid channel binding flag")),
         }
         let mut attributes = Attributes::of(bare);
         let user = unescape(attributes.take('n')?)?;
         let nonce = attributes.take('r')?;
         if user.is_empty() || nonce.is_empty() {
-            return Err(ScramFault::Malformed("a name or a nonce is empty"));
+            return Err(ScramFault::Malformed("empty user name or nonce"));
         }
         let acts_as_itself = match acts_as.strip_prefix("a=") {
             Some(other) => unescape(other)? == user,
             None => acts_as.is_empty(),
         };
         if !acts_as_itself {
-            return Err(ScramFault::Malformed("nobody may act as somebody else"));
+            return Err(ScramFault::Malformed("authorisation identity differs from the user name"));
         }
         Ok(ScramOpening {
             nonce: nonce.to_owned(),
@@ -59,8 +60,8 @@ impl ScramOpening {
         &self.user
     }
 
-    /// Goes on with what is known of the user, and a nonce that was never used: text without commas. Where a
-    /// password is being changed there may be several credentials, which then have one salt.
+    /// Returns the server-first message. `nonce` must be fresh and contain no commas. During
+    /// password rotation there can be several `credentials`, all with the same salt.
     pub fn answer(
         self,
         credentials: Vec<ScramCredentials>,
@@ -76,21 +77,22 @@ impl ScramOpening {
     }
 }
 
-/// It has been told how to prove that.
+/// Server state after sending the server-first message, while it awaits the client proof.
 pub struct ScramAnswered {
     credentials: Vec<ScramCredentials>,
     nonce: String,
     header: String,
-    /// All that was said so far, but for the header.
+    /// The messages exchanged so far, without the GS2 header.
     conversation: String,
 }
 
 impl ScramAnswered {
-    /// Checks the proof. What is given proves to the client that this server knows it.
+    /// Verifies the client proof and returns the server-final message, which carries the server
+    /// signature.
     pub fn judge(self, message: &[u8]) -> Result<Vec<u8>, ScramFault> {
         let whole = text(message)?;
         let (unproven, proof) =
-            whole.rsplit_once(",p=").ok_or(ScramFault::Malformed("there is no proof"))?;
+            whole.rsplit_once(",p=").ok_or(ScramFault::Malformed("missing client proof"))?;
         let mut attributes = Attributes::of(unproven);
         if decode(attributes.take('c')?)? != self.header.as_bytes() {
             return Err(ScramFault::ChannelBinding);

@@ -1,4 +1,4 @@
-//! Conversations of the standards and of MongoDB's drivers, word for word, and what goes wrong in others.
+//! SCRAM tests: the RFC and MongoDB driver test vectors, and invalid conversations.
 
 use crate::attributes::{decode, encode};
 use crate::{
@@ -6,10 +6,10 @@ use crate::{
 };
 use proptest::prelude::*;
 
-/// A conversation as it is published.
+/// A published test vector.
 struct Published {
     mechanism: ScramMechanism,
-    /// As it goes into the computation.
+    /// The password after preparation.
     prepared: String,
     iterations: u32,
     salt: &'static str,
@@ -19,8 +19,8 @@ struct Published {
     signature: &'static str,
 }
 
-/// RFC 5802, section 5; the same with MongoDB's digest, as its specification of drivers has it; RFC 7677,
-/// section 3. The user is `user`, the password `pencil`.
+/// Returns the vectors of RFC 5802 section 5, MongoDB's driver specification and RFC 7677 section
+/// 3. All use the user `user` and the password `pencil`.
 fn published() -> [Published; 3] {
     [
         Published {
@@ -66,7 +66,7 @@ fn credentials(mechanism: ScramMechanism, password: &str) -> ScramCredentials {
 }
 
 #[test]
-fn the_server_says_what_the_standards_do() {
+fn server_matches_test_vectors() {
     for one in published() {
         let nonce = format!("{}{}", one.client_nonce, one.server_nonce);
         let salt = decode(one.salt).unwrap();
@@ -85,7 +85,7 @@ fn the_server_says_what_the_standards_do() {
 }
 
 #[test]
-fn the_client_says_what_drivers_do() {
+fn client_matches_test_vectors() {
     for one in published().into_iter().skip(1) {
         let (asking, first) =
             ScramAsking::begin(one.mechanism, ("user", "pencil"), one.client_nonce).unwrap();
@@ -98,7 +98,7 @@ fn the_client_says_what_drivers_do() {
     }
 }
 
-/// What becomes of a conversation of the two sides here; the first fault of either.
+/// Runs a full conversation and returns the first error from either side.
 fn converse(
     mechanism: ScramMechanism,
     (user, password): (&str, &str),
@@ -113,7 +113,7 @@ fn converse(
 }
 
 #[test]
-fn only_the_password_is_believed_and_while_it_is_changed_the_one_before() {
+fn rotation_accepts_old_and_new_passwords() {
     for mechanism in ScramMechanism::ALL {
         let new = || credentials(mechanism, "new");
         let both = || vec![new(), credentials(mechanism, "old")];
@@ -131,10 +131,10 @@ fn only_the_password_is_believed_and_while_it_is_changed_the_one_before() {
 }
 
 #[test]
-fn nobody_looks_like_somebody_and_has_no_password() {
+fn unknown_user_gets_stable_mock_credentials() {
     for mechanism in ScramMechanism::ALL {
         let nobody = || ScramCredentials::of_nobody(mechanism, "user", b"secret", 10_000).unwrap();
-        assert_eq!(nobody().salt(), nobody().salt(), "who asks twice learns nothing");
+        assert_eq!(nobody().salt(), nobody().salt(), "the mock salt must be stable");
         assert_eq!(nobody().salt().len(), credentials(mechanism, "p").salt().len());
         let other = ScramCredentials::of_nobody(mechanism, "other", b"secret", 10_000).unwrap();
         assert_ne!(nobody().salt(), other.salt());
@@ -144,7 +144,7 @@ fn nobody_looks_like_somebody_and_has_no_password() {
 }
 
 #[test]
-fn names_may_have_the_signs_that_messages_are_made_of() {
+fn user_names_may_contain_delimiters() {
     let mechanism = ScramMechanism::Sha256;
     for user in ["a,b", "a=b", "=2C", "=", ",", "ü"] {
         let salt = [1; 28];
@@ -154,7 +154,7 @@ fn names_may_have_the_signs_that_messages_are_made_of() {
 }
 
 #[test]
-fn what_looks_alike_is_one_password_where_text_is_prepared() {
+fn saslprep_normalises_passwords() {
     let prepared = |password: &str| ScramMechanism::Sha256.prepare("u", password);
     assert_eq!(prepared("\u{2168}").unwrap().as_str(), "IX");
     assert_eq!(prepared("I\u{ad}X").unwrap().as_str(), "IX");
@@ -165,7 +165,7 @@ fn what_looks_alike_is_one_password_where_text_is_prepared() {
 }
 
 #[test]
-fn a_first_message_that_is_none_is_refused() {
+fn malformed_client_first_is_rejected() {
     for message in [
         "",
         "n",
@@ -193,7 +193,7 @@ fn a_first_message_that_is_none_is_refused() {
 }
 
 #[test]
-fn a_second_message_of_another_conversation_is_refused() {
+fn mismatched_client_final_is_rejected() {
     let judge = |message: &str| {
         let opening = ScramOpening::read(b"n,,n=user,r=client").unwrap();
         let known = vec![credentials(ScramMechanism::Sha256, "p")];
@@ -206,12 +206,12 @@ fn a_second_message_of_another_conversation_is_refused() {
     assert_eq!(ends("c=eSws,r=clientserver"), ScramFault::ChannelBinding);
     assert!(matches!(ends("r=clientserver"), ScramFault::Malformed(_)));
     assert!(matches!(judge("c=biws,r=clientserver"), ScramFault::Malformed(_)));
-    // One that is too short is wrong like any other.
+    // A truncated proof fails like any other wrong proof.
     assert_eq!(judge("c=biws,r=clientserver,p=AAAA"), ScramFault::WrongProof);
 }
 
 #[test]
-fn a_client_asks_a_server_no_more_than_it_should() {
+fn client_validates_nonce_and_iteration_count() {
     let prove = |answer: &str| {
         let begun = ScramAsking::begin(ScramMechanism::Sha256, ("user", "p"), "client");
         begun.unwrap().0.prove(answer.as_bytes()).err()
@@ -224,7 +224,7 @@ fn a_client_asks_a_server_no_more_than_it_should() {
 }
 
 #[test]
-fn stored_credentials_have_the_lengths_of_their_mechanism() {
+fn stored_credentials_are_validated() {
     let keys = |bytes: usize| (vec![1; bytes], vec![2; bytes]);
     for mechanism in ScramMechanism::ALL {
         let stored = |iterations, salt: Vec<u8>, keys| {
@@ -240,7 +240,7 @@ fn stored_credentials_have_the_lengths_of_their_mechanism() {
 
 proptest! {
     #[test]
-    fn no_bytes_are_too_much(first in any::<Vec<u8>>(), second in any::<Vec<u8>>()) {
+    fn arbitrary_input_does_not_panic(first in any::<Vec<u8>>(), second in any::<Vec<u8>>()) {
         let _ = ScramOpening::read(&first);
         let _ = ScramOpening::read(&[b"n,,n=", &first[..], b",r=", &second[..]].concat());
         let opening = ScramOpening::read(b"n,,n=user,r=client").unwrap();

@@ -1,7 +1,7 @@
-//! Tokens by which an identity provider vouches for somebody (JWT, RFC 7519).
+//! Validation of JSON Web Tokens (RFC 7519) for OpenID Connect.
 //!
-//! Owns what must hold for one to be believed: a signature by one of the provider's keys, who made it and for whom,
-//! and that its time has come and has not passed. Who gets the keys, and whom its claims name, is others' affair.
+//! Checks the signature, issuer, audience and validity period. The caller fetches the provider's
+//! keys and maps claims to users.
 
 mod keys;
 #[cfg(test)]
@@ -14,57 +14,57 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keys::TokenAlgorithm;
 use serde_json::{Map, Value};
 
-/// Far more than a provider needs; what is longer is not even looked at.
+/// Longer tokens are rejected before parsing.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
 
-/// Why a token is not believed: for the log alone.
+/// Why a JWT was rejected. For the log only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenFault {
-    #[error("it is no signed token")]
+    #[error("malformed JWT")]
     Malformed,
-    #[error("it is signed in a way that is not taken")]
+    #[error("unsupported JWT algorithm or critical header")]
     Algorithm,
-    #[error("its provider has no such key")]
+    #[error("unknown JWT signing key")]
     UnknownKey,
-    #[error("its signature is wrong")]
+    #[error("invalid JWT signature")]
     Signature,
-    #[error("another provider has made it")]
+    #[error("JWT issuer mismatch")]
     Issuer,
-    #[error("it is for somebody else")]
+    #[error("JWT audience mismatch")]
     Audience,
-    #[error("its time has passed, or has not come yet")]
+    #[error("JWT is expired, not yet valid or has no expiry time")]
     Time,
 }
 
-/// What a token has to say.
+/// The requirements that a JWT's claims must meet.
 #[derive(Clone, Copy, Debug)]
 pub struct TokenRules<'a> {
     pub issuer: &'a str,
-    /// For whom it is made.
     pub audience: &'a str,
-    /// Seconds since 1970.
+    /// The current time, in seconds since the Unix epoch.
     pub now: i64,
 }
 
-/// What a token says that is believed.
+/// The claims of a validated JWT.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TokenClaims {
     claims: Map<String, Value>,
-    /// From when on it counts no more, in seconds since 1970.
+    /// The expiry time, in seconds since the Unix epoch.
     pub expires: i64,
 }
 
-/// Where a token says that it is from. None of it is proven: it only tells who could say whether it is.
+/// The unverified issuer, audience and key id of a JWT. Use them only to select the identity
+/// provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TokenOrigin {
     pub issuer: String,
     pub audience: Vec<String>,
-    /// The name of the key by which it is signed.
+    /// The id of the signing key (`kid`).
     pub key: Option<String>,
 }
 
 impl TokenOrigin {
-    /// `None` when it is no token.
+    /// Parses a token without verifying it. Returns `None` if it is malformed.
     pub fn read(token: &str) -> Option<TokenOrigin> {
         let TokenParts { header, claims, .. } = TokenParts::of(token).ok()?;
         let (header, claims) = (object(header).ok()?, object(claims).ok()?);
@@ -78,9 +78,9 @@ impl TokenOrigin {
     }
 }
 
-/// A token cut at its dots.
+/// A JWT split into its base64 segments.
 struct TokenParts<'a> {
-    /// Header and claims, as they are signed.
+    /// The signing input: header and claims.
     signed: &'a str,
     header: &'a str,
     claims: &'a str,
@@ -99,7 +99,7 @@ impl TokenParts<'_> {
 }
 
 impl TokenClaims {
-    /// Believes a token, or does not.
+    /// Verifies the token's signature and validates its claims against `rules`.
     pub fn read(
         token: &str,
         keys: &TokenKeys,
@@ -107,7 +107,7 @@ impl TokenClaims {
     ) -> Result<TokenClaims, TokenFault> {
         let TokenParts { signed, header, claims, signature } = TokenParts::of(token)?;
         let header = object(header)?;
-        // It has parts that only who understands them may believe.
+        // No critical header extension is supported, so the token must be rejected.
         if header.contains_key("crit") {
             return Err(TokenFault::Algorithm);
         }
@@ -119,23 +119,22 @@ impl TokenClaims {
         believed(object(claims)?, rules)
     }
 
-    /// A claim, whatever it is.
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.claims.get(name)
     }
 
-    /// A claim that is a text.
+    /// Returns a string claim.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.claims.get(name)?.as_str()
     }
 
-    /// A claim that is one text or several.
+    /// Returns a claim that is a string or an array of strings.
     pub fn texts(&self, name: &str) -> Option<Vec<&str>> {
         texts(self.claims.get(name)?)
     }
 }
 
-/// One part of a token, as the fields that it has.
+/// Decodes one JWT segment into a JSON object.
 fn object(part: &str) -> Result<Map<String, Value>, TokenFault> {
     let bytes = URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenFault::Malformed)?;
     serde_json::from_slice(&bytes).map_err(|_| TokenFault::Malformed)
@@ -149,11 +148,11 @@ fn texts(value: &Value) -> Option<Vec<&str>> {
     }
 }
 
-/// The claims, if they are those that must be there.
+/// Checks the issuer, the audience and the validity period.
 fn believed(claims: Map<String, Value>, rules: &TokenRules<'_>) -> Result<TokenClaims, TokenFault> {
     let seconds = |name: &str| {
         let value = claims.get(name)?;
-        // Some providers write fractions.
+        // Some providers send fractional seconds.
         value.as_i64().or_else(|| value.as_f64().map(|seconds| seconds as i64))
     };
     if claims.get("iss").and_then(Value::as_str) != Some(rules.issuer) {

@@ -1,34 +1,33 @@
-//! Writing BSON by hand into one growing buffer, lengths patched in afterwards.
+//! BSON builders, and [`DocBuf`], the owned counterpart of [`RawDoc`].
 //!
-//! Owns [`DocBuf`], the owned counterpart of [`RawDoc`], and the builders that make one. A builder
-//! writes straight into a `Vec<u8>`, so a reply costs one copy of each value.
+//! A builder writes directly into one `Vec<u8>` and patches lengths in afterwards, so each value is
+//! copied once.
 
 use crate::layout::{is_framed, memchr_nul};
 use crate::raw::{Elements, RawDoc, RawElement, RawValue};
 use bson::{Bson, Document};
 
-/// Room for a short document, so that its buffer does not grow with each of its first fields.
+/// Initial buffer capacity, which avoids reallocation for short documents.
 const BYTES_SHORT: usize = 64;
 
-/// An owned document as bytes.
+/// An owned, encoded BSON document.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DocBuf {
     bytes: Vec<u8>,
 }
 
 impl DocBuf {
-    /// An empty document.
     pub fn new() -> DocBuf {
         DocBuf { bytes: RawDoc::EMPTY.as_bytes().to_vec() }
     }
 
-    /// Takes bytes that are already known to be one well-formed document. As with
-    /// [`RawDoc::from_validated`] only the frame is looked at, and a broken one gives an empty document.
+    /// Wraps bytes that are known to be one well-formed document. Like [`RawDoc::from_validated`],
+    /// checks only the framing and returns an empty document if it is broken.
     pub fn from_validated(bytes: Vec<u8>) -> DocBuf {
         if is_framed(&bytes) { DocBuf { bytes } } else { DocBuf::new() }
     }
 
-    /// A document of one element with an empty name, for carrying a single value as bytes.
+    /// Encodes a single value as a document with one unnamed field.
     pub fn of_value(value: &Bson) -> DocBuf {
         let mut builder = DocBuilder::new();
         builder.append_bson("", value);
@@ -47,7 +46,7 @@ impl DocBuf {
         self.bytes
     }
 
-    /// Becomes a copy of `doc`, in the memory that is there already.
+    /// Replaces the contents with a copy of `doc`, reusing the allocation.
     pub fn copy_from(&mut self, doc: RawDoc<'_>) {
         self.bytes.clear();
         self.bytes.extend_from_slice(doc.as_bytes());
@@ -82,8 +81,8 @@ impl From<&Document> for DocBuf {
     }
 }
 
-/// Builds one document. Nested documents and arrays are written in place through closures, so a
-/// half-written one cannot be left behind.
+/// Builds a BSON document. Nested documents and arrays are written in place through closures, so
+/// they cannot be left unterminated.
 pub struct DocBuilder {
     bytes: Vec<u8>,
     start: usize,
@@ -94,41 +93,40 @@ impl DocBuilder {
         DocBuilder::in_buffer(Vec::with_capacity(BYTES_SHORT))
     }
 
-    /// Appends the document to what `bytes` already holds; [`DocBuilder::finish_buffer`] gives the
-    /// buffer back.
+    /// Starts a document at the end of `bytes`. [`DocBuilder::finish_buffer`] returns the buffer.
     pub fn in_buffer(mut bytes: Vec<u8>) -> DocBuilder {
         let start = bytes.len();
         bytes.extend_from_slice(&[0; 4]);
         DocBuilder { bytes, start }
     }
 
-    /// The bytes this document takes so far, its end included.
+    /// Returns the document's current size in bytes, including the terminator.
     pub fn len(&self) -> usize {
         self.bytes.len() - self.start + 1
     }
 
-    /// The bytes in the whole buffer, including the enclosing documents.
+    /// Returns the size of the whole buffer, including enclosing documents.
     pub fn buffer_len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// True when nothing was appended yet.
     pub fn is_empty(&self) -> bool {
         self.len() == 5
     }
 
-    /// The elements appended so far.
+    /// Returns the elements appended so far.
     pub fn elements(&self) -> Elements<'_> {
         Elements::over(self.bytes.get(self.start.saturating_add(4)..).unwrap_or_default())
     }
 
-    /// Every name that is given as text passes here, so that no document can be malformed by one.
+    /// Writes an element's type tag and name. The name is truncated at a NUL, so it cannot corrupt
+    /// the document.
     fn header(&mut self, tag: u8, key: &str) {
         self.bytes.push(tag);
         write_cstring(&mut self.bytes, key.as_bytes());
     }
 
-    /// Copies an element as it is.
+    /// Copies an element verbatim.
     pub fn append_element(&mut self, element: RawElement<'_>) -> &mut Self {
         self.bytes.push(element.tag());
         self.bytes.extend_from_slice(element.key_bytes());
@@ -137,12 +135,12 @@ impl DocBuilder {
         self
     }
 
-    /// Copies the elements that are yet to come, as they lie.
+    /// Copies the iterator's remaining elements verbatim.
     pub fn append_rest(&mut self, elements: &Elements<'_>) {
         self.append_elements(elements.rest());
     }
 
-    /// Copies the elements that lie between two places of one document.
+    /// Copies the elements between two iterator positions in the same document.
     #[inline]
     pub fn append_between(&mut self, from: &Elements<'_>, to: &Elements<'_>) {
         let elements = from.until(to);
@@ -151,12 +149,12 @@ impl DocBuilder {
         }
     }
 
-    /// Copies elements as they lie side by side in a document.
+    /// Copies a run of encoded elements.
     pub(crate) fn append_elements(&mut self, elements: &[u8]) {
         self.bytes.extend_from_slice(elements);
     }
 
-    /// Copies a value of type `tag` whose bytes are already in BSON form.
+    /// Appends an already encoded value of type `tag`.
     pub fn append_raw(&mut self, key: &[u8], tag: u8, value: &[u8]) -> &mut Self {
         self.bytes.push(tag);
         write_cstring(&mut self.bytes, key);
@@ -214,12 +212,10 @@ impl DocBuilder {
         self.append(key, RawValue::Boolean(value))
     }
 
-    /// Writes a nested document in place.
     pub fn append_with(&mut self, key: &str, fill: impl FnOnce(&mut DocBuilder)) -> &mut Self {
         self.nested(0x03, key, fill)
     }
 
-    /// Writes a nested array in place.
     pub fn append_array(&mut self, key: &str, fill: impl FnOnce(&mut ArrayBuilder)) -> &mut Self {
         self.nested(0x04, key, |inner| {
             let bytes = std::mem::take(&mut inner.bytes);
@@ -230,13 +226,13 @@ impl DocBuilder {
         })
     }
 
-    /// Goes on in a nested document, until [`DocBuilder::close`].
+    /// Starts a nested document, which [`DocBuilder::close`] ends.
     pub fn open(mut self, key: &str) -> (DocBuilder, Open) {
         self.header(0x03, key);
         (DocBuilder::in_buffer(self.bytes), Open { start: self.start })
     }
 
-    /// Goes on in a nested array, until [`ArrayBuilder::close`].
+    /// Starts a nested array, which [`ArrayBuilder::close`] ends.
     pub fn open_array(mut self, key: &str) -> (ArrayBuilder, Open) {
         self.header(0x04, key);
         (
@@ -245,7 +241,7 @@ impl DocBuilder {
         )
     }
 
-    /// Ends a nested document and goes on in the one around it.
+    /// Ends a nested document and returns the builder of its parent.
     pub fn close(self, around: Open) -> DocBuilder {
         DocBuilder { bytes: self.finish_buffer(), start: around.start }
     }
@@ -263,7 +259,7 @@ impl DocBuilder {
         self
     }
 
-    /// Ends the document and gives the whole buffer back.
+    /// Ends the document and returns the whole buffer.
     pub fn finish_buffer(mut self) -> Vec<u8> {
         self.bytes.push(0);
         let len = i32::try_from(self.bytes.len() - self.start).unwrap_or(i32::MAX);
@@ -271,14 +267,14 @@ impl DocBuilder {
         self.bytes
     }
 
-    /// Ends the document. Only for a builder made by [`DocBuilder::new`].
+    /// Ends the document. Valid only for a builder created by [`DocBuilder::new`].
     pub fn finish(self) -> DocBuf {
         DocBuf { bytes: self.finish_buffer() }
     }
 }
 
-/// A document around one that is being written: where it begins in the same buffer. For what is
-/// written in several calls; within one, a closure cannot be left half-way.
+/// The buffer offset of the parent of an open nested document. Needed when the nested document is
+/// written across several calls, so that a closure cannot be used.
 #[derive(Debug)]
 #[must_use]
 pub struct Open {
@@ -291,15 +287,14 @@ impl Default for DocBuilder {
     }
 }
 
-/// Builds an array inside a document: the keys are the positions.
+/// Builds a BSON array, generating the index keys.
 pub struct ArrayBuilder {
     inner: DocBuilder,
     next: u32,
 }
 
 impl ArrayBuilder {
-    /// An array that stands in no document yet: its bytes are put into one by
-    /// [`DocBuilder::append_raw`].
+    /// Starts a standalone array, to be embedded later with [`DocBuilder::append_raw`].
     pub fn detached() -> ArrayBuilder {
         ArrayBuilder { inner: DocBuilder::new(), next: 0 }
     }
@@ -309,27 +304,25 @@ impl ArrayBuilder {
         self.inner.finish()
     }
 
-    /// Ends a nested array and goes on in the document around it.
+    /// Ends a nested array and returns the builder of its parent.
     pub fn close(self, around: Open) -> DocBuilder {
         self.inner.close(around)
     }
 
-    /// Makes room for so many bytes more, so that they are not moved when they are written.
+    /// Reserves capacity for `bytes` more bytes.
     pub fn reserve(&mut self, bytes: usize) {
         self.inner.bytes.reserve(bytes);
     }
 
-    /// How many items there are.
     pub fn count(&self) -> usize {
         usize::try_from(self.next).unwrap_or(usize::MAX)
     }
 
-    /// The items so far.
     pub fn elements(&self) -> Elements<'_> {
         self.inner.elements()
     }
 
-    /// The bytes the array takes so far, its end included.
+    /// Returns the array's current size in bytes, including the terminator.
     pub fn len(&self) -> usize {
         self.inner.len()
     }
@@ -360,14 +353,13 @@ impl ArrayBuilder {
         self.push(RawValue::Document(doc))
     }
 
-    /// Copies a value of type `tag` whose bytes are already in BSON form.
+    /// Appends an already encoded value of type `tag`.
     pub fn push_raw(&mut self, tag: u8, value: &[u8]) -> &mut Self {
         let key = self.key();
         self.inner.append_raw(key.as_bytes(), tag, value);
         self
     }
 
-    /// Writes a nested array in place.
     pub fn push_array(&mut self, fill: impl FnOnce(&mut ArrayBuilder)) -> &mut Self {
         let key = self.key();
         self.inner.append_array(&key, fill);
@@ -381,9 +373,9 @@ impl ArrayBuilder {
     }
 }
 
-/// The text of a position, without an allocation for each item.
+/// An array index formatted as a field name, without allocating.
 struct PositionKey {
-    /// The ten digits of the largest position, right-aligned.
+    /// Decimal digits, right-aligned. Ten suffice for any `u32`.
     digits: [u8; 10],
     start: usize,
 }
@@ -418,8 +410,8 @@ fn write_text(out: &mut Vec<u8>, text: &str) {
     out.push(0);
 }
 
-/// Writes a name or a pattern, which BSON ends at the first NUL. One with a NUL in it is refused by
-/// whoever reads it from a client; what gets here is cut, and the document stays well-formed.
+/// Writes a NUL-terminated field name or regex pattern. Client input with an embedded NUL is
+/// rejected earlier; any that reaches here is truncated, so the document stays well-formed.
 fn write_cstring(out: &mut Vec<u8>, text: &[u8]) {
     let end = memchr_nul(text).unwrap_or(text.len());
     out.extend_from_slice(text.get(..end).unwrap_or_default());
@@ -466,7 +458,7 @@ fn write_value(out: &mut Vec<u8>, value: RawValue<'_>) {
     }
 }
 
-/// Writes every value but documents and arrays, which the builder nests itself.
+/// Writes any value other than a document or an array.
 fn write_scalar(out: &mut Vec<u8>, value: &Bson) {
     if let Some(raw) = RawValue::of_scalar(value) {
         return write_value(out, raw);
@@ -479,12 +471,12 @@ fn write_scalar(out: &mut Vec<u8>, value: &Bson) {
     write_through_crate(out, value);
 }
 
-/// The `bson` crate keeps a pointer's fields private, so its own encoder writes the bytes.
+/// Encodes a value with the `bson` crate, which keeps the fields of a DBPointer private.
 fn write_through_crate(out: &mut Vec<u8>, value: &Bson) {
     let doc = bson::doc! { "": value.clone() };
     let mut bytes = Vec::new();
     if doc.to_writer(&mut bytes).is_ok() {
-        // length, tag and the empty key stand before the value, the end NUL behind it
+        // Strip the length, tag and empty key before the value, and the terminator after it.
         out.extend_from_slice(bytes.get(6..bytes.len() - 1).unwrap_or_default());
     }
 }

@@ -1,9 +1,9 @@
-//! The total order over BSON values that sorting, range predicates, `$min`/`$max` and keys share.
+//! BSON comparison order, shared by sorting, range predicates, `$min`/`$max` and index keys.
+//! Collation is not applied here.
 //!
-//! Owns the order and nothing else. Values order by canonical type first, then by value; all four
-//! numeric types are one canonical type and compare by exact mathematical value, never through a
-//! rounding conversion. `storage/keys` writes bytes that order as [`compare`] does, so a change here
-//! is a change of the on-disk format. Knows no collation.
+//! Values order by canonical type, then by value. The four numeric types share a canonical type and
+//! compare by exact mathematical value. `storage/keys` encodes keys in the order of [`compare`], so
+//! changing this order changes the on-disk format.
 //!
 //! | canonical | types | order within |
 //! |---|---|---|
@@ -31,13 +31,13 @@ use crate::validate::DEPTH_MAX;
 use bson::{Bson, Document};
 use std::cmp::Ordering;
 
-/// The rank of the value's type in the cross-type order.
+/// Returns the rank of the value's type in the BSON comparison order.
 #[inline]
 pub fn canonical_type(value: RawValue<'_>) -> u8 {
     canonical_type_of_tag(value.tag())
 }
 
-/// [`canonical_type`] for a BSON type tag, for deciding without decoding the value.
+/// Returns the [`canonical_type`] for a BSON type tag, without decoding the value.
 #[inline]
 pub fn canonical_type_of_tag(tag: u8) -> u8 {
     match tag {
@@ -61,7 +61,7 @@ pub fn canonical_type_of_tag(tag: u8) -> u8 {
     }
 }
 
-/// Compares two values in the order of the table above.
+/// Compares two values in BSON comparison order.
 #[inline]
 pub fn compare(a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
     compare_at(a, b, 0)
@@ -86,7 +86,7 @@ fn compare_at(a: RawValue<'_>, b: RawValue<'_>, depth: usize) -> Ordering {
     }
 }
 
-/// Compares two values that are known to have the same canonical type and hold no others.
+/// Compares two scalars of the same canonical type.
 fn compare_scalars_of_one_class(a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
     use RawValue::*;
     match (a, b) {
@@ -108,14 +108,14 @@ fn compare_scalars_of_one_class(a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
         (DbPointer { namespace: n, id: i }, DbPointer { namespace: m, id: j }) => {
             (n.len(), n.as_bytes(), i.bytes()).cmp(&(m.len(), m.as_bytes(), j.bytes()))
         }
-        // Null, undefined and the two ends have one value each; what is left are numbers.
+        // Null, undefined, MinKey and MaxKey each have a single value, so only numbers can differ.
         _ => number::compare_numbers(a, b).unwrap_or(Ordering::Equal),
     }
 }
 
 fn docs_at(a: RawDoc<'_>, b: RawDoc<'_>, depth: usize) -> Ordering {
     if depth > DEPTH_MAX {
-        // Validation admits nothing this deep; an order without recursion is still an order.
+        // Validation rejects this depth. Fall back to byte order instead of recursing.
         return a.as_bytes().cmp(b.as_bytes());
     }
     let mut right = b.iter();
@@ -153,7 +153,7 @@ fn arrays_at(a: RawDoc<'_>, b: RawDoc<'_>, depth: usize) -> Ordering {
     if right.next().is_some() { Ordering::Less } else { Ordering::Equal }
 }
 
-/// [`compare`] for decoded values.
+/// Compares two decoded values in BSON comparison order.
 pub fn compare_bson(a: &Bson, b: &Bson) -> Ordering {
     bson_at(a, b, 0)
 }
@@ -168,7 +168,7 @@ fn bson_at(a: &Bson, b: &Bson, depth: usize) -> Ordering {
             .cmp(b.code.as_bytes())
             .then_with(|| documents_at(&a.scope, &b.scope, depth)),
         (Bson::DbPointer(_), Bson::DbPointer(_)) => {
-            // The crate shows a pointer's fields in its bytes only.
+            // The `bson` crate exposes the fields of a DBPointer only in encoded form.
             let (a, b) = (crate::DocBuf::of_value(a), crate::DocBuf::of_value(b));
             compare_docs(a.as_raw(), b.as_raw())
         }

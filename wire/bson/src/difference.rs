@@ -1,20 +1,18 @@
-//! What differs between two versions of a document, as MongoDB's oplog writes it (`$v: 2`).
+//! Document diffs in MongoDB's oplog delta format (`$v: 2`): computing and applying them.
 //!
-//! Owns making, reading and applying that form:
-//!
-//! | section | of a document | of an array, which has `a: true` |
+//! | section | document diff | array diff (has `a: true`) |
 //! |---|---|---|
-//! | `d` | fields that are gone | |
-//! | `u` | fields with another value | `u3`: the item in that place |
-//! | `i` | fields that come behind the others | |
-//! | `s` | `sname`: what differs within a field | `s3`: what differs within an item |
-//! | `b` | binary fields with new bytes from an offset on; only applied, as mongod writes it for time series | |
-//! | `l` | | the length |
+//! | `d` | deleted fields | |
+//! | `u` | updated fields | `u3`: new value of element 3 |
+//! | `i` | fields inserted at the end | |
+//! | `s` | `sname`: nested diff of a field | `s3`: nested diff of element 3 |
+//! | `b` | new tail of a binary field (only applied; mongod writes it for time series) | |
+//! | `l` | | new length |
 //!
-//! A value that operators put into the place of another is told as a whole ([`WholeValues`]).
+//! A value that an update operator replaced is recorded in full rather than as a nested diff.
 //!
-//! What [`between`] two versions differs makes the second of the first again, to the byte, unless a name
-//! stands in a document twice: who relies on it tries that.
+//! Applying a diff reproduces the new version byte for byte, unless a document has duplicate field
+//! names. Callers that rely on this must verify the result.
 
 mod applying;
 mod making;

@@ -23,7 +23,7 @@ mod tests {
     use super::first_duplicate;
 
     #[test]
-    fn finds_the_first_duplicate_in_short_and_long_lists() {
+    fn finds_first_duplicate_in_any_list_size() {
         for count in [3, 1000] {
             let mut names: Vec<usize> = (0..count).collect();
             assert_eq!(first_duplicate(names.iter()), None);

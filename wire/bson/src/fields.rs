@@ -56,7 +56,7 @@ impl<'a> FieldReader<'a> {
         format!("{}.{}", self.path, String::from_utf8_lossy(key))
     }
 
-    /// Takes a field whatever its type.
+    /// Takes a field of any type.
     pub fn take(&mut self, name: &str) -> Option<RawValue<'a>> {
         let position = self.fields.iter().position(|(key, _)| *key == name.as_bytes())?;
         Some(self.fields.remove(position).1)
@@ -67,7 +67,7 @@ impl<'a> FieldReader<'a> {
         self.take(name).filter(|value| !is_absent(*value))
     }
 
-    /// A field that is taken later.
+    /// Returns a field without consuming it.
     pub fn peek(&self, name: &str) -> Option<RawValue<'a>> {
         self.fields.iter().find(|(key, _)| *key == name.as_bytes()).map(|(_, value)| *value)
     }
@@ -77,7 +77,7 @@ impl<'a> FieldReader<'a> {
         self.take(name);
     }
 
-    /// Takes a field that is absent, null or of the type `read` accepts.
+    /// Takes an optional field and converts it with `read`. Null and undefined count as absent.
     pub fn optional<T>(
         &mut self,
         name: &str,
@@ -88,12 +88,11 @@ impl<'a> FieldReader<'a> {
         read(value).map(Some).ok_or_else(|| self.wrong_type(name, value, expected))
     }
 
-    /// The error for a field of the wrong type.
     pub fn wrong_type(&self, name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
         wrong_type(&format!("{}.{name}", self.path), value, expected)
     }
 
-    /// The error for the value beside the command's own name.
+    /// Returns the error for an invalid value of the command's first field.
     pub fn wrong_target(&self, value: RawValue<'_>, expected: &str) -> CommandError {
         match is_absent(value) {
             true => self.missing(self.path),
@@ -101,7 +100,6 @@ impl<'a> FieldReader<'a> {
         }
     }
 
-    /// The error for a required field that is not there.
     pub fn missing(&self, name: &str) -> CommandError {
         missing(&format!("{}.{name}", self.path))
     }
@@ -130,17 +128,17 @@ impl<'a> FieldReader<'a> {
         self.optional_str(name)?.ok_or_else(|| self.missing(name))
     }
 
-    /// A strict boolean.
+    /// Takes an optional boolean; numbers are not accepted.
     pub fn optional_bool(&mut self, name: &str) -> Result<Option<bool>> {
         self.optional(name, "bool", RawValue::as_bool)
     }
 
-    /// A boolean, or a number that stands for one; false when it is not there.
+    /// Takes a boolean or a number used as one. Returns false if the field is absent.
     pub fn flag(&mut self, name: &str) -> Result<bool> {
         Ok(self.optional_flag(name)?.unwrap_or(false))
     }
 
-    /// A boolean, or a number that stands for one.
+    /// Takes an optional boolean or a number used as one.
     pub fn optional_flag(&mut self, name: &str) -> Result<Option<bool>> {
         const TYPES: &str = "[bool, long, int, decimal, double]";
         self.optional(name, TYPES, |value| match value {
@@ -149,7 +147,7 @@ impl<'a> FieldReader<'a> {
         })
     }
 
-    /// Any number, cut to an integer.
+    /// Takes an optional number of any type, truncated to an integer.
     pub fn optional_i64(&mut self, name: &str) -> Result<Option<i64>> {
         self.optional(name, NUMERIC_TYPES, |value| {
             Number::from_raw(value).map(Number::to_i64_clamped)
@@ -175,13 +173,13 @@ impl<'a> FieldReader<'a> {
         self.optional_i64_in(name, range)?.ok_or_else(|| self.missing(name))
     }
 
-    /// A number that must not be negative. Versions before 7.1 have a code of its own for one that is
-    /// (51024).
+    /// Takes an optional non-negative integer. MongoDB before 7.1 reports a negative value with
+    /// code 51024.
     pub fn optional_count(&mut self, name: &str) -> Result<Option<u64>> {
         Ok(self.optional_i64_in(name, 0..=i64::MAX)?.map(i64::unsigned_abs))
     }
 
-    /// Any number, as a double.
+    /// Consumes a numeric field as a double.
     pub fn optional_f64(&mut self, name: &str) -> Result<Option<f64>> {
         self.optional(name, NUMERIC_TYPES, |value| Number::from_raw(value).map(Number::to_f64))
     }
@@ -235,14 +233,14 @@ pub fn duplicate(path: &str) -> CommandError {
     CommandError::location(40413, format!("BSON field '{path}' is a duplicate field"))
 }
 
-/// Refuses what lies outside of the bounds, both included.
+/// Checks that `value` is within `min..=max`.
 pub fn bounded<T: PartialOrd + Display>(name: &str, value: T, min: T, max: T) -> Result<()> {
     let (sign, bound) = if value < min {
         (">=", min)
     } else if value <= max {
         return Ok(());
     } else {
-        // NaN is neither, and no better above than below.
+        // NaN fails both comparisons and is reported against the upper bound.
         ("<=", max)
     };
     Err(CommandError::bad_value(format!(

@@ -1,7 +1,7 @@
-//! Where an element's key and value end.
+//! Byte layout of BSON elements: finds the end of each key and value.
 //!
-//! Owns the byte layout of BSON elements for reading. Bytes that are none give `None`, never a panic. What is done
-//! for each element is part of the loop around it: a call would cost as much as the work.
+//! Malformed input gives `None`, never a panic. Per-element helpers are inlined, since a call would
+//! cost as much as the work.
 //!
 //! | type | value bytes after `tag key\0` |
 //! |---|---|
@@ -17,7 +17,7 @@
 //! | 0x10 int32 | 4 |
 //! | 0x13 decimal128 | 16 |
 
-/// True when the length prefix and the final NUL fit the slice.
+/// Returns whether the length prefix matches the slice and the last byte is NUL.
 #[inline]
 pub(crate) fn is_framed(bytes: &[u8]) -> bool {
     bytes.len() >= 5
@@ -25,8 +25,8 @@ pub(crate) fn is_framed(bytes: &[u8]) -> bool {
         && bytes.last() == Some(&0)
 }
 
-/// The first eight bytes of a key as one word, with zeros behind a shorter one. Words tell nearly all
-/// keys of a document apart, at the price of one comparison.
+/// Returns the first eight bytes of a key as a zero-padded `u64`. One integer comparison then
+/// distinguishes most keys of a document.
 #[inline]
 pub fn key_word(key: &[u8]) -> u64 {
     match key.first_chunk::<8>() {
@@ -35,13 +35,13 @@ pub fn key_word(key: &[u8]) -> u64 {
     }
 }
 
-/// Whether the word is all of its key, because a zero ends it.
+/// Returns whether the 8-byte prefix contains the entire key, which is so if its last byte is zero.
 #[inline]
 pub(crate) fn is_whole_key(word: u64) -> bool {
     word < 1 << 56
 }
 
-/// The length of the key that starts `bytes` and ends with a NUL, and its word.
+/// Returns the length and the 8-byte prefix of the NUL-terminated key at the start of `bytes`.
 #[inline(always)]
 pub(crate) fn key_at(bytes: &[u8]) -> Option<(usize, u64)> {
     let word = key_word(bytes);
@@ -52,17 +52,16 @@ pub(crate) fn key_at(bytes: &[u8]) -> Option<(usize, u64)> {
     }
 }
 
-/// Which byte of a word, counted from its low end, is the first that is zero.
+/// Returns the index of the least significant zero byte of `word`.
 #[inline(always)]
 fn first_nul(word: u64) -> Option<usize> {
     const ONES: u64 = u64::MAX / 0xFF;
-    // A byte's high bit is set by the subtraction and was not set before where the byte is zero, and
-    // perhaps where a zero below lent from it.
+    // SWAR zero-byte test. Borrows can cause false positives, but only above the first zero byte.
     let marks = word.wrapping_sub(ONES) & !word & (ONES << 7);
     (marks != 0).then(|| (marks.trailing_zeros() / 8) as usize)
 }
 
-/// The position of the first NUL.
+/// Returns the offset of the first NUL.
 #[inline]
 pub(crate) fn memchr_nul(bytes: &[u8]) -> Option<usize> {
     let (words, rest) = bytes.as_chunks::<8>();
@@ -74,14 +73,15 @@ pub(crate) fn memchr_nul(bytes: &[u8]) -> Option<usize> {
     rest.iter().position(|&b| b == 0).map(|at| 8 * words.len() + at)
 }
 
-/// A little-endian int32 at `at`.
+/// Reads a little-endian int32 at offset `at`.
 #[inline]
 pub(crate) fn i32_at(bytes: &[u8], at: usize) -> Option<i32> {
     let four = bytes.get(at..at.checked_add(4)?)?;
     Some(i32::from_le_bytes(four.try_into().ok()?))
 }
 
-/// The length of a value of type `tag` that starts `body`; `None` when it cannot be told.
+/// Returns the length of the value of type `tag` at the start of `body`, or `None` if it is
+/// malformed.
 #[inline(always)]
 pub(crate) fn value_length(tag: u8, body: &[u8]) -> Option<usize> {
     match LENGTHS[usize::from(tag)] {
@@ -98,17 +98,17 @@ pub(crate) fn value_length(tag: u8, body: &[u8]) -> Option<usize> {
     }
 }
 
-/// How the length of a value is told.
+/// How the encoded length of a BSON type is determined.
 #[derive(Clone, Copy)]
 enum Length {
     Fixed(u8),
-    /// By an int32 in front, which does not count so many bytes.
+    /// By an int32 prefix, plus this many bytes that the prefix does not count.
     Prefixed(u8),
     TwoTexts,
     Unknown,
 }
 
-/// By type tag: a look at a table, where a `match` would be a jump that depends on the document.
+/// Length rules by type tag. A table lookup avoids the unpredictable branch of a `match`.
 static LENGTHS: [Length; 256] = {
     let mut lengths = [Length::Unknown; 256];
     lengths[0x01] = Length::Fixed(8);
@@ -148,7 +148,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_end_of_a_key_is_its_first_nul(bytes in bytes()) {
+        fn key_ends_at_first_nul(bytes in bytes()) {
             let end = bytes.iter().position(|byte| *byte == 0);
             prop_assert_eq!(memchr_nul(&bytes), end);
             let key = end.map(|end| (end, key_word(&bytes[..end])));
@@ -156,7 +156,7 @@ mod tests {
         }
 
         #[test]
-        fn a_word_tells_its_first_zero(word in any::<u64>(), mask in any::<u8>()) {
+        fn first_nul_finds_lowest_zero_byte(word in any::<u64>(), mask in any::<u8>()) {
             let zeroed = (0..8).filter(|byte| mask >> byte & 1 == 1);
             let word = zeroed.fold(word, |word, byte| word & !(0xFF << (8 * byte)));
             let first = word.to_le_bytes().iter().position(|byte| *byte == 0);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_begin_alike_are_told_apart() {
+    fn keys_with_common_prefix_are_distinguished() {
         let keys = ["", "a", "price", "prices", "quantity", "quantity1", "quantity2", "quantity12"];
         let mut builder = DocBuilder::new();
         for (n, key) in (0..).zip(keys) {

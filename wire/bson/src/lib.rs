@@ -1,10 +1,10 @@
-//! BSON as bytes first: borrowed views, validation, building and comparison.
+//! Zero-copy BSON: borrowed views, validation, building and comparison.
 //!
-//! Owns the one place where the `bson` crate is named. Everything on a hot path works on [`RawDoc`],
-//! a view over bytes that were validated once at the edge; [`Document`] and [`Bson`] are for values
-//! that are computed (update operators, expressions, replies assembled off the hot path).
+//! This is the only crate that depends on the `bson` crate. Hot paths use [`RawDoc`], a view over
+//! bytes validated once on input. [`Document`] and [`Bson`] are for computed values (update
+//! operators, expressions, replies off the hot path).
 //!
-//! Never does I/O, never panics on any input, never recurses deeper than [`validate::DEPTH_MAX`].
+//! Nothing here does I/O, panics on any input, or recurses deeper than [`validate::DEPTH_MAX`].
 
 mod build;
 pub mod compare;

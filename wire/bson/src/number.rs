@@ -1,8 +1,7 @@
-//! The four numeric types as one.
+//! [`Number`], a common type for BSON's four numeric types.
 //!
-//! Owns exact comparison across them, conversions that say what they lose, and arithmetic with the
-//! query language's rules for the type of a result ([`arithmetic`](self)). Knows no operator: what an
-//! overflow or a division by zero means, and how it is worded, is the caller's.
+//! Provides exact cross-type comparison, checked conversions, and arithmetic with MongoDB's type
+//! promotion rules. Callers decide how to report overflow and division by zero.
 
 mod arithmetic;
 
@@ -11,7 +10,7 @@ use crate::raw::{RawElement, RawValue};
 use bson::{Bson, Decimal128};
 use std::cmp::Ordering;
 
-/// 2^63, the first double beyond every int64.
+/// 2^63, the smallest double greater than every int64.
 const I64_END: f64 = 9_223_372_036_854_775_808.0;
 
 /// A BSON number.
@@ -24,7 +23,7 @@ pub enum Number {
 }
 
 impl Number {
-    /// The number a value holds; `None` for every other type.
+    /// Returns `None` if the value is not numeric.
     #[inline]
     pub fn from_raw(value: RawValue<'_>) -> Option<Number> {
         Some(match value {
@@ -36,7 +35,8 @@ impl Number {
         })
     }
 
-    /// The number an element holds, read where it stands. `None` for every other type, and for decimals.
+    /// Decodes an int32, int64 or double directly from an element. Returns `None` for other types,
+    /// including decimals.
     #[inline]
     pub fn in_element(element: RawElement<'_>) -> Option<Number> {
         let bytes = element.value_bytes();
@@ -48,7 +48,7 @@ impl Number {
         })
     }
 
-    /// The number a decoded value holds; `None` for every other type.
+    /// Returns `None` if the value is not numeric.
     pub fn from_bson(value: &Bson) -> Option<Number> {
         Some(match value {
             Bson::Int32(n) => Number::Int32(*n),
@@ -59,7 +59,6 @@ impl Number {
         })
     }
 
-    /// The number as a borrowed value.
     pub fn to_raw(self) -> RawValue<'static> {
         match self {
             Number::Int32(n) => RawValue::Int32(n),
@@ -69,7 +68,6 @@ impl Number {
         }
     }
 
-    /// The number as a decoded value.
     pub fn to_bson(self) -> Bson {
         match self {
             Number::Int32(n) => Bson::Int32(n),
@@ -106,7 +104,7 @@ impl Number {
         }
     }
 
-    /// The nearest double.
+    /// Returns the nearest double.
     pub fn to_f64(self) -> f64 {
         match self {
             Number::Int32(n) => f64::from(n),
@@ -116,7 +114,7 @@ impl Number {
         }
     }
 
-    /// The decimal that arithmetic with decimals takes it for; doubles lend 15 digits.
+    /// Converts for decimal arithmetic. Doubles keep 15 significant digits.
     pub fn to_decimal(self) -> Decimal {
         match self {
             Number::Int32(n) => Decimal::from(n),
@@ -126,7 +124,7 @@ impl Number {
         }
     }
 
-    /// The integer part; `None` when it is not an int64, and for NaN.
+    /// Returns the integer part, or `None` if it is out of `i64` range or NaN.
     pub fn to_i64_truncating(self) -> Option<i64> {
         match self {
             Number::Int32(n) => Some(i64::from(n)),
@@ -137,7 +135,7 @@ impl Number {
         }
     }
 
-    /// The value when it is an integer and an int64.
+    /// Returns the value, if it is an integer that fits an `i64`.
     pub fn to_exact_i64(self) -> Option<i64> {
         match self {
             Number::Double(x) if x.trunc() != x => None,
@@ -146,16 +144,16 @@ impl Number {
         }
     }
 
-    /// The value when it is an integer and an int32.
+    /// Returns the value, if it is an integer that fits an `i32`.
     pub fn to_exact_i32(self) -> Option<i32> {
         self.to_exact_i64().and_then(|n| i32::try_from(n).ok())
     }
 
-    /// The number where a whole one is wanted, as MongoDB reads it there: doubles are cut, decimals
-    /// rounded to the nearest even, what lies outside of int64 is clamped, and NaN is zero.
+    /// Coerces to an `i64` as MongoDB does: doubles are truncated, decimals are rounded half to
+    /// even, out-of-range values are clamped, and NaN is zero.
     pub fn to_i64_clamped(self) -> i64 {
         self.to_exact_i64().unwrap_or_else(|| match self {
-            // A double next to the decimal could already be half of something.
+            // Round as a decimal: converting to a double first could create a false tie.
             Number::Decimal(decimal) => {
                 let whole = Number::Decimal(decimal.round(0, Rounding::HalfEven));
                 whole.to_exact_i64().unwrap_or_else(|| whole.to_f64() as i64)
@@ -194,19 +192,20 @@ impl PartialEq for Number {
     }
 }
 
-/// Compares two values when both are numbers.
+/// Compares two values, or returns `None` unless both are numbers.
 #[inline]
 pub fn compare_numbers(a: RawValue<'_>, b: RawValue<'_>) -> Option<Ordering> {
     Some(Number::from_raw(a)?.compare(Number::from_raw(b)?))
 }
 
-/// The value of a number of any type that is an integer and an int64: `5`, `5.0`, decimal `5.00`.
+/// Returns the value of an integral number of any type (`5`, `5.0`, decimal `5.00`), if it fits an
+/// `i64`.
 pub fn as_exact_i64(value: RawValue<'_>) -> Option<i64> {
     Number::from_raw(value)?.to_exact_i64()
 }
 
 fn compare_doubles(a: f64, b: f64) -> Ordering {
-    // Only NaN has no order with the rest.
+    // `partial_cmp` fails only for NaN, which sorts first.
     a.partial_cmp(&b).unwrap_or_else(|| b.is_nan().cmp(&a.is_nan()))
 }
 

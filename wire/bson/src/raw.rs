@@ -1,58 +1,51 @@
-//! Borrowed views over validated BSON bytes.
+//! Zero-copy views over validated BSON bytes.
 //!
-//! Owns reading elements and their values. A [`RawDoc`] is made from bytes that
-//! [`crate::validate`] has accepted, or that this process wrote; iteration over anything else ends
-//! at the first malformed element instead of panicking.
+//! A [`RawDoc`] wraps bytes that [`crate::validate`] accepted or that this process wrote. On other
+//! input, iteration stops at the first malformed element instead of panicking.
 
 use crate::layout::{i32_at, is_framed, is_whole_key, key_at, key_word, memchr_nul, value_length};
 use bson::oid::ObjectId;
 use bson::spec::ElementType;
 use bson::{Bson, Decimal128, Document};
 
-/// A document (or array) as a borrowed slice, its length prefix and final NUL included.
+/// A borrowed, encoded document or array, including its length prefix and terminator.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct RawDoc<'a> {
     bytes: &'a [u8],
 }
 
-/// The five bytes of an empty document.
 const EMPTY: &[u8] = &[5, 0, 0, 0, 0];
 
 impl<'a> RawDoc<'a> {
-    /// The empty document.
     pub const EMPTY: RawDoc<'static> = RawDoc { bytes: EMPTY };
 
-    /// A view over `bytes` that are already known to be one well-formed document.
-    ///
-    /// Only the frame is looked at: a slice whose length prefix and end do not fit is seen as empty.
+    /// Wraps bytes that are known to be one well-formed document. Checks only the framing, and
+    /// returns an empty document if it is broken.
     #[inline]
     pub fn from_validated(bytes: &'a [u8]) -> RawDoc<'a> {
         if is_framed(bytes) { RawDoc { bytes } } else { RawDoc::EMPTY }
     }
 
-    /// The whole document as bytes.
     pub fn as_bytes(self) -> &'a [u8] {
         self.bytes
     }
 
-    /// True when the document has no element.
     pub fn is_empty(self) -> bool {
         self.bytes.len() <= 5
     }
 
-    /// The elements in order.
     #[inline]
     pub fn iter(self) -> Elements<'a> {
         Elements { rest: self.bytes.get(4..self.bytes.len().saturating_sub(1)).unwrap_or(&[]) }
     }
 
-    /// The value of the first element named `key`.
+    /// Returns the value of the first element named `key`.
     #[inline]
     pub fn get(self, key: &str) -> Option<RawValue<'a>> {
         self.find(key).map(|e| e.value())
     }
 
-    /// The first element named `key`.
+    /// Returns the first element named `key`.
     pub fn find(self, key: &str) -> Option<RawElement<'a>> {
         let word = key_word(key.as_bytes());
         let mut elements = self.iter();
@@ -64,17 +57,17 @@ impl<'a> RawDoc<'a> {
         }
     }
 
-    /// The `n`-th element, counted from zero: arrays are documents whose keys are not looked at.
+    /// Returns the element at zero-based position `n`, ignoring keys.
     pub fn nth(self, n: usize) -> Option<RawElement<'a>> {
         self.iter().nth(n)
     }
 
-    /// The number of elements, by one walk.
+    /// Counts the elements in linear time.
     pub fn count(self) -> usize {
         self.iter().count()
     }
 
-    /// An owned, fully decoded document. Not for hot paths.
+    /// Decodes into an owned document. Not for hot paths.
     pub fn to_document(self) -> Document {
         self.iter().map(|e| (e.key().to_owned(), e.value().to_bson())).collect()
     }
@@ -94,7 +87,7 @@ impl<'a> IntoIterator for RawDoc<'a> {
     }
 }
 
-/// One element: its key and its still undecoded value. Equal when every byte is.
+/// A BSON element: its key and its undecoded value. Equality is bytewise.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct RawElement<'a> {
     tag: u8,
@@ -104,68 +97,66 @@ pub struct RawElement<'a> {
 }
 
 impl<'a> RawElement<'a> {
-    /// The element that these bytes begin with, and what stands behind it. Only how far it goes is looked at.
+    /// Splits the first element off `bytes`, returning it and the rest. Checks only its length.
     pub fn first_of(bytes: &'a [u8]) -> Option<(RawElement<'a>, &'a [u8])> {
         let mut elements = Elements::over(bytes);
         let first = elements.step()?;
         Some((first, elements.rest()))
     }
 
-    /// The key; validated input always has UTF-8 here.
+    /// Returns the key, which validation guarantees to be UTF-8.
     pub fn key(self) -> &'a str {
         std::str::from_utf8(self.key).unwrap_or_default()
     }
 
-    /// The key without the UTF-8 check, for comparing.
+    /// Returns the key's bytes, avoiding the UTF-8 check.
     #[inline]
     pub fn key_bytes(self) -> &'a [u8] {
         self.key
     }
 
-    /// The key as [`key_word`] has it: found while its end was looked for.
+    /// Returns the key's 8-byte prefix ([`key_word`]), cached during parsing.
     #[inline]
     pub fn key_word(self) -> u64 {
         self.key_word
     }
 
-    /// Whether the key is this one, where the words are known to be equal.
+    /// Returns whether the key equals `key`. The caller must already have matched their 8-byte
+    /// prefixes.
     #[inline]
     pub fn has_key(self, key: &[u8]) -> bool {
         is_whole_key(self.key_word) || self.key == key
     }
 
-    /// The BSON type tag.
     #[inline]
     pub fn tag(self) -> u8 {
         self.tag
     }
 
-    /// The value's bytes as they stand in the document.
+    /// Returns the encoded value.
     #[inline]
     pub fn value_bytes(self) -> &'a [u8] {
         self.value
     }
 
-    /// The value.
     #[inline]
     pub fn value(self) -> RawValue<'a> {
         RawValue::decode(self.tag, self.value)
     }
 }
 
-/// An iterator over the elements of a document.
 #[derive(Clone, Debug)]
 pub struct Elements<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Elements<'a> {
-    /// The elements in `bytes`, which have neither length nor end around them.
+    /// Iterates over encoded elements that have no length prefix or terminator.
     pub(crate) fn over(bytes: &'a [u8]) -> Elements<'a> {
         Elements { rest: bytes }
     }
 
-    /// The bytes of the elements from here up to a later place of the same document.
+    /// Returns the encoded elements between this iterator and a later one over the same document.
     #[inline]
     pub fn until(&self, later: &Elements<'_>) -> &'a [u8] {
         let length = self.rest.len().saturating_sub(later.rest.len());
@@ -184,7 +175,7 @@ impl<'a> Elements<'a> {
         Elements { rest: self.rest.split_at(self.rest.len().saturating_sub(bytes_left)).1 }
     }
 
-    /// The bytes of the elements that are yet to come.
+    /// Returns the encoded elements not yet visited.
     pub(crate) fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -200,7 +191,8 @@ impl<'a> Iterator for Elements<'a> {
 }
 
 impl<'a> Elements<'a> {
-    // Most loops over a document are made of this: a call for each element would cost as much again.
+    // Inlined: this is the core of most document loops, and a call per element would double its
+    // cost.
     #[inline(always)]
     fn step(&mut self) -> Option<RawElement<'a>> {
         let (&tag, after_tag) = self.rest.split_first()?;
@@ -217,7 +209,6 @@ impl<'a> Elements<'a> {
     }
 }
 
-/// A borrowed BSON value.
 #[derive(Clone, Copy, Debug)]
 pub enum RawValue<'a> {
     Double(f64),
@@ -231,7 +222,7 @@ pub enum RawValue<'a> {
     Undefined,
     ObjectId(ObjectId),
     Boolean(bool),
-    /// Milliseconds since the epoch.
+    /// Milliseconds since the Unix epoch.
     DateTime(i64),
     Null,
     Regex {
@@ -260,10 +251,10 @@ pub enum RawValue<'a> {
 }
 
 impl<'a> RawValue<'a> {
-    /// Decodes the value bytes of an element of type `tag`. Unreachable forms become null.
+    /// Decodes a value of type `tag`. Malformed input gives null.
     ///
-    /// A value takes 40 bytes, and the processor waits where they are copied right after a few of them were written.
-    /// So those that most fields have are made in the place that the caller gives, and in no `Option` before.
+    /// Common types are constructed directly in the return slot, not via an `Option`: copying the
+    /// 40-byte value right after a partial write causes a store-forwarding stall.
     pub fn decode(tag: u8, bytes: &'a [u8]) -> RawValue<'a> {
         use RawValue::*;
         let eight = bytes.first_chunk::<8>();
@@ -282,8 +273,8 @@ impl<'a> RawValue<'a> {
         }
     }
 
-    /// A decoded value that holds no others as a borrowed one. `None` for documents, arrays, code
-    /// with scope, and db pointers, whose fields the `bson` crate keeps private.
+    /// Borrows a decoded scalar. Returns `None` for documents, arrays, code with scope, and
+    /// DBPointers, whose fields the `bson` crate keeps private.
     pub fn of_scalar(value: &'a Bson) -> Option<RawValue<'a>> {
         Some(match value {
             Bson::Double(x) => RawValue::Double(*x),
@@ -314,7 +305,7 @@ impl<'a> RawValue<'a> {
         })
     }
 
-    /// The BSON type tag this value is written with.
+    /// Returns the BSON type tag.
     pub fn tag(self) -> u8 {
         match self {
             RawValue::Double(_) => 0x01,
@@ -341,12 +332,12 @@ impl<'a> RawValue<'a> {
         }
     }
 
-    /// The element type, for error messages and `$type`.
+    /// Returns the element type, for error messages and `$type`.
     pub fn element_type(self) -> ElementType {
         ElementType::from(self.tag()).unwrap_or(ElementType::Null)
     }
 
-    /// MongoDB's name of the type, as `$type` and error messages spell it.
+    /// Returns MongoDB's name for the type, as used by `$type` and in error messages.
     pub fn type_name(self) -> &'static str {
         match self {
             RawValue::Double(_) => "double",
@@ -389,7 +380,7 @@ impl<'a> RawValue<'a> {
         if let RawValue::Boolean(flag) = self { Some(flag) } else { None }
     }
 
-    /// True for int32, int64, double and decimal128.
+    /// Returns whether the value is an int32, int64, double or decimal128.
     pub fn is_number(self) -> bool {
         matches!(
             self,
@@ -397,7 +388,7 @@ impl<'a> RawValue<'a> {
         )
     }
 
-    /// An owned, decoded value.
+    /// Decodes into an owned value.
     pub fn to_bson(self) -> Bson {
         match self {
             RawValue::Double(x) => Bson::Double(x),
@@ -433,7 +424,7 @@ impl<'a> RawValue<'a> {
         }
     }
 
-    /// The `bson` crate keeps a pointer's fields private, so one is made by its own decoder.
+    /// Decodes a value with the `bson` crate, which keeps the fields of a DBPointer private.
     fn decode_through_crate(self) -> Bson {
         let mut builder = crate::DocBuilder::new();
         builder.append("", self);
@@ -445,7 +436,7 @@ impl<'a> RawValue<'a> {
     }
 }
 
-/// A regular expression as the crate's value; its strings hold no NUL because they came from BSON.
+/// Builds an owned regex. The conversion cannot fail, since BSON regex strings contain no NUL.
 fn regex(pattern: &str, options: &str) -> Bson {
     match (pattern.try_into(), options.try_into()) {
         (Ok(pattern), Ok(options)) => Bson::RegularExpression(bson::Regex { pattern, options }),
@@ -453,7 +444,7 @@ fn regex(pattern: &str, options: &str) -> Bson {
     }
 }
 
-/// Values of the other types.
+/// Decodes the less common BSON types.
 fn decode_rare(tag: u8, bytes: &[u8]) -> Option<RawValue<'_>> {
     Some(match tag {
         0x05 => RawValue::Binary { subtype: *bytes.get(4)?, bytes: bytes.get(5..)? },
@@ -494,7 +485,7 @@ fn decode_rare(tag: u8, bytes: &[u8]) -> Option<RawValue<'_>> {
     })
 }
 
-/// A length-prefixed, NUL-terminated string without both.
+/// Decodes a BSON string, stripping its length prefix and terminator.
 #[inline]
 fn text(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(bytes.get(4..bytes.len().checked_sub(1)?)?).ok()

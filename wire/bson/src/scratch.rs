@@ -1,18 +1,15 @@
-//! A buffer in which one document after the other is made.
-//!
-//! Owns its memory for as long as documents are made in it; each is gone when the next one begins. For
-//! loops over many documents that show each of them in another form.
+//! A reusable buffer for building temporary documents in a loop.
 
 use crate::{DocBuilder, RawDoc};
 
-/// The buffer. Empty, it takes no memory.
+/// A buffer that holds one temporary document at a time. Allocates on first use.
 #[derive(Clone, Debug, Default)]
 pub struct ScratchBuffer {
     bytes: Vec<u8>,
 }
 
 impl ScratchBuffer {
-    /// Makes a document in place of the last one.
+    /// Builds a document, overwriting the previous one.
     pub fn make(&mut self, fill: impl FnOnce(&mut DocBuilder)) -> RawDoc<'_> {
         let mut bytes = std::mem::take(&mut self.bytes);
         bytes.clear();
@@ -22,7 +19,7 @@ impl ScratchBuffer {
         RawDoc::from_validated(&self.bytes)
     }
 
-    /// [`ScratchBuffer::make`] that hands on what `fill` fails with.
+    /// Like [`ScratchBuffer::make`], but propagates an error from `fill`.
     pub fn try_make<E>(
         &mut self,
         fill: impl FnOnce(&mut DocBuilder) -> Result<(), E>,
@@ -39,7 +36,7 @@ mod tests {
     use crate::doc;
 
     #[test]
-    fn each_document_takes_the_place_of_the_last_one() {
+    fn each_document_overwrites_previous() {
         let mut scratch = ScratchBuffer::default();
         for n in [300, 2] {
             let made = scratch.make(|builder| _ = builder.append_i32("n", n));

@@ -1,19 +1,17 @@
-//! Documents as the shell shows them, for messages that quote a value.
-//!
-//! Owns the text form in duplicate-key errors, log lines and explain. Long values are not shortened
-//! here; whoever quotes user data decides about that.
+//! Formats BSON in mongo shell syntax, for duplicate key errors, log lines and explain output.
+//! Callers truncate long values.
 
 use crate::{RawDoc, RawValue};
 use std::fmt::Write;
 
-/// The document as `{ a: 1, b: "x" }`.
+/// Formats a document as `{ a: 1, b: "x" }`.
 pub fn shell_text(doc: RawDoc<'_>) -> String {
     let mut out = String::new();
     write_doc(&mut out, doc);
     out
 }
 
-/// One value in the same form.
+/// Formats a value in mongo shell syntax.
 pub fn shell_value(value: RawValue<'_>) -> String {
     let mut out = String::new();
     write_value(&mut out, value);
@@ -109,7 +107,7 @@ mod tests {
     use crate::{DocBuf, doc};
 
     #[test]
-    fn values_read_as_in_the_shell() {
+    fn values_use_shell_syntax() {
         let doc = DocBuf::from(&doc! {"a": 1, "b": "x\"y", "c": [1.5, null, {}], "d": 2.0});
         assert_eq!(
             shell_text(doc.as_raw()),

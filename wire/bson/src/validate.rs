@@ -1,60 +1,59 @@
-//! Deciding whether bytes from outside are one well-formed document.
+//! Validation of untrusted BSON, and the limits on document size and nesting.
 //!
-//! Owns the limits on size and nesting, and the only walk over bytes that nobody has vouched for.
-//! What passes here may be read with [`RawDoc`] everywhere else. Checked are lengths and ends, types,
-//! UTF-8 of keys and texts, booleans, the inner length of the old binary subtype, and nesting; the
-//! keys of arrays are not, because nothing reads them. Walks with a stack of its own instead of
-//! recursing, and allocates nothing.
+//! Checks lengths, terminators, type tags, UTF-8, booleans, the inner length of binary subtype 2,
+//! and depth. Array keys are not checked, since nothing reads them. Validated bytes can be read
+//! with [`RawDoc`]. The validator uses an explicit stack and does not allocate.
 
 use crate::RawValue;
 use crate::layout::{i32_at, key_at};
 use crate::raw::RawDoc;
 use std::fmt;
 
-/// The deepest nesting a document anywhere in this process may have, the outermost document being
-/// level 0. Recursion over documents may rely on it, and stops here.
+/// Maximum nesting depth of any document in this process; the outermost document is level 0.
+/// Recursive code may rely on this bound.
 pub const DEPTH_MAX: usize = 200;
 
-/// The number of levels, the outermost included, a stored document may have. It is lower than
-/// [`DEPTH_MAX`] because replies and log entries wrap documents in a few levels more.
+/// Maximum number of levels in a stored document, including the outermost. Lower than [`DEPTH_MAX`]
+/// because replies and log entries add levels.
 pub const STORED_LEVELS_MAX: usize = 180;
 
-/// The largest document a user may store.
+/// Maximum size of a user document.
 pub const USER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// The largest document at all: a user's document and what surrounds it.
+/// Maximum size of any document: a user document plus its envelope.
 pub const BYTES_MAX: usize = USER_BYTES_MAX + 16 * 1024;
 
-/// A level takes a type, the end of a name, a length and an end. Most documents are too short for many.
+/// Minimum size of a nesting level: type tag, key terminator, length and terminator. Lets short
+/// documents skip the depth check.
 const LEVEL_BYTES_MIN: usize = 7;
 
-/// The bits of eight bytes that are set in none of ASCII.
+/// The high bit of each byte, which is clear in ASCII.
 const BEYOND_ASCII: u64 = 0x8080_8080_8080_8080;
 
-/// What a document may be at most.
+/// Size and depth limits for BSON validation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DocumentLimits {
     pub bytes_max: usize,
-    /// Levels below the outermost document; never more than [`DEPTH_MAX`].
+    /// Maximum levels below the outermost document, capped at [`DEPTH_MAX`].
     pub depth_max: usize,
 }
 
 impl Default for DocumentLimits {
-    /// What a command or a document in a message may be.
+    /// Returns the limits for documents in wire protocol messages.
     fn default() -> DocumentLimits {
         DocumentLimits { bytes_max: BYTES_MAX, depth_max: DEPTH_MAX }
     }
 }
 
-/// Why bytes are not a document.
+/// A BSON validation error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Invalid {
     pub reason: InvalidReason,
-    /// Where in the bytes the trouble was noticed.
+    /// The byte offset at which the error was detected.
     pub offset: usize,
 }
 
-/// What is wrong.
+/// The kind of BSON validation error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidReason {
     /// The length prefix is below five or beyond the limit.
@@ -62,16 +61,16 @@ pub enum InvalidReason {
         bytes: i32,
         bytes_max: usize,
     },
-    /// The length prefix does not agree with the bytes that are there.
+    /// A length prefix does not match the content.
     Length,
-    /// A document, text or key has no NUL where it must end.
+    /// A document, string or key lacks its NUL terminator.
     Unterminated,
-    /// A value reaches beyond the document it is in.
+    /// A value extends past the end of its document.
     Truncated,
     UnknownType(u8),
     Boolean(u8),
     Utf8,
-    /// The inner length of a binary value of subtype 2 is not the outer one less four.
+    /// The inner length of a subtype 2 binary is not the outer length minus four.
     BinaryLength,
     Depth {
         depth_max: usize,
@@ -79,7 +78,7 @@ pub enum InvalidReason {
 }
 
 impl Invalid {
-    /// MongoDB's code for it.
+    /// Returns MongoDB's error code.
     pub fn code(&self) -> i32 {
         match self.reason {
             InvalidReason::Depth { .. } => 15,
@@ -119,7 +118,7 @@ impl fmt::Display for Invalid {
 
 impl std::error::Error for Invalid {}
 
-/// Accepts `bytes` as one document that takes all of them.
+/// Validates that `bytes` is exactly one document.
 pub fn validate(bytes: &[u8], limits: DocumentLimits) -> Result<RawDoc<'_>, Invalid> {
     let (doc, rest) = validate_first(bytes, limits)?;
     if rest.is_empty() {
@@ -129,7 +128,7 @@ pub fn validate(bytes: &[u8], limits: DocumentLimits) -> Result<RawDoc<'_>, Inva
     }
 }
 
-/// Accepts the document that `bytes` start with, and gives what follows it.
+/// Validates the document at the start of `bytes`, and returns it with the remaining bytes.
 pub fn validate_first(
     bytes: &[u8],
     limits: DocumentLimits,
@@ -145,8 +144,8 @@ pub fn validate_first(
     Ok((RawDoc::from_validated(document), rest))
 }
 
-/// True when `doc` has more than `levels_max` levels, itself counted. Empty documents and arrays
-/// inside it do not count as a level; the scope of JavaScript code does.
+/// Returns whether `doc` has more than `levels_max` levels, including itself. Empty documents and
+/// arrays do not count as a level; a JavaScript scope does.
 #[inline]
 pub fn is_nested_deeper_than(doc: RawDoc<'_>, levels_max: usize) -> bool {
     doc.as_bytes().len() / LEVEL_BYTES_MIN >= levels_max && has_more_levels(doc, levels_max)
@@ -168,8 +167,8 @@ fn has_more_levels(doc: RawDoc<'_>, levels_max: usize) -> bool {
     })
 }
 
-/// The walk: `at` is the next byte to look at, `end` the place of the NUL that closes the innermost
-/// open document.
+/// Validator state: `at` is the offset of the next byte, `end` that of the innermost open
+/// document's terminator.
 struct Walk<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -178,7 +177,7 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     fn run(&mut self, depth_max: usize) -> Result<(), Invalid> {
-        // The ends of the documents around the innermost one.
+        // End offsets of the enclosing documents.
         let mut outer = [0usize; DEPTH_MAX];
         let mut depth = 0;
         self.open(0, self.bytes.len())?;
@@ -213,14 +212,14 @@ impl Walk<'_> {
         }
     }
 
-    /// Opens the nested document, or the scope behind its code, that starts here.
+    /// Enters the nested document, array or code scope at the current offset.
     fn enter(&mut self, tag: u8) -> Result<(), Invalid> {
         let start = self.at;
         let length = self.length(0)?;
         if tag != 0x0F {
             return self.open(start, length);
         }
-        // A code with scope is a total length, a text, and a document that ends it.
+        // Code with scope consists of a total length, a string and a document.
         self.at += 4;
         self.text()?;
         let scope_start = self.at;
@@ -231,7 +230,7 @@ impl Walk<'_> {
         self.open(scope_start, scope_length)
     }
 
-    /// Makes the document of `length` bytes at `start` the innermost one.
+    /// Makes the document of `length` bytes at `start` the innermost open document.
     fn open(&mut self, start: usize, length: usize) -> Result<(), Invalid> {
         if length < 5 {
             return Err(self.wrong(InvalidReason::Length));
@@ -269,7 +268,7 @@ impl Walk<'_> {
         Invalid { reason, offset: self.at }
     }
 
-    /// Steps over `count` bytes of the innermost document.
+    /// Skips `count` bytes, which must lie within the innermost document.
     fn skip(&mut self, count: usize) -> Result<(), Invalid> {
         if count > self.end.saturating_sub(self.at) {
             return Err(self.wrong(InvalidReason::Truncated));
@@ -278,8 +277,8 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// The length prefix here, of something that with `extra` bytes more must fit the innermost
-    /// document. Does not step.
+    /// Reads a length prefix without advancing, and checks that the length plus `extra` fits in the
+    /// innermost document.
     fn length(&self, extra: usize) -> Result<usize, Invalid> {
         let room = self.end.saturating_sub(self.at);
         i32_at(self.bytes, self.at)
@@ -288,7 +287,7 @@ impl Walk<'_> {
             .ok_or(self.wrong(InvalidReason::Truncated))
     }
 
-    /// A length-prefixed text with its NUL.
+    /// Validates a length-prefixed string.
     fn text(&mut self) -> Result<(), Invalid> {
         let length = self.length(4)?;
         let start = self.at + 4;
@@ -303,13 +302,13 @@ impl Walk<'_> {
         }
     }
 
-    /// A text that ends at the first NUL, before the innermost document does.
+    /// Validates a NUL-terminated string, which must end within the innermost document.
     fn cstring(&mut self) -> Result<(), Invalid> {
         let room = self.bytes.get(self.at..self.end).unwrap_or_default();
         let Some((length, first_eight)) = key_at(room) else {
             return Err(self.wrong(InvalidReason::Unterminated));
         };
-        // Keys are short and nearly always ASCII: most are told by the word in which their end was found.
+        // Fast path: keys are usually short ASCII, which their 8-byte prefix already shows.
         let is_ascii =
             first_eight & BEYOND_ASCII == 0 && room.get(8..length).is_none_or(<[u8]>::is_ascii);
         if !is_ascii && !room.get(..length).is_some_and(is_utf8) {

@@ -1,21 +1,21 @@
-//! The table of error codes: number and name, in the order of their numbers.
+//! MongoDB's error codes, sorted by number.
 //!
-//! Owns the whole table; adding a code is adding its line. A code without a name here is still
-//! usable as [`Code::Location`], which is what MongoDB shows for its unnamed assertions.
+//! To add a code, add a line to the table. Unnamed codes use [`Code::Location`], like MongoDB's
+//! unnamed assertions.
 
 macro_rules! codes {
     ($($name:ident = $number:literal,)+) => {
-        /// An error code with its name.
+        /// A MongoDB error code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[allow(non_camel_case_types, missing_docs)]
         pub enum Code {
             $($name,)+
-            /// An assertion that has a number but no name: clients see `Location<number>`.
+            /// An unnamed code, which clients see as `Location<number>`.
             Location(i32),
         }
 
         impl Code {
-            /// The number clients read as `code`.
+            /// Returns the value of the reply's `code` field.
             pub fn number(self) -> i32 {
                 match self {
                     $(Code::$name => $number,)+
@@ -23,7 +23,7 @@ macro_rules! codes {
                 }
             }
 
-            /// The name clients read as `codeName`.
+            /// Returns the value of the reply's `codeName` field.
             pub fn name(self) -> std::borrow::Cow<'static, str> {
                 match self {
                     $(Code::$name => stringify!($name).into(),)+
@@ -31,7 +31,7 @@ macro_rules! codes {
                 }
             }
 
-            /// The code of a number; one without a name becomes [`Code::Location`].
+            /// Returns the code with this number, or [`Code::Location`] if it has no name.
             pub fn from_number(number: i32) -> Code {
                 match number {
                     $($number => Code::$name,)+
@@ -411,19 +411,19 @@ mod tests {
     use super::{Code, NUMBERS};
 
     #[test]
-    fn the_table_is_sorted_and_has_no_number_twice() {
+    fn codes_are_sorted_and_unique() {
         assert!(NUMBERS.windows(2).all(|pair| pair[0] < pair[1]));
     }
 
     #[test]
-    fn a_number_leads_to_its_name_and_back() {
+    fn number_and_name_round_trip() {
         assert_eq!(Code::from_number(11000), Code::DuplicateKey);
         assert_eq!(Code::DuplicateKey.number(), 11000);
         assert_eq!(Code::DuplicateKey.name(), "DuplicateKey");
     }
 
     #[test]
-    fn an_unnamed_number_is_a_location() {
+    fn unnamed_number_is_location() {
         let code = Code::from_number(40415);
         assert_eq!((code.number(), code.name().as_ref()), (40415, "Location40415"));
     }

@@ -1,15 +1,14 @@
-//! The error that a client causes or sees.
+//! The error returned to clients when a command fails.
 //!
-//! Owns what a failed command answers besides its code: the message, labels, and the extra fields
-//! that some codes carry (`errInfo`, `keyPattern`, ...). The extra fields are ready-made BSON bytes,
-//! because this crate does not know BSON.
+//! Extra fields (`errInfo`, `keyPattern`, ...) are held as encoded bytes, because this crate does
+//! not depend on BSON.
 
 use crate::Code;
 
-/// What a function returns whose failure the client caused or must see.
+/// A result whose error is reported to the client.
 pub type Result<T, E = CommandError> = std::result::Result<T, E>;
 
-/// A refusal or failure with MongoDB's code, a message that says what to do, labels and extra fields.
+/// A command failure: MongoDB error code, message, error labels and extra reply fields.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CommandError(Box<Inner>);
 
@@ -39,7 +38,7 @@ impl CommandError {
         &self.0.labels
     }
 
-    /// The extra fields as the bytes of one BSON document; empty when there are none.
+    /// Returns the extra reply fields as an encoded BSON document, or an empty slice.
     pub fn extra(&self) -> &[u8] {
         &self.0.extra
     }
@@ -50,21 +49,20 @@ impl CommandError {
         self
     }
 
-    /// Adds the fields of one BSON document, given as its bytes, to the reply.
+    /// Sets the extra reply fields from an encoded BSON document.
     #[must_use]
     pub fn with_extra(mut self, document: Vec<u8>) -> CommandError {
         self.0.extra = document;
         self
     }
 
-    /// Puts words before the message, as nested parsers do: `context :: caused by :: message`.
+    /// Prefixes the message in MongoDB's style: `context :: caused by :: message`.
     #[must_use]
     pub fn context(mut self, context: &str) -> CommandError {
         self.0.message = format!("{context} :: caused by :: {}", self.0.message);
         self
     }
 
-    /// Replaces the message.
     #[must_use]
     pub fn with_message(mut self, message: impl Into<String>) -> CommandError {
         self.0.message = message.into();
@@ -87,7 +85,7 @@ impl CommandError {
         CommandError::new(Code::InternalError, message)
     }
 
-    /// An error known by its bare number, as most of the aggregation language's are.
+    /// Creates an error with an unnamed code, as most aggregation errors have.
     pub fn location(number: i32, message: impl Into<String>) -> CommandError {
         CommandError::new(Code::Location(number), message)
     }

@@ -4,7 +4,7 @@
 
 use crate::CommandError;
 
-/// No reply can hold more.
+/// A reply cannot hold more than 16 MiB of error details.
 const DETAIL_BYTES_MAX: usize = 16 << 20;
 
 /// Counts the messages and extra fields of the errors collected so far.

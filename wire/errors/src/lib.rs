@@ -1,8 +1,6 @@
-//! The error contract that clients read: codes, their names, and the error value that carries them.
+//! MongoDB error codes and [`CommandError`], the error returned to clients.
 //!
-//! Owns the table of codes and [`CommandError`]. Knows no sockets, no commands and no storage, so
-//! every layer above the bytes may use it. Storage results are mapped to it in one place, in
-//! `server/commands`.
+//! This crate depends on neither networking, commands nor storage, so every layer can use it.
 
 mod code;
 mod command_error;

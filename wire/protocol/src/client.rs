@@ -1,7 +1,7 @@
-//! The other end of the wire: encoding requests, decoding replies.
+//! The client side of the wire protocol: encodes requests and decodes replies.
 //!
-//! Owns what tests, benchmarks and members of one replica set need to talk to a server. Replies are
-//! checked as strictly as requests are.
+//! Used by replica set members, tests and benchmarks. Replies are validated as strictly as
+//! requests.
 
 use crate::compressed;
 use crate::compressor::Compressor;
@@ -20,7 +20,7 @@ pub struct MsgRequest<'a> {
     pub request_id: i32,
     /// With [`MessageFlags::CHECKSUM_PRESENT`] a checksum is appended.
     pub flags: MessageFlags,
-    /// The command, `$db` included.
+    /// The command document, including `$db`.
     pub body: RawDoc<'a>,
     pub sequences: &'a [(&'a str, &'a [RawDoc<'a>])],
 }
@@ -53,7 +53,7 @@ impl MsgRequest<'_> {
     }
 }
 
-/// An OP_QUERY command to encode, as old handshakes send.
+/// An OP_QUERY command to encode, as used in legacy handshakes.
 #[derive(Clone, Copy, Debug)]
 pub struct QueryRequest<'a> {
     pub request_id: i32,
@@ -84,7 +84,7 @@ fn header(request_id: i32, op_code: OpCode) -> Header {
     Header { message_bytes: 0, request_id, response_to: 0, op_code: op_code.number() }
 }
 
-/// Compresses the whole message that starts at `start` and ends the buffer, if that makes it shorter.
+/// Compresses the message at `out[start..]` in place, if that makes it shorter.
 pub fn compress(out: &mut Vec<u8>, start: usize, compressor: Compressor) {
     let message = out.get(start..).unwrap_or_default();
     if let Ok(Some(header)) = Header::parse(message, usize::MAX) {
@@ -92,7 +92,7 @@ pub fn compress(out: &mut Vec<u8>, start: usize, compressor: Compressor) {
     }
 }
 
-/// A message that is not a reply.
+/// Why a reply could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplyFault {
     #[error(transparent)]
@@ -121,7 +121,7 @@ pub struct ClientReply {
 }
 
 impl ClientReply {
-    /// Decodes a whole OP_MSG or OP_REPLY message, compressed or not.
+    /// Decodes a complete OP_MSG or OP_REPLY message, which may be compressed.
     pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<ClientReply, ReplyFault> {
         let outer = parse_header(&message, limits)?;
         let (message, compressor) = if outer.op_code == OpCode::Compressed.number() {
@@ -146,12 +146,12 @@ impl ClientReply {
         self.header
     }
 
-    /// The flag bits of the OP_MSG or OP_REPLY.
+    /// Returns the flag bits of the OP_MSG or OP_REPLY.
     pub fn flags(&self) -> u32 {
         self.flags
     }
 
-    /// True when the server sends another reply to the same request.
+    /// Returns whether the server will send another reply to the same request.
     pub fn more_to_come(&self) -> bool {
         self.header.op_code == OpCode::Msg.number()
             && self.flags & MessageFlags::MORE_TO_COME.bits() != 0
@@ -161,7 +161,7 @@ impl ClientReply {
         RawDoc::from_validated(self.message.get(self.body.clone()).unwrap_or_default())
     }
 
-    /// What the reply was compressed with.
+    /// Returns the compressor that the reply used, if any.
     pub fn compressor(&self) -> Option<Compressor> {
         self.compressor
     }
@@ -174,10 +174,10 @@ fn parse_header(message: &[u8], limits: DecodeLimits) -> Result<Header, Violatio
         .ok_or(Violation::Truncated("reply"))
 }
 
-/// The flags and the first document of an OP_REPLY.
+/// Returns the flags and the byte range of the first document of an OP_REPLY.
 fn op_reply(message: &[u8]) -> Result<(u32, Range<usize>), ReplyFault> {
     let flags = i32_at(message, HEADER_BYTES).ok_or(Violation::Truncated("OP_REPLY"))?;
-    // flags, cursor id, starting from and number returned stand before the documents
+    // Skip `responseFlags`, `cursorID`, `startingFrom` and `numberReturned`.
     let mut cursor = MessageCursor::new(message, HEADER_BYTES + 20);
     Ok((flags.cast_unsigned(), cursor.document()?))
 }

@@ -1,12 +1,12 @@
-//! OP_COMPRESSED: a message in a shorter coat.
+//! OP_COMPRESSED: wire protocol compression.
 //!
-//! Owns the wrapper's layout and its defences. What an announced length may make this process allocate
-//! is decided here, before a single byte is decompressed.
+//! The declared uncompressed size is checked before anything is allocated, to guard against
+//! decompression bombs.
 //!
-//! | at | after the header |
+//! | offset | field |
 //! |---|---|
-//! | 16 | int32 op code of the message inside |
-//! | 20 | int32 length of what was compressed: the inner message without its header |
+//! | 16 | int32 op code of the inner message |
+//! | 20 | int32 uncompressed size, without the header |
 //! | 24 | byte, compressor id |
 //! | 25 | compressed bytes |
 
@@ -15,10 +15,10 @@ use crate::header::{HEADER_BYTES, Header, OpCode, i32_at};
 use crate::limits::DecodeLimits;
 use crate::violation::Violation;
 
-/// Where the compressed bytes begin in a message.
+/// Offset of the compressed bytes in a message.
 const PAYLOAD_AT: usize = HEADER_BYTES + 9;
 
-/// What compression made of one message, headers aside.
+/// The compressor of a message and its sizes before and after compression, excluding headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compression {
     pub compressor: Compressor,
@@ -26,15 +26,14 @@ pub struct Compression {
     pub compressed_bytes: usize,
 }
 
-/// The bytes that a whole message stands for, as it says itself: what decoding it may be work for.
+/// Returns the declared uncompressed size of a message, as an estimate of the decoding work.
 pub fn announced_bytes(message: &[u8]) -> usize {
     let is_compressed = i32_at(message, HEADER_BYTES - 4) == Some(OpCode::Compressed.number());
     let plain = i32_at(message, HEADER_BYTES + 4).filter(|_| is_compressed);
     plain.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(message.len())
 }
 
-/// Decompresses a whole message into the message it stands for, with a header as if it had come
-/// uncompressed.
+/// Decompresses an OP_COMPRESSED message and returns the inner message with a reconstructed header.
 pub(crate) fn open(
     message: &[u8],
     outer: Header,
@@ -64,15 +63,15 @@ pub(crate) fn open(
         return Err(broken);
     }
     let inner = Header { message_bytes: HEADER_BYTES + length, op_code, ..outer };
-    // One byte of room more lets a stream that goes on too long be told from one that ends.
+    // One spare byte reveals a stream that is longer than declared.
     let mut out = Vec::with_capacity(inner.message_bytes + 1);
     inner.write(&mut out);
     compressor.decompress(payload, &mut out, length).ok_or(broken)?;
     Ok((out, Compression { compressor, plain_bytes: length, compressed_bytes: payload.len() }))
 }
 
-/// Replaces the whole message at the end of `out`, which starts at `start` and has `header`, by its
-/// compressed form; `None` when it stays as it is, because that would not be shorter.
+/// Compresses the message at `out[start..]` in place. Returns `None` and leaves it unchanged if it
+/// would not shrink.
 pub(crate) fn close(
     out: &mut Vec<u8>,
     start: usize,

@@ -1,22 +1,21 @@
-//! The compressors: their ids and names on the wire, and their codecs.
+//! Wire protocol compressors: ids, names and codecs.
 //!
-//! Owns every call into a compression library. A decompressor writes into room made for exactly the
-//! announced length, and never reports success for any other.
+//! Decompression succeeds only if the output has exactly the declared length.
 
 use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, Status};
 
-/// A compressor by its id on the wire.
+/// A wire protocol compressor. The discriminant is its id in OP_COMPRESSED.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Compressor {
-    /// Copies. For tests; offered only where the settings name it.
+    /// No compression. For tests; offered only if configured explicitly.
     Noop = 0,
     Snappy = 1,
     Zlib = 2,
     Zstd = 3,
 }
 
-/// Commands that carry secrets or come before compression is agreed on.
+/// Commands that carry secrets or precede compression negotiation.
 const NEVER_COMPRESSED: &[&str] = &[
     "hello",
     "isMaster",
@@ -40,7 +39,7 @@ impl Compressor {
         Compressor::ALL.into_iter().find(|compressor| compressor.id() == id)
     }
 
-    /// The compressor `hello` calls `name`.
+    /// Looks up a compressor by the name used in `hello`.
     pub fn from_name(name: &str) -> Option<Compressor> {
         Compressor::ALL.into_iter().find(|compressor| compressor.name() == name)
     }
@@ -58,16 +57,16 @@ impl Compressor {
         }
     }
 
-    /// False for the commands whose requests and replies always travel uncompressed.
+    /// Returns false for commands whose requests and replies must not be compressed.
     pub fn may_carry(command: &str) -> bool {
         !NEVER_COMPRESSED.contains(&command)
     }
 
-    /// False when no input of `input` bytes can decompress to `output` bytes: an announced length
-    /// that cannot be true is refused before anything is allocated for it.
+    /// Returns whether `input` bytes could decompress to `output` bytes, so that an impossible
+    /// declared size is rejected before allocating.
     pub(crate) fn can_yield(self, input: usize, output: usize) -> bool {
-        // Snappy's densest element makes 64 bytes of 3, deflate's 258 bytes of 2 bits. Zstandard
-        // has no such bound; its output is written into reserved, untouched memory.
+        // At best Snappy expands 3 bytes to 64, and deflate 2 bits to 258 bytes. Zstandard has no
+        // such bound, but its output buffer is only reserved, not touched.
         let ratio_max = match self {
             Compressor::Noop => 1,
             Compressor::Snappy => 22,
@@ -77,7 +76,7 @@ impl Compressor {
         output <= input.saturating_mul(ratio_max)
     }
 
-    /// The compressed form; `None` when the library fails.
+    /// Compresses `input`. Returns `None` if the codec fails.
     pub(crate) fn compress(self, input: &[u8]) -> Option<Vec<u8>> {
         match self {
             Compressor::Noop => Some(input.to_vec()),
@@ -87,7 +86,8 @@ impl Compressor {
         }
     }
 
-    /// Appends the decompressed form of `input`, which must be exactly `length` bytes long.
+    /// Decompresses `input` onto the end of `out`. Returns `None` unless the output is exactly
+    /// `length` bytes.
     pub(crate) fn decompress(self, input: &[u8], out: &mut Vec<u8>, length: usize) -> Option<()> {
         let start = out.len();
         match self {
@@ -119,7 +119,7 @@ fn decompress_zlib(input: &[u8], out: &mut Vec<u8>, length: usize) -> Option<()>
 }
 
 fn compress_zlib(input: &[u8]) -> Option<Vec<u8>> {
-    // deflate's stored blocks cost five bytes each 16 KiB or more; a little room beyond suffices
+    // Deflate's worst-case overhead is five bytes per stored block of at least 16 KiB.
     let mut out = Vec::with_capacity(input.len() + input.len() / 1_000 + 64);
     let mut codec = Compress::new(Compression::default(), true);
     let status = codec.compress_vec(input, &mut out, FlushCompress::Finish).ok()?;

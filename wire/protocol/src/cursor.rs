@@ -1,24 +1,23 @@
-//! Reading a message front to back by offsets.
+//! A bounds-checked reader over a wire message, which validates each incoming document.
 //!
-//! Owns the bounds of every read inside a message and is the one place where incoming documents are
-//! validated. Offsets, not slices, come out, so a request can own the bytes it points into.
+//! Returns offsets rather than slices, so that a request can own the bytes it refers to.
 
 use crate::header::i32_at;
 use quire_bson::{DocumentLimits, validate};
 use quire_errors::{Code, CommandError, Result};
 use std::ops::Range;
 
-/// The shortest document: a length and an end.
+/// Size of an empty document: length prefix and terminator.
 const DOCUMENT_BYTES_MIN: usize = 5;
 
-/// A position in a message and the end it may not pass.
+/// A read position in a message, or in one section of it.
 pub(crate) struct MessageCursor<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
 impl<'a> MessageCursor<'a> {
-    /// Reads `bytes` from `at` on. Offsets count from the start of `bytes`.
+    /// Starts reading at offset `at`. Offsets are relative to the start of `bytes`.
     pub(crate) fn new(bytes: &'a [u8], at: usize) -> MessageCursor<'a> {
         MessageCursor { bytes, at }
     }
@@ -43,20 +42,20 @@ impl<'a> MessageCursor<'a> {
         Ok(number)
     }
 
-    /// A NUL-terminated string, without the NUL.
+    /// Reads a NUL-terminated UTF-8 string and returns its range, excluding the NUL.
     pub(crate) fn cstring(&mut self) -> Result<Range<usize>> {
         let rest = self.rest();
         let len = rest.iter().position(|&b| b == 0).ok_or_else(|| self.overrun(rest.len() + 1))?;
         let text = rest.get(..len).unwrap_or_default();
         if std::str::from_utf8(text).is_err() {
-            return Err(CommandError::new(Code::InvalidBSON, "Invalid UTF-8 in a message's name"));
+            return Err(CommandError::new(Code::InvalidBSON, "Invalid UTF-8 in a namespace or document sequence name"));
         }
         let range = self.at..self.at + len;
         self.at += len + 1;
         Ok(range)
     }
 
-    /// A cursor over the next `len` bytes alone, which this one skips.
+    /// Advances by `len` bytes and returns a cursor limited to them.
     pub(crate) fn part(&mut self, len: usize) -> Result<MessageCursor<'a>> {
         let end = self.at.checked_add(len).filter(|&end| end <= self.bytes.len());
         let end = end.ok_or_else(|| self.overrun(len))?;
@@ -65,19 +64,19 @@ impl<'a> MessageCursor<'a> {
         Ok(part)
     }
 
-    /// The position, for ranges of many documents.
+    /// Returns the current offset.
     pub(crate) fn at(&self) -> usize {
         self.at
     }
 
-    /// A whole, valid document.
+    /// Validates the next document and returns its range.
     pub(crate) fn document(&mut self) -> Result<Range<usize>> {
         let len = usize::try_from(i32_at(self.bytes, self.at).ok_or_else(|| self.overrun(4))?)
             .ok()
             .filter(|&len| len >= DOCUMENT_BYTES_MIN)
-            .ok_or_else(|| invalid("document length is below its minimum"))?;
+            .ok_or_else(|| invalid("document length is less than 5 bytes"))?;
         if len > self.rest().len() {
-            return Err(invalid("document length passes the end of its section"));
+            return Err(invalid("document extends past the end of its section"));
         }
         let bytes = self.rest().get(..len).unwrap_or_default();
         validate(bytes, DocumentLimits::default()).map_err(|invalid| {
@@ -92,7 +91,8 @@ impl<'a> MessageCursor<'a> {
         CommandError::new(
             Code::Overflow,
             format!(
-                "message ends at byte {} while {wanted} more are announced at byte {}",
+                "Truncated message: it ends at offset {}, but {wanted} bytes are needed at offset \
+                 {}",
                 self.bytes.len(),
                 self.at
             ),

@@ -1,7 +1,6 @@
-//! From the bytes of one message to a request, or to what becomes of it instead.
+//! Decodes a wire message into a request, or rejects it.
 //!
-//! Owns the order of the checks: length, compression, op code, flags and checksum, sections, and at
-//! last the fields that address the request (`$db`).
+//! Checks run in this order: length, compression, op code, flags and checksum, sections, `$db`.
 
 use crate::compressed;
 use crate::compressed::Compression;
@@ -20,7 +19,7 @@ use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result as CommandResult};
 use std::ops::Range;
 
-/// Decodes one whole message, as [`crate::FrameBuffer`] cuts it.
+/// Decodes one complete message, as returned by [`crate::FrameBuffer`].
 pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<Request, Rejected> {
     let header = whole_header(&message, limits)?;
     if header.op_code == OpCode::Compressed.number() {
@@ -33,8 +32,9 @@ pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<Request, Rejecte
 }
 
 impl Request {
-    /// The request by which a stream of documents goes on, when `answer` is not its end. It answers
-    /// reply `response_id`, for that is what the client waits at.
+    /// Returns the `getMore` that continues a legacy exhaust cursor, or `None` if `response` was
+    /// the last batch. Its request id is `response_id`, which the client expects as the next
+    /// `responseTo`.
     pub fn following(&self, answer: RawDoc<'_>, response_id: i32) -> Option<Request> {
         let RequestKind::Documents { exhaust: true, returned } = self.kind else { return None };
         let (id, documents) = op_reply::batch(answer).filter(|(id, _)| *id != 0)?;
@@ -51,7 +51,7 @@ impl Request {
     }
 }
 
-/// The header of a message that must be exactly as long as it says.
+/// Parses the header and checks that its length field matches the message.
 fn whole_header(message: &[u8], limits: DecodeLimits) -> Result<Header, Violation> {
     let header = Header::parse(message, limits.message_bytes_max)?;
     header.filter(|header| header.message_bytes == message.len()).ok_or(Violation::Length {
@@ -157,7 +157,7 @@ fn decode_query(
     }
 }
 
-/// A message of an old op code, as the one that is sent instead today.
+/// Decodes a message with a legacy op code by translating it to OP_MSG.
 fn decode_old(
     message: &[u8],
     header: Header,
@@ -177,12 +177,12 @@ fn decode_old(
     Ok(Request { kind, secondary_ok, ..request })
 }
 
-/// Where the value of `$db` stands in the message. It must be there once and be a string. The one walk over the
-/// body's fields also refuses those that are sequences too.
+/// Returns the byte range of the value of `$db`, which must be a string and occur once. The same
+/// pass rejects body fields that duplicate a document sequence.
 fn database(message: &[u8], sections: &Sections) -> CommandResult<Range<usize>> {
     let Sections { body, sequences } = sections;
     let document = RawDoc::from_validated(message.get(body.clone()).unwrap_or_default());
-    // elements begin after the document's length
+    // Skip the document's length prefix.
     let mut at = body.start + 4;
     let mut found = None;
     for field in document.iter() {
@@ -200,7 +200,7 @@ fn database(message: &[u8], sections: &Sections) -> CommandResult<Range<usize>> 
             let message = format!("wrong type for field ($db) {type_name} != string");
             return Err(CommandError::location(13111, message));
         };
-        // an int32 length stands before the text
+        // Skip the string's length prefix.
         found = Some(value_at + 4..value_at + 4 + text.len());
     }
     found.ok_or_else(|| CommandError::location(40571, "OP_MSG requests require a $db argument"))

@@ -1,7 +1,7 @@
-//! Cutting a stream of bytes into messages.
+//! Message framing: splits a connection's byte stream into messages.
 //!
-//! Owns the connection's receive buffer. The buffer grows with what has been received, never with
-//! what is merely announced, so that a thousand idle peers announcing 48 MB each cost nothing.
+//! The receive buffer grows with the bytes received, not with the declared length, so idle peers
+//! that declare 48 MB use almost no memory.
 
 use crate::greeting::begins_tls;
 use crate::header::{HEADER_BYTES, message_length};
@@ -9,16 +9,16 @@ use crate::rejection::MessageRefusal;
 use crate::violation::Violation;
 use quire_errors::CommandError;
 
-/// How far a stream has come with its first message.
+/// Whether the first message in a buffer is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameProgress {
     /// At least this many bytes are missing.
     Missing(usize),
-    /// The first message takes this many bytes.
+    /// The first message is complete and has this length.
     Complete(usize),
 }
 
-/// Tells whether `received` starts with a whole message.
+/// Returns whether `received` starts with a complete message.
 pub fn progress(received: &[u8], message_bytes_max: usize) -> Result<FrameProgress, Violation> {
     Ok(match message_length(received, message_bytes_max)? {
         None => FrameProgress::Missing(HEADER_BYTES.saturating_sub(received.len())),
@@ -27,33 +27,33 @@ pub fn progress(received: &[u8], message_bytes_max: usize) -> Result<FrameProgre
     })
 }
 
-/// The room for the first bytes of a connection, which is enough for a greeting. What sends more
-/// keeps a larger buffer.
+/// Initial buffer capacity, enough for a handshake.
 const FIRST_READ_BYTES: usize = 512;
 
-/// The room that a read is given at least once there was more.
+/// Minimum growth of the buffer once the initial capacity is exceeded.
 const READ_BYTES_MIN: usize = 4 * 1024;
 
-/// The most room a read is given ahead of data; also the largest buffer kept between messages.
+/// Limit on capacity reserved ahead of a small amount of data, and on the size of a recycled
+/// buffer.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
-/// So much of a message is worth a buffer for all of it: it is not copied again, and what is not written
-/// to takes no memory yet.
+/// Once this much of a message has arrived, its full length is reserved. That avoids further
+/// copies, and untouched pages use no memory.
 const WHOLE_FROM_BYTES: usize = 1 << 20;
 
 /// The receive buffer of one connection.
 ///
-/// In the ordinary rhythm of one request at a time no byte is copied and nothing is allocated: the
-/// buffer itself becomes the message, and comes back by [`FrameBuffer::recycle`].
+/// With one request at a time nothing is copied or allocated: the buffer is handed out as the
+/// message and returned by [`FrameBuffer::recycle`].
 #[derive(Debug, Default)]
 pub struct FrameBuffer {
     bytes: Vec<u8>,
-    /// Where the first message not yet handed out begins.
+    /// Offset of the first unconsumed message.
     start: usize,
     spare: Vec<u8>,
-    /// So much is still to come of a message that nobody wants.
+    /// Bytes of a skipped message that remain to be discarded.
     skipped: usize,
-    /// There was a message, so that all that follows are messages, whatever they look like.
+    /// Set after the first message; TLS detection applies only before it.
     has_begun: bool,
 }
 
@@ -62,7 +62,8 @@ impl FrameBuffer {
         FrameBuffer::default()
     }
 
-    /// The buffer with room to append what the socket gives. Only append to it.
+    /// Returns the buffer, with spare capacity for the next socket read. The caller must only
+    /// append.
     pub fn room(&mut self) -> &mut Vec<u8> {
         if self.bytes.capacity() == 0 {
             self.bytes = std::mem::take(&mut self.spare);
@@ -71,7 +72,7 @@ impl FrameBuffer {
             self.bytes.drain(..self.start);
             self.start = 0;
         }
-        // A long message doubles its buffer as it arrives, and later has one of its own length.
+        // The buffer doubles while a long message arrives, then grows to the message's full length.
         let missing = match progress(&self.bytes, usize::MAX) {
             _ if self.skipped > 0 => self.skipped.min(READ_BYTES_MAX),
             Ok(FrameProgress::Missing(missing)) => missing,
@@ -89,14 +90,14 @@ impl FrameBuffer {
         &mut self.bytes
     }
 
-    /// Cuts off the first message when it is complete.
+    /// Removes and returns the next message, if it is complete.
     pub fn next_message(&mut self, message_bytes_max: usize) -> Result<Option<Vec<u8>>, Violation> {
         if self.skipped > 0 {
             self.let_go_of_skipped();
         }
         let received = self.bytes.get(self.start..).unwrap_or_default();
         if !self.has_begun {
-            // Read as a length, the first bytes of TLS may be one that is worth waiting for.
+            // The first bytes of a TLS handshake can look like a valid message length.
             match begins_tls(received) {
                 Some(false) => {}
                 Some(true) => return Err(Violation::Tls),
@@ -111,8 +112,8 @@ impl FrameBuffer {
         if self.start == 0 && length == self.bytes.len() {
             return Ok(Some(std::mem::replace(&mut self.bytes, std::mem::take(&mut self.spare))));
         }
-        // More has arrived behind it: copy the message, so that each byte is copied once however
-        // many messages came in one read.
+        // More data follows, so copy the message out. Each byte is copied once, however many
+        // messages one read returned.
         let mut message = std::mem::take(&mut self.spare);
         message.extend_from_slice(received.get(..length).unwrap_or_default());
         self.start += length;
@@ -123,8 +124,8 @@ impl FrameBuffer {
         Ok(Some(message))
     }
 
-    /// Lets go of what has arrived of the next message, and of the rest as it comes: there is no room
-    /// for it. Gives the answer to it; `None` when too little has arrived for one.
+    /// Discards the incomplete next message, including bytes yet to arrive, when there is no memory
+    /// for it. Returns the error reply, or `None` if too little has arrived to address one.
     pub fn skip_message(&mut self, error: CommandError) -> Option<MessageRefusal> {
         let received = self.bytes.get(self.start..).unwrap_or_default();
         let refusal = MessageRefusal::unread(received, error)?;
@@ -145,12 +146,12 @@ impl FrameBuffer {
         }
     }
 
-    /// The bytes received of the next message.
+    /// Returns the number of received bytes not yet consumed.
     pub fn pending_bytes(&self) -> usize {
         self.bytes.len() - self.start
     }
 
-    /// Takes back the buffer of a message that is done with. Large ones are let go.
+    /// Returns a processed message's buffer for reuse. Large buffers are dropped.
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
         if buffer.capacity() <= READ_BYTES_MAX && self.spare.capacity() < buffer.capacity() {
             buffer.clear();
@@ -158,7 +159,7 @@ impl FrameBuffer {
         }
     }
 
-    /// Frees what an idle connection does not need.
+    /// Releases spare capacity, for idle connections.
     pub fn shrink(&mut self) {
         self.spare = Vec::new();
         self.bytes.drain(..self.start);

@@ -1,22 +1,21 @@
-//! A client that encrypts, told from one that sends messages.
-//!
-//! Owns the few bytes that tell it: both come to the same port, and there is no other sign.
+//! Detects a TLS ClientHello at the start of a connection, since TLS and plaintext clients share
+//! one port.
 
-/// What a record of TLS begins with that is a part of a handshake: its kind, and the major version.
+/// The start of a TLS handshake record: content type and major version.
 const HANDSHAKE_RECORD: [u8; 2] = [22, 3];
 
-/// Where the minor version stands, which has been one of these since 1999.
+/// Offset and allowed values of the record's minor version (TLS 1.0 and later).
 const MINOR: (usize, std::ops::RangeInclusive<u8>) = (2, 1..=3);
 
-/// Where the first record says that it is a client's greeting, and where the major version stands once more.
-/// In a message those are parts of its own number, and of the one that it answers: a client answers none.
+/// Offsets and values of the ClientHello type and its major version. In a wire message these bytes
+/// belong to `requestID` and to `responseTo`, which is zero in requests.
 const GREETING: (usize, u8) = (5, 1);
 const MAJOR: (usize, u8) = (9, 3);
 
-/// So many bytes of a connection tell whether its client encrypts.
+/// The number of bytes needed to detect TLS.
 pub const TELLING_BYTES: usize = 10;
 
-/// Whether the first bytes of a connection begin a handshake of TLS; `None` when more are needed.
+/// Returns whether the bytes start a TLS handshake, or `None` if more are needed.
 pub fn begins_tls(bytes: &[u8]) -> Option<bool> {
     if !bytes.iter().zip(HANDSHAKE_RECORD).all(|(byte, expected)| *byte == expected) {
         return Some(false);
@@ -30,33 +29,34 @@ mod tests {
     use super::{TELLING_BYTES, begins_tls};
     use crate::{FrameBuffer, MESSAGE_BYTES_MAX, Violation};
 
-    /// As OpenSSL sends it.
+    /// The start of a ClientHello from OpenSSL.
     const HELLO: [u8; 13] = [22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3, 7, 7];
 
     #[test]
-    fn a_greeting_of_tls_is_told_from_every_message() {
+    fn client_hello_is_distinguished_from_messages() {
         assert_eq!(begins_tls(&HELLO), Some(true));
         for cut in 0..TELLING_BYTES {
             assert_eq!(begins_tls(&HELLO[..cut]), None, "{cut} bytes");
         }
         assert_eq!(begins_tls(b"GET / HTTP/1.1\r\n"), Some(false));
-        // A message as long as that, with a number as there: it answers none.
+        // A wire message with the same length and request id, but `responseTo` zero.
         let mut message = HELLO;
         message[8..12].fill(0);
         assert_eq!(begins_tls(&message), Some(false));
     }
 
-    /// Its first bytes are the length of a message that may be so long, for which the server would wait.
+    /// A ClientHello starts with a valid message length, so the server would otherwise wait for the
+    /// rest.
     #[test]
-    fn who_encrypts_where_nobody_does_is_not_waited_for() {
+    fn tls_on_plaintext_connection_fails_immediately() {
         let mut frames = FrameBuffer::new();
         frames.room().extend_from_slice(&HELLO);
         assert_eq!(frames.next_message(MESSAGE_BYTES_MAX), Err(Violation::Tls));
     }
 
-    /// An answer may have that length, and be the one to such a number.
+    /// A reply's length and `responseTo` can happen to look like a ClientHello.
     #[test]
-    fn behind_a_message_there_are_only_messages() {
+    fn tls_detection_stops_after_first_message() {
         let mut frames = FrameBuffer::new();
         let mut first = [0; 16];
         first[0] = 16;

@@ -1,27 +1,23 @@
-//! The sixteen bytes every message starts with.
+//! The 16-byte wire message header. Its length field is checked before anything is allocated.
 //!
-//! Owns the header's layout and the bounds of a message's length. The length is checked before
-//! anything is allocated for the message.
-//!
-//! | at | int32, little-endian |
+//! | offset | int32, little-endian |
 //! |---|---|
-//! | 0 | length of the whole message, this header included |
+//! | 0 | message length, including this header |
 //! | 4 | request id, chosen by the sender |
-//! | 8 | response to: the request id this message answers, else 0 |
+//! | 8 | response to: the id of the request being answered, else 0 |
 //! | 12 | op code |
 
 use crate::violation::Violation;
 
-/// The length of the header.
 pub const HEADER_BYTES: usize = 16;
 
-/// The longest message MongoDB accepts, its header included (`maxMessageSizeBytes` in `hello`).
+/// Maximum message size, including the header (`maxMessageSizeBytes` in `hello`).
 pub const MESSAGE_BYTES_MAX: usize = 48_000_000;
 
-/// `GET ` read as a length: a browser or health check that speaks HTTP to this port.
+/// `GET ` read as a message length, which identifies an HTTP request sent to this port.
 const HTTP_GET: i32 = i32::from_le_bytes(*b"GET ");
 
-/// The op codes this crate can name.
+/// The known wire protocol op codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum OpCode {
@@ -37,7 +33,6 @@ pub enum OpCode {
 }
 
 impl OpCode {
-    /// The op code of a number.
     pub fn from_number(number: i32) -> Option<OpCode> {
         Some(match number {
             1 => OpCode::Reply,
@@ -53,13 +48,12 @@ impl OpCode {
         })
     }
 
-    /// The number on the wire.
     pub fn number(self) -> i32 {
         self as i32
     }
 }
 
-/// A message header. The op code is kept as a number because any number can arrive.
+/// A message header. The op code is a raw number because it may be unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     pub message_bytes: usize,
@@ -69,7 +63,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Reads the header at the start of `bytes`; `None` while fewer than sixteen have arrived.
+    /// Parses the header at the start of `bytes`. Returns `None` if it is incomplete.
     pub fn parse(bytes: &[u8], message_bytes_max: usize) -> Result<Option<Header>, Violation> {
         let Some(message_bytes) = message_length(bytes, message_bytes_max)? else {
             return Ok(None);
@@ -82,8 +76,8 @@ impl Header {
         Ok(Some(Header { message_bytes, request_id, response_to, op_code }))
     }
 
-    /// Appends the header. A length beyond int32 cannot come from this crate, whose messages are
-    /// bounded by [`MESSAGE_BYTES_MAX`].
+    /// Appends the header. The length fits an int32 because messages are bounded by
+    /// [`MESSAGE_BYTES_MAX`].
     pub fn write(self, out: &mut Vec<u8>) {
         let length = i32::try_from(self.message_bytes).unwrap_or(i32::MAX);
         for field in [length, self.request_id, self.response_to, self.op_code] {
@@ -92,7 +86,7 @@ impl Header {
     }
 }
 
-/// The length a message announces, checked as soon as its four bytes are there.
+/// Validates and returns the declared message length, as soon as its four bytes have arrived.
 pub(crate) fn message_length(
     bytes: &[u8],
     message_bytes_max: usize,
@@ -109,7 +103,7 @@ pub(crate) fn message_length(
     }
 }
 
-/// A little-endian int32 at `at`.
+/// Reads a little-endian int32 at offset `at`.
 pub(crate) fn i32_at(bytes: &[u8], at: usize) -> Option<i32> {
     let four = bytes.get(at..at.checked_add(4)?)?;
     Some(i32::from_le_bytes(four.try_into().ok()?))
@@ -134,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_is_read_and_written_alike() {
+    fn header_round_trips() {
         let bytes = bytes_of(16);
         let header = Header::parse(&bytes, MESSAGE_BYTES_MAX).unwrap().unwrap();
         assert_eq!((header.request_id, header.response_to, header.op_code), (1, 2, 2013));
@@ -144,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_outside_the_bounds_is_refused_with_four_bytes_read() {
+    fn invalid_length_is_rejected_after_four_bytes() {
         for length in [i32::MIN, -1, 0, 15, 48_000_001, i32::MAX] {
             let bytes = &bytes_of(length)[..4];
             let expected = Violation::Length { length, message_bytes_max: MESSAGE_BYTES_MAX };
@@ -153,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_and_the_longest_message_are_let_in() {
+    fn boundary_lengths_are_accepted() {
         for length in [16, 48_000_000] {
             let header = Header::parse(&bytes_of(length), MESSAGE_BYTES_MAX).unwrap().unwrap();
             assert_eq!(header.message_bytes, usize::try_from(length).unwrap());
@@ -161,19 +155,19 @@ mod tests {
     }
 
     #[test]
-    fn an_incomplete_header_asks_for_more() {
+    fn incomplete_header_returns_none() {
         for n in 0..16 {
             assert_eq!(Header::parse(&bytes_of(16)[..n], MESSAGE_BYTES_MAX), Ok(None), "{n}");
         }
     }
 
     #[test]
-    fn an_http_request_is_recognised() {
+    fn http_request_is_recognised() {
         assert_eq!(Header::parse(b"GET / HTTP/1.1\r\n", 48_000_000), Err(Violation::Http));
     }
 
     #[test]
-    fn every_op_code_keeps_its_number() {
+    fn op_code_numbers_round_trip() {
         for number in [1, 2001, 2002, 2004, 2005, 2006, 2007, 2012, 2013] {
             assert_eq!(OpCode::from_number(number).map(OpCode::number), Some(number));
         }

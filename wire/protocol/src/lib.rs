@@ -1,15 +1,13 @@
-//! MongoDB's wire protocol without I/O: bytes in, [`Request`] out; a reply into the connection's
-//! buffer.
+//! MongoDB's wire protocol without I/O: decodes bytes into a [`Request`] and encodes replies.
 //!
-//! Owns every length, flag and checksum of the protocol and checks each of them once, here. What
-//! leaves this crate is sliced, validated BSON. It knows no sockets, no commands and no clock, and no
-//! input makes it panic, loop or ask for more memory than the message may have.
+//! All lengths, flags, checksums and BSON documents are validated once, here. No input causes a
+//! panic, an endless loop, or an allocation beyond the message size limit.
 //!
 //! ```text
 //! socket -> FrameBuffer -> decode() -> Request -> (commands) -> OpenReply -> socket
 //!                             |
-//!                             +-> Rejected::Refused: answered with an error, the connection lives
-//!                             +-> Rejected::Closed:  the connection ends
+//!                             +-> invalid content:    error reply, connection stays open
+//!                             +-> protocol violation: connection is closed
 //! ```
 
 mod client;

@@ -1,19 +1,20 @@
-//! What a connection lets in.
+//! Per-connection limits on incoming messages.
 
 use crate::compressor::Compressors;
 use crate::header::MESSAGE_BYTES_MAX;
 
-/// What a connection lets in. A connection that has not authenticated lets in less.
+/// The messages that a connection accepts. Unauthenticated connections get stricter limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecodeLimits {
-    /// The longest message, also after decompression, header included.
+    /// Maximum message size including the header, both before and after decompression.
     pub message_bytes_max: usize,
-    /// The compressors whose messages are opened at all.
+    /// The accepted compressors.
     pub compressors: Compressors,
-    /// Whether checksums are checked, and answered with one; if not, they are passed over.
+    /// Whether request checksums are verified and replies carry one. Otherwise checksums are
+    /// ignored.
     pub checksums: bool,
-    /// Whether the op codes from before OP_MSG are served. Without that, some commands of a handshake
-    /// may come in an OP_QUERY, and nothing else.
+    /// Whether op codes older than OP_MSG are supported. Otherwise only handshake commands may use
+    /// OP_QUERY.
     pub old_op_codes: bool,
 }
 

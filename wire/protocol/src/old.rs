@@ -24,7 +24,7 @@ use crate::request::RequestKind;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
-/// What a query's flags switch on in `find`.
+/// OP_QUERY flag bits and the `find` options they map to.
 const QUERY_FLAGS: &[(i32, &str)] = &[
     (1 << 1, "tailable"),
     (1 << 3, "oplogReplay"),
@@ -35,7 +35,7 @@ const QUERY_FLAGS: &[(i32, &str)] = &[
 const SECONDARY_OK: i32 = 1 << 2;
 const EXHAUST: i32 = 1 << 6;
 
-/// The fields beside `$query`, and what `find` calls them.
+/// Legacy query modifiers and the `find` options they map to.
 const MODIFIERS: &[(&str, &str)] = &[
     ("$orderby", "sort"),
     ("orderby", "sort"),
@@ -50,20 +50,20 @@ const MODIFIERS: &[(&str, &str)] = &[
     ("$readPreference", "$readPreference"),
 ];
 
-/// More ids than this nobody kills at once.
+/// Maximum number of cursor ids in one OP_KILL_CURSORS.
 const IDS_MAX: i32 = 30_000;
 
-/// Documents of one insert.
+/// Maximum number of documents in one OP_INSERT.
 const DOCUMENTS_MAX: usize = 100_000;
 
-/// A message in today's form.
+/// A legacy message re-encoded as OP_MSG.
 pub(crate) struct Translated {
     pub(crate) message: Vec<u8>,
     pub(crate) kind: RequestKind,
     pub(crate) secondary_ok: bool,
 }
 
-/// What a message becomes.
+/// The command equivalent to a legacy message.
 struct Command<'a> {
     database: &'a str,
     body: DocBuilder,
@@ -72,12 +72,12 @@ struct Command<'a> {
     secondary_ok: bool,
 }
 
-/// Whether nothing answers this op code, not even an error.
+/// Returns whether this op code never gets a reply, even on error.
 pub(crate) fn is_unanswered(op_code: OpCode) -> bool {
     !matches!(op_code, OpCode::Query | OpCode::GetMore)
 }
 
-/// Translates a whole message, header included.
+/// Translates a complete legacy message, including its header, to OP_MSG.
 pub(crate) fn translate(message: &[u8], header: Header, op_code: OpCode) -> Result<Translated> {
     let mut cursor = MessageCursor::new(message, HEADER_BYTES);
     let first = cursor.int32()?;
@@ -89,13 +89,13 @@ pub(crate) fn translate(message: &[u8], header: Header, op_code: OpCode) -> Resu
         OpCode::Update => update(message, &mut cursor)?,
         OpCode::Delete => delete(message, &mut cursor)?,
         OpCode::Reply | OpCode::Compressed | OpCode::Msg => {
-            return Err(CommandError::internal("not an old op code"));
+            return Err(CommandError::internal("not a legacy op code"));
         }
     };
     Ok(written(command, header.request_id))
 }
 
-/// The getMore that goes on with a stream of documents, as the answer to reply `request_id`.
+/// Builds the `getMore` that continues an exhaust cursor after the reply with id `request_id`.
 pub(crate) fn following(
     database: &str,
     collection: &str,
@@ -126,7 +126,7 @@ fn written(command: Command<'_>, request_id: i32) -> Translated {
     Translated { message, kind, secondary_ok }
 }
 
-/// The database and the collection of a full name.
+/// Reads a namespace and splits it into database and collection.
 fn names<'a>(message: &'a [u8], cursor: &mut MessageCursor<'a>) -> Result<(&'a str, &'a str)> {
     let range = cursor.cstring()?;
     let bytes = message.get(range).unwrap_or_default();
@@ -157,7 +157,7 @@ fn query<'a>(message: &'a [u8], flags: i32, cursor: &mut MessageCursor<'a>) -> R
     }
     match wanted {
         0 => {}
-        // That one asks for one batch and no cursor is as old as the protocol.
+        // A `numberToReturn` of 1 or below zero requests a single batch without a cursor.
         1 | ..0 => {
             body.append_i64("limit", i64::from(wanted).abs()).append_bool("singleBatch", true);
         }
@@ -171,7 +171,7 @@ fn query<'a>(message: &'a [u8], flags: i32, cursor: &mut MessageCursor<'a>) -> R
     Ok(Command { database, body, documents: Vec::new(), kind, secondary_ok })
 }
 
-/// A filter alone, or a filter under `$query` with more beside it.
+/// Appends the filter and, if it is wrapped in `$query`, the query modifiers.
 fn append_query(body: &mut DocBuilder, asked: RawDoc<'_>) -> Result<()> {
     let wraps = |first: &str| matches!(first, "$query" | "query");
     let wrapped = asked.nth(0).filter(|first| wraps(first.key()));
@@ -202,7 +202,7 @@ fn get_more<'a>(message: &'a [u8], cursor: &mut MessageCursor<'a>) -> Result<Com
         body.append_i64("batchSize", i64::from(wanted).abs());
     }
     let kind = RequestKind::Documents { exhaust: false, returned: 0 };
-    // Whoever opened the cursor was allowed to.
+    // Read preference was already checked when the cursor was opened.
     Ok(Command { database, body, documents: Vec::new(), kind, secondary_ok: true })
 }
 
@@ -213,7 +213,7 @@ fn kill_cursors<'a>(cursor: &mut MessageCursor<'a>) -> Result<Command<'a>> {
     }
     let ids = (0..count).map(|_| int64(cursor)).collect::<Result<Vec<_>>>()?;
     let mut body = DocBuilder::new();
-    // The old form names no collection.
+    // OP_KILL_CURSORS has no collection name.
     body.append_str("killCursors", "").append_array("cursors", |array| {
         for id in ids {
             array.push(RawValue::Int64(id));
@@ -232,7 +232,7 @@ fn insert<'a>(
     let mut documents = vec![document(message, cursor)?];
     while !cursor.at_end() {
         if documents.len() >= DOCUMENTS_MAX {
-            // The command of today takes no more at once either.
+            // The `insert` command has the same batch limit.
             let message = format!("Write batch sizes must be between 1 and {DOCUMENTS_MAX}.");
             return Err(CommandError::new(Code::InvalidLength, message));
         }

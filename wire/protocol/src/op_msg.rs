@@ -1,14 +1,11 @@
-//! OP_MSG: flags, sections, checksum.
+//! OP_MSG parsing: flags, sections and checksum. Validates every document in the message.
 //!
-//! Owns the layout of a message body and which sections it may hold. Every document in it is
-//! validated here and nowhere else.
-//!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 4 | flags |
 //! | section kind 0 | the command document, exactly once |
-//! | section kind 1 | int32 length of what follows and itself, name NUL, documents |
-//! | 4, with `checksumPresent` | CRC-32C of everything before, header included |
+//! | section kind 1 | int32 section length (including itself), name NUL, documents |
+//! | 4, with `checksumPresent` | CRC-32C of all preceding bytes, including the header |
 
 use crate::cursor::MessageCursor;
 use crate::header::{HEADER_BYTES, i32_at};
@@ -23,9 +20,9 @@ pub struct MessageFlags(u32);
 impl MessageFlags {
     pub const NONE: MessageFlags = MessageFlags(0);
     pub const CHECKSUM_PRESENT: MessageFlags = MessageFlags(1);
-    /// The sender sends on without waiting for an answer.
+    /// The sender will send another message without waiting for a reply.
     pub const MORE_TO_COME: MessageFlags = MessageFlags(1 << 1);
-    /// The sender can take many replies to this one request.
+    /// The client accepts multiple replies to this request.
     pub const EXHAUST_ALLOWED: MessageFlags = MessageFlags(1 << 16);
 
     const REQUIRED: u32 = 0xFFFF;
@@ -48,31 +45,31 @@ impl MessageFlags {
         self.0 & other.0 == other.0
     }
 
-    /// `other` added when `wanted`.
+    /// Returns the flags with `other` set if `wanted` is true.
     #[must_use]
     pub fn with(self, other: MessageFlags, wanted: bool) -> MessageFlags {
         if wanted { MessageFlags(self.0 | other.0) } else { self }
     }
 
-    /// The others.
+    /// Returns the flags with `other` cleared.
     #[must_use]
     pub fn without(self, other: MessageFlags) -> MessageFlags {
         MessageFlags(self.0 & !other.0)
     }
 }
 
-/// The length of the flags and of the checksum.
 const FLAGS_BYTES: usize = 4;
 const CHECKSUM_BYTES: usize = 4;
 
-/// No command takes more than two (`bulkWrite`: `ops` and `nsInfo`); a third ends the connection.
+/// Maximum number of document sequences (`bulkWrite` uses `ops` and `nsInfo`). More close the
+/// connection.
 const SEQUENCES_MAX: usize = 2;
 
-/// A kind-1 section, as offsets into its message.
+/// A document sequence (section kind 1), as offsets into its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sequence {
     pub(crate) name: Range<usize>,
-    /// The documents, one right after the other.
+    /// The concatenated documents.
     pub(crate) documents: Range<usize>,
     pub(crate) count: usize,
 }
@@ -84,7 +81,7 @@ pub(crate) struct Sections {
     pub(crate) sequences: Vec<Sequence>,
 }
 
-/// Why a message has no sections.
+/// Why the sections of an OP_MSG could not be parsed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum SectionFault {
     Refused(CommandError),
@@ -97,14 +94,13 @@ impl From<CommandError> for SectionFault {
     }
 }
 
-/// The flags of a whole message, header included.
+/// Parses the flags of a complete OP_MSG.
 pub(crate) fn flags(message: &[u8]) -> Result<MessageFlags, Violation> {
     let bits = i32_at(message, HEADER_BYTES).ok_or(Violation::Truncated("OP_MSG"))?;
     MessageFlags::parse(bits.cast_unsigned())
 }
 
-/// Slices a whole message, header included, into its sections. A checksum that is not to be checked
-/// is passed over.
+/// Splits a complete OP_MSG into its sections. The checksum is verified only if `check` is true.
 pub(crate) fn sections(
     message: &[u8],
     flags: MessageFlags,
@@ -136,7 +132,7 @@ pub(crate) fn sections(
     Ok(Sections { body, sequences })
 }
 
-/// Reads a kind-1 section; each name may come once.
+/// Parses a document sequence, rejecting a duplicate name.
 fn sequence(
     message: &[u8],
     cursor: &mut MessageCursor<'_>,
@@ -163,7 +159,7 @@ fn sequence(
     Ok(Sequence { name, documents: start..part.at(), count })
 }
 
-/// Refuses a field of the body that is a sequence too: which one counts would be a guess.
+/// Rejects a body field that has the same name as a document sequence.
 pub(crate) fn refuse_sequence(
     message: &[u8],
     sequences: &[Sequence],
@@ -177,7 +173,7 @@ pub(crate) fn refuse_sequence(
     Err(CommandError::location(40433, text))
 }
 
-/// The message without its checksum, which must fit when it is to be checked.
+/// Returns the message without its checksum, which is verified if `check` is true.
 fn without_checksum(message: &[u8], check: bool) -> Result<&[u8], SectionFault> {
     let split = message.len().saturating_sub(CHECKSUM_BYTES);
     if split <= HEADER_BYTES + FLAGS_BYTES {
@@ -192,13 +188,13 @@ fn without_checksum(message: &[u8], check: bool) -> Result<&[u8], SectionFault> 
     }
 }
 
-/// Appends the checksum of the message that starts at `start` and has its final length set.
+/// Appends the checksum of the message at `start`, whose length field must be final.
 pub(crate) fn append_checksum(out: &mut Vec<u8>, start: usize) {
     let checksum = crc32c::crc32c(out.get(start..).unwrap_or_default());
     out.extend_from_slice(&checksum.to_le_bytes());
 }
 
-/// How many bytes [`append_checksum`] will add.
+/// Returns the number of bytes that [`append_checksum`] will add.
 pub(crate) fn checksum_bytes(flags: MessageFlags) -> usize {
     if flags.contains(MessageFlags::CHECKSUM_PRESENT) { CHECKSUM_BYTES } else { 0 }
 }

@@ -1,10 +1,9 @@
-//! OP_QUERY, as far as it lives on: the handshake.
+//! OP_QUERY parsing.
 //!
-//! Owns the layout of a legacy query and the list of commands that may still come in one. Some drivers
-//! greet with it because they cannot know yet how old the server is; everything else is refused, unless
-//! the server is to be one of old, which took any command.
+//! Some drivers send their handshake as OP_QUERY because they do not yet know the server's version.
+//! Other commands are rejected unless the server emulates an old MongoDB version.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 4 | flags |
 //! | | full collection name NUL: `<db>.$cmd` |
@@ -17,7 +16,7 @@ use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::ops::Range;
 
-/// The commands that may come in an OP_QUERY.
+/// The commands allowed in an OP_QUERY.
 const ALLOWED: &[&str] = &[
     "hello",
     "isMaster",
@@ -30,10 +29,10 @@ const ALLOWED: &[&str] = &[
     "saslStart",
 ];
 
-/// What follows the database in the namespace of a command.
+/// The namespace suffix that marks a command.
 const COMMAND_COLLECTION: &str = ".$cmd";
 
-/// Reads may go to a secondary.
+/// The flag that allows reading from a secondary.
 const SECONDARY_OK: i32 = 1 << 2;
 const EXHAUST: i32 = 1 << 6;
 
@@ -45,15 +44,15 @@ pub(crate) struct CommandQuery {
     pub(crate) secondary_ok: bool,
 }
 
-/// What a legacy query is.
+/// A parsed OP_QUERY.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LegacyQuery {
     Command(CommandQuery),
-    /// A query on a collection, which only versions before 5.1 answer ([`crate::old`]).
+    /// A query on a collection, which only MongoDB versions before 5.1 support.
     Collection,
 }
 
-/// Slices a whole message, header included.
+/// Parses a complete OP_QUERY message, including its header.
 pub(crate) fn parse(message: &[u8], any_command: bool) -> Result<LegacyQuery> {
     let mut cursor = MessageCursor::new(message, HEADER_BYTES);
     let flags = cursor.int32()?;
@@ -84,7 +83,8 @@ pub(crate) fn parse(message: &[u8], any_command: bool) -> Result<LegacyQuery> {
     }))
 }
 
-/// The command inside `{$query: command, $readPreference: ...}`, or the document itself.
+/// Returns the range of the command inside `{$query: command, $readPreference: ...}`, or `outer` if
+/// it is not wrapped.
 fn unwrapped(message: &[u8], outer: Range<usize>) -> Range<usize> {
     let Some(first) = document(message, &outer).nth(0) else {
         return outer;
@@ -93,7 +93,7 @@ fn unwrapped(message: &[u8], outer: Range<usize>) -> Range<usize> {
     let (true, RawValue::Document(inner)) = (wraps, first.value()) else {
         return outer;
     };
-    // int32 length, type tag, key and NUL stand before the value of a first element
+    // Skip the length prefix, type tag, key and NUL.
     let start = outer.start + 4 + 1 + first.key_bytes().len() + 1;
     start..start + inner.as_bytes().len()
 }

@@ -1,19 +1,18 @@
-//! OP_REPLY with the documents of a cursor.
+//! Converts `find` and `getMore` responses to the legacy OP_REPLY format.
 //!
-//! Owns making it of what `find` and `getMore` answer: their documents stand one behind the other, and
-//! an error is a flag and a document of its own.
+//! The batch's documents are concatenated. An error becomes a response flag and a `$err` document.
 
 use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_errors::Code;
 
-/// Bytes between the header and the documents.
+/// Size of the OP_REPLY fields between the header and the documents.
 pub(crate) const PREFIX_BYTES: usize = 20;
 
 const CURSOR_NOT_FOUND: i32 = 1;
 const QUERY_FAILURE: i32 = 1 << 1;
 const AWAIT_CAPABLE: i32 = 1 << 3;
 
-/// The cursor of an answer, and the documents in it.
+/// Returns the cursor id and the batch of a command response.
 pub(crate) fn batch(answer: RawDoc<'_>) -> Option<(i64, RawDoc<'_>)> {
     let cursor = answer.get("cursor")?.as_document()?;
     let RawValue::Int64(id) = cursor.get("id")? else { return None };
@@ -21,8 +20,8 @@ pub(crate) fn batch(answer: RawDoc<'_>) -> Option<(i64, RawDoc<'_>)> {
     Some((id, documents.as_array()?))
 }
 
-/// Replaces the answer of a command, which ends the buffer from `at` on behind room for what stands
-/// before the documents, by the documents of its cursor or its error.
+/// Rewrites a command response in place as an OP_REPLY body. `out[at..]` must hold `PREFIX_BYTES`
+/// of reserved space followed by the response.
 pub(crate) fn unfold(out: &mut Vec<u8>, at: usize, starting_from: i32) {
     if out.len() < at.saturating_add(PREFIX_BYTES) {
         return;

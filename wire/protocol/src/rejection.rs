@@ -1,7 +1,7 @@
-//! What becomes of a message that is not a request: answered with an error, or the end.
+//! Handling of messages that cannot be decoded.
 //!
-//! Owns the line between the two, drawn where mongod draws it: a message whose frame can be trusted
-//! and whose content is wrong is answered, a peer that does not speak the protocol is cut off.
+//! As in mongod, a well-framed message with invalid content gets an error reply, and a protocol
+//! violation closes the connection.
 
 use crate::compressed::Compression;
 use crate::header::{Header, MESSAGE_BYTES_MAX, OpCode};
@@ -11,12 +11,12 @@ use crate::violation::Violation;
 use quire_bson::{DocBuilder, RawValue};
 use quire_errors::CommandError;
 
-/// A message that is not passed on.
+/// The outcome for a message that could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rejected {
-    /// Answer with this error and go on with the connection.
+    /// Send this error reply and keep the connection open.
     Refused(MessageRefusal),
-    /// Close the connection without an answer.
+    /// Close the connection without replying.
     Closed(Violation),
 }
 
@@ -26,31 +26,32 @@ impl From<Violation> for Rejected {
     }
 }
 
-/// What to send before closing when [`Violation::Http`] ended the connection.
+/// The response sent before closing a connection for [`Violation::Http`].
 pub const HTTP_ANSWER: &[u8] = b"HTTP/1.0 200 OK\r\nConnection: close\r\n\
     Content-Type: text/plain\r\nContent-Length: 85\r\n\r\n\
     It looks like you are trying to access MongoDB over HTTP on the native driver port.\r\n";
 
-/// An error that answers a message.
+/// The error reply to a rejected message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageRefusal {
-    /// Where the answer goes; `None` when the sender asked for none (`moreToCome`).
+    /// `None` if the sender expects no reply (`moreToCome`).
     pub reply_to: Option<ReplyTo>,
     pub error: CommandError,
     shape: Shape,
 }
 
-/// Two generations of error documents.
+/// The format of an error document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Shape {
     /// `{ok: 0, errmsg, code, codeName}`
     Command,
-    /// `{$err, code, ok: 0}`, for the op codes that queried before commands did.
+    /// `{$err, code, ok: 0}`, for legacy OP_QUERY and OP_GET_MORE reads.
     QueryFailure,
 }
 
 impl MessageRefusal {
-    /// The answer to a message of which only the beginning was read.
+    /// Builds the error reply to a partly received message. Returns `None` if the header or flags
+    /// are incomplete or invalid.
     pub(crate) fn unread(received: &[u8], error: CommandError) -> Option<MessageRefusal> {
         let header = Header::parse(received, usize::MAX).ok()??;
         let as_message = ReplyTo::msg(header.request_id, MessageFlags::NONE, None);
@@ -59,7 +60,7 @@ impl MessageRefusal {
                 let flags = op_msg::flags(received).ok()?;
                 (!flags.contains(MessageFlags::MORE_TO_COME)).then_some(as_message)
             }
-            // Whether an answer is wanted stands in what was not read. It mostly is.
+            // The `moreToCome` flag is in the compressed part, so assume that a reply is expected.
             Some(OpCode::Compressed) => Some(as_message),
             Some(OpCode::Query) => Some(ReplyTo::query(header.request_id, None)),
             _ => None,
@@ -67,12 +68,12 @@ impl MessageRefusal {
         Some(MessageRefusal::command(reply_to, error))
     }
 
-    /// The answer to a message that could be read; `reply_to` is `None` when nobody waits for one.
+    /// Builds a command error reply. `reply_to` is `None` if the client expects no reply.
     pub fn command(reply_to: Option<ReplyTo>, error: CommandError) -> MessageRefusal {
         MessageRefusal { reply_to, error, shape: Shape::Command }
     }
 
-    /// The answer to a legacy op code that has one; `op` is its name.
+    /// Builds the "no longer supported" reply for the legacy op code named `op`.
     pub(crate) fn query_failure(reply_to: ReplyTo, op: &str) -> MessageRefusal {
         let error = CommandError::location(
             5_739_101,
@@ -84,18 +85,18 @@ impl MessageRefusal {
         MessageRefusal::failed_query(reply_to, error)
     }
 
-    /// The answer to a query of old that cannot be read.
+    /// Builds the `$err` reply to an invalid legacy query.
     pub(crate) fn failed_query(reply_to: ReplyTo, error: CommandError) -> MessageRefusal {
         MessageRefusal { reply_to: Some(reply_to.failing()), error, shape: Shape::QueryFailure }
     }
 
-    /// The same for a message that nothing answers.
+    /// Suppresses the reply, for op codes that never get one.
     pub(crate) fn unsent(self) -> MessageRefusal {
         MessageRefusal { reply_to: None, ..self }
     }
 
-    /// Appends the answer to `out`; nothing when none is wanted. Gives what compression made
-    /// of it.
+    /// Appends the error reply to `out`, if the client expects one. Returns the compression
+    /// statistics.
     pub fn write(
         &self,
         out: &mut Vec<u8>,
@@ -139,14 +140,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_http_answer_announces_its_true_length() {
+    fn http_response_has_correct_content_length() {
         let text = std::str::from_utf8(HTTP_ANSWER).unwrap();
         let (head, body) = text.split_once("\r\n\r\n").unwrap();
         assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{}", body.len());
     }
 
     #[test]
-    fn a_refusal_without_a_reader_writes_nothing() {
+    fn rejection_without_reply_writes_nothing() {
         let mut out = vec![7];
         MessageRefusal::command(None, CommandError::bad_value("no")).write(&mut out, 1).unwrap();
         assert_eq!(out, [7]);

@@ -1,7 +1,7 @@
-//! Writing replies into the connection's buffer.
+//! Encodes OP_MSG and OP_REPLY responses into the connection's send buffer.
 //!
-//! Owns the layout of OP_MSG and OP_REPLY answers: the header goes out first, the body is written
-//! behind it in place, lengths, checksum and compression follow when it is complete.
+//! The body is written in place after the header. Length, checksum and compression are applied once
+//! it is complete.
 
 use crate::compressed::{self, Compression};
 use crate::compressor::Compressor;
@@ -10,11 +10,11 @@ use crate::op_msg::{self, MessageFlags};
 use crate::op_reply;
 use quire_bson::DocBuilder;
 
-/// OP_REPLY's flags.
+/// OP_REPLY response flags.
 const QUERY_FAILURE: i32 = 1 << 1;
 const AWAIT_CAPABLE: i32 = 1 << 3;
 
-/// What an answer must know of its request.
+/// The properties of a request that determine how its reply is encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyTo {
     response_to: i32,
@@ -30,26 +30,26 @@ enum Form {
     Reply {
         flags: i32,
     },
-    /// An OP_REPLY that is made of a cursor's documents, so many of which were answered before.
+    /// An OP_REPLY holding a cursor batch; `starting_from` counts the documents already returned.
     Documents {
         starting_from: i32,
     },
 }
 
 impl ReplyTo {
-    /// An OP_MSG answer, with a checksum when the request had one.
+    /// Selects an OP_MSG reply, with a checksum if the request had one.
     pub fn msg(request_id: i32, request: MessageFlags, compressor: Option<Compressor>) -> ReplyTo {
         let checksum = request.contains(MessageFlags::CHECKSUM_PRESENT);
         ReplyTo { response_to: request_id, form: Form::Msg { checksum }, compressor }
     }
 
-    /// An OP_REPLY answer.
+    /// Selects an OP_REPLY with one document.
     pub fn query(request_id: i32, compressor: Option<Compressor>) -> ReplyTo {
         let form = Form::Reply { flags: AWAIT_CAPABLE };
         ReplyTo { response_to: request_id, form, compressor }
     }
 
-    /// An OP_REPLY with the documents of a cursor.
+    /// Selects an OP_REPLY with a cursor batch.
     pub(crate) fn documents(
         request_id: i32,
         starting_from: i32,
@@ -58,18 +58,18 @@ impl ReplyTo {
         ReplyTo { response_to: request_id, form: Form::Documents { starting_from }, compressor }
     }
 
-    /// Whether the answer is to be compressed.
     pub fn is_compressed(self) -> bool {
         self.compressor.is_some()
     }
 
-    /// The next answer of an exhaust stream answers the one before it.
+    /// Addresses the next reply of an exhaust stream, whose `responseTo` is the previous reply's
+    /// id.
     #[must_use]
     pub fn following(self, response_id: i32) -> ReplyTo {
         ReplyTo { response_to: response_id, ..self }
     }
 
-    /// The same answer with OP_REPLY's failure flag; OP_MSG has none.
+    /// Sets the `QueryFailure` flag of an OP_REPLY. No effect on OP_MSG.
     pub(crate) fn failing(self) -> ReplyTo {
         match self.form {
             Form::Msg { .. } => self,
@@ -80,29 +80,29 @@ impl ReplyTo {
     }
 }
 
-/// A reply is longer than a message may be; the buffer is as it was before it.
+/// A reply exceeded the message size limit and was removed from the buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("reply of {reply_bytes} bytes is longer than a message may be")]
+#[error("reply of {reply_bytes} bytes exceeds the maximum message size")]
 pub struct ReplyTooLarge {
     pub reply_bytes: usize,
 }
 
-/// A reply whose body is being written. Between [`OpenReply::begin`] and [`OpenReply::finish`]
-/// exactly one BSON document is appended to the buffer, unless it is to follow it.
+/// A reply under construction. The caller appends exactly one BSON document between starting and
+/// finishing it, unless the body is sent separately.
 #[derive(Debug)]
-#[must_use = "a reply that is not finished has no length"]
+#[must_use = "an unfinished reply has no length field"]
 pub struct OpenReply {
     start: usize,
     header: Header,
     flags: MessageFlags,
-    /// The body's documents are to stand in its place; so many were answered before.
+    /// If set, the body is rewritten as a legacy cursor batch with this `startingFrom`.
     unfolds: Option<i32>,
     compressor: Option<Compressor>,
 }
 
 impl OpenReply {
-    /// Appends everything that stands before the body. `more_to_come` announces a further reply to
-    /// the same request and means nothing in an OP_REPLY.
+    /// Appends the header and the fields that precede the body. `more_to_come` signals a further
+    /// reply to the same request and is ignored for OP_REPLY.
     pub fn begin(
         out: &mut Vec<u8>,
         reply_to: ReplyTo,
@@ -147,21 +147,22 @@ impl OpenReply {
         OpenReply { start, header, flags, unfolds, compressor: reply_to.compressor }
     }
 
-    /// Whether the body goes out as it is, so that it may as well be sent from elsewhere.
+    /// Returns whether the body is sent unmodified (no compression, checksum or legacy rewrite), so
+    /// that it can be sent from a separate buffer.
     pub fn leaves_body_alone(&self) -> bool {
         let has_checksum = self.flags.contains(MessageFlags::CHECKSUM_PRESENT);
         self.compressor.is_none() && self.unfolds.is_none() && !has_checksum
     }
 
-    /// Completes a reply whose body follows the buffer on the wire and does not stand in it; only for
-    /// one that [`OpenReply::leaves_body_alone`].
+    /// Completes a reply whose body is sent from a separate buffer. Valid only if the body needs no
+    /// compression, checksum or legacy rewrite.
     pub fn finish_before(
         self,
         out: &mut Vec<u8>,
         body_bytes: usize,
         message_bytes_max: usize,
     ) -> Result<(), ReplyTooLarge> {
-        debug_assert!(self.leaves_body_alone(), "something is to be done with the body");
+        debug_assert!(self.leaves_body_alone(), "the body needs compression, a checksum or rewriting");
         let reply_bytes = out.len().saturating_sub(self.start).saturating_add(body_bytes);
         if reply_bytes > message_bytes_max {
             out.truncate(self.start);
@@ -171,8 +172,8 @@ impl OpenReply {
         Ok(())
     }
 
-    /// Completes the reply. One that would be longer than `message_bytes_max` is taken out of the
-    /// buffer again, so that an error can be answered instead. Gives what compression made of it.
+    /// Completes the reply and returns the compression statistics. An oversized reply is removed
+    /// from the buffer, so that the caller can send an error instead.
     pub fn finish(
         self,
         out: &mut Vec<u8>,
@@ -196,7 +197,7 @@ impl OpenReply {
     }
 }
 
-/// Appends a whole reply whose body `fill` writes.
+/// Appends a complete reply whose body is written by `fill`.
 pub fn write_reply(
     out: &mut Vec<u8>,
     reply_to: ReplyTo,

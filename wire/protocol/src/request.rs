@@ -1,7 +1,7 @@
-//! A decoded request.
+//! A decoded wire protocol request.
 //!
-//! Owns the message's bytes and gives out views of them, so that a handler can hold a request across
-//! waits without copying a document, and the connection gets its buffer back afterwards.
+//! It owns the message bytes and lends views of them, so a handler can hold it across awaits
+//! without copying and the connection can reuse the buffer afterwards.
 
 use crate::compressed::Compression;
 use crate::compressor::Compressor;
@@ -10,19 +10,19 @@ use crate::reply::ReplyTo;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use std::ops::Range;
 
-/// Which op code a request came in, and so which one its answer goes out in.
+/// The op code family of a request, which determines the reply format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestKind {
     Msg,
-    /// The old handshake form.
+    /// A command sent as OP_QUERY, as in legacy handshakes.
     Query,
-    /// Documents are asked for by an op code of old, and answered as that was: all batches after each
-    /// other if they are wanted so. `returned` were answered before.
+    /// A legacy read (OP_QUERY or OP_GET_MORE). `exhaust` streams all batches; `returned` counts
+    /// the documents already sent.
     Documents {
         exhaust: bool,
         returned: i32,
     },
-    /// An op code of old that nothing answers.
+    /// A legacy write or OP_KILL_CURSORS, which gets no reply.
     Unanswered,
 }
 
@@ -41,7 +41,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// A command that no client sent as a message: it is a part of another one.
+    /// Builds a request for a command embedded in another command.
     pub fn part(database: &str, body: RawDoc<'_>) -> Request {
         let mut message = body.as_bytes().to_vec();
         let body = 0..message.len();
@@ -67,32 +67,32 @@ impl Request {
         self.kind
     }
 
-    /// The OP_MSG flags; none for an OP_QUERY.
+    /// Returns the OP_MSG flags, which are empty for OP_QUERY.
     pub fn flags(&self) -> MessageFlags {
         self.flags
     }
 
-    /// True when the client does not read an answer (`w: 0`): none may be sent.
+    /// Returns whether the client expects no reply (`w: 0`), in which case none may be sent.
     pub fn more_to_come(&self) -> bool {
         self.flags.contains(MessageFlags::MORE_TO_COME)
     }
 
-    /// True when the client can take many replies to this request.
+    /// Returns whether the client accepts multiple replies to this request.
     pub fn exhaust_allowed(&self) -> bool {
         self.flags.contains(MessageFlags::EXHAUST_ALLOWED)
     }
 
-    /// True when an OP_QUERY allowed a secondary to answer. OP_MSG says so by `$readPreference`.
+    /// Returns the `secondaryOk` flag of an OP_QUERY. OP_MSG uses `$readPreference` instead.
     pub fn secondary_ok(&self) -> bool {
         self.secondary_ok
     }
 
-    /// The command document.
+    /// Returns the command document.
     pub fn body(&self) -> RawDoc<'_> {
         RawDoc::from_validated(self.slice(&self.body))
     }
 
-    /// Takes a field out of the command, and gives it in a document of its own.
+    /// Removes a field from the command and returns it as a one-field document.
     pub fn take_field(&mut self, name: &str) -> Option<DocBuf> {
         self.body().get(name)?;
         let (mut taken, mut kept) = (DocBuilder::new(), DocBuilder::new());
@@ -100,24 +100,24 @@ impl Request {
             let side = if field.key() == name { &mut taken } else { &mut kept };
             side.append_element(field);
         }
-        // The name of the database still stands in the old one.
+        // Append the new body and keep the old one, which the database range still points into.
         let begins = self.message.len();
         self.message.extend_from_slice(kept.finish().as_bytes());
         self.body = begins..self.message.len();
         Some(taken.finish())
     }
 
-    /// The name of the command: the first field of the body.
+    /// Returns the command name, which is the body's first field name.
     pub fn command_name(&self) -> &str {
         self.body().nth(0).map(|field| field.key()).unwrap_or_default()
     }
 
-    /// The database the command is sent to, as the client wrote it.
+    /// Returns the target database name, as sent by the client.
     pub fn database(&self) -> &str {
         self.text(&self.database)
     }
 
-    /// The document sequences, in the order they came in.
+    /// Returns the document sequences in message order.
     pub fn sequences(&self) -> impl Iterator<Item = DocumentSequence<'_>> {
         self.sequences.iter().map(|sequence| DocumentSequence {
             name: self.text(&sequence.name),
@@ -125,29 +125,28 @@ impl Request {
         })
     }
 
-    /// The documents of the sequence `name`.
+    /// Returns the documents of the sequence `name`.
     pub fn sequence(&self, name: &str) -> Option<SequenceDocuments<'_>> {
         let found = self.sequences.iter().find(|s| self.slice(&s.name) == name.as_bytes())?;
         Some(self.documents(found))
     }
 
-    /// What the request was compressed with.
     pub fn compressor(&self) -> Option<Compressor> {
         self.compression.map(|compression| compression.compressor)
     }
 
-    /// What compression had made of it; `None` when it came as it is.
+    /// Returns the compression statistics, or `None` if the request was not compressed.
     pub fn compression(&self) -> Option<Compression> {
         self.compression
     }
 
-    /// The length of the message, uncompressed.
+    /// Returns the uncompressed message length.
     pub fn message_bytes(&self) -> usize {
         self.message.len()
     }
 
-    /// What a reply needs to know of the request. A command that must not be compressed is answered
-    /// uncompressed, whatever the client did.
+    /// Returns the encoding parameters for the reply. Handshake and authentication replies are
+    /// never compressed.
     pub fn reply_to(&self) -> ReplyTo {
         let compressor = self.compressor().filter(|_| Compressor::may_carry(self.command_name()));
         match self.kind {
@@ -160,7 +159,7 @@ impl Request {
         }
     }
 
-    /// Gives the message's buffer back, for [`crate::FrameBuffer::recycle`].
+    /// Returns the message buffer, for [`crate::FrameBuffer::recycle`].
     pub fn into_buffer(self) -> Vec<u8> {
         self.message
     }
@@ -180,7 +179,7 @@ impl Request {
 
 impl std::fmt::Debug for Request {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // Field values stay out: a request may carry passwords and a debug line ends in a log.
+        // Omit field values: they may contain passwords, and debug output is logged.
         f.debug_struct("Request")
             .field("request_id", &self.request_id)
             .field("kind", &self.kind)
@@ -193,14 +192,14 @@ impl std::fmt::Debug for Request {
     }
 }
 
-/// A named run of documents beside the body.
+/// An OP_MSG document sequence (section kind 1).
 #[derive(Clone, Debug)]
 pub struct DocumentSequence<'a> {
     pub name: &'a str,
     pub documents: SequenceDocuments<'a>,
 }
 
-/// The documents of a sequence, in order.
+/// An iterator over the documents of a sequence.
 #[derive(Clone, Debug)]
 pub struct SequenceDocuments<'a> {
     rest: &'a [u8],

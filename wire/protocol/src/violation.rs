@@ -1,13 +1,13 @@
-//! Breaches of the protocol.
+//! Wire protocol violations.
 
 use quire_errors::Code;
 
-/// Breaches of protocol after which the connection is closed.
+/// A protocol violation, which closes the connection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    #[error("message length {length} is not within 16 and {message_bytes_max}")]
+    #[error("message length {length} is outside the allowed range of 16 to {message_bytes_max}")]
     Length { length: i32, message_bytes_max: usize },
-    #[error("an HTTP request on the port of the native protocol")]
+    #[error("received an HTTP request on the native driver port")]
     Http,
     #[error("SSL handshake received but server is started without SSL support")]
     Tls,
@@ -27,14 +27,14 @@ pub enum Violation {
     Compressor(u8),
     #[error("Decompressed message would be larger than maximum message size: {0}")]
     DecompressedLength(i32),
-    #[error("compressed data does not hold exactly the {claimed} bytes it announces")]
+    #[error("compressed data is corrupt or does not match its declared size of {claimed} bytes")]
     Decompression { claimed: usize },
-    #[error("a compressed message inside a compressed message")]
+    #[error("nested OP_COMPRESSED messages are not allowed")]
     NestedCompression,
 }
 
 impl Violation {
-    /// The code that goes with it into the log.
+    /// Returns the error code to log.
     pub fn code(&self) -> Code {
         match self {
             Violation::IllegalFlags(_) => Code::IllegalOpMsgFlag,
@@ -58,7 +58,7 @@ mod tests {
     use super::Violation;
 
     #[test]
-    fn illegal_flags_are_shown_bit_by_bit() {
+    fn illegal_flags_are_formatted_in_binary() {
         let text = Violation::IllegalFlags(0b101).to_string();
         assert_eq!(
             text,

@@ -1,6 +1,4 @@
-//! An authority for tests, which certifies whatever it is asked to.
-//!
-//! Whatever goes wrong here is a mistake of the test, and ends it.
+//! A certificate authority for tests, which signs any certificate. Panics on error.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName,
@@ -8,22 +6,22 @@ use rcgen::{
     RevokedCertParams, SerialNumber, date_time_ymd,
 };
 
-/// An authority of its own, which nobody knows yet.
+/// A newly generated, self-signed test CA.
 pub struct TestAuthority {
     issuer: Issuer<'static, KeyPair>,
-    /// What those believe who believe it.
+    /// The CA certificate, in PEM.
     pub pem: String,
 }
 
-/// Whom to certify.
+/// The subject of a test certificate.
 #[derive(Clone, Copy, Debug)]
 pub struct TestOwner<'a> {
     pub name: &'a str,
     pub organisation: &'a str,
-    /// Names and addresses; none for a client.
+    /// Host names and IP addresses; empty for a client certificate.
     pub hosts: &'a [&'a str],
     pub serial: u8,
-    /// The year with which the certificate ends.
+    /// The year at whose end the certificate expires.
     pub until: i32,
 }
 
@@ -37,7 +35,7 @@ impl Default for TestOwner<'_> {
 impl TestOwner<'_> {
     fn params(&self) -> CertificateParams {
         let hosts: Vec<String> = self.hosts.iter().map(|host| (*host).to_owned()).collect();
-        let mut params = CertificateParams::new(hosts).expect("names of hosts");
+        let mut params = CertificateParams::new(hosts).expect("invalid host names");
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, self.organisation);
         params.distinguished_name.push(DnType::CommonName, self.name);
@@ -46,7 +44,7 @@ impl TestOwner<'_> {
         params
     }
 
-    /// A certificate that is its own authority, and its key.
+    /// Returns a self-signed certificate and its private key, in PEM.
     pub fn certified_by_itself(&self) -> String {
         let key = new_key();
         let mut params = self.params();
@@ -65,14 +63,14 @@ impl TestAuthority {
         TestAuthority { issuer: Issuer::new(params, key), pem }
     }
 
-    /// A certificate and its key, as they stand in one file.
+    /// Returns a signed certificate and its private key, in PEM.
     pub fn certify(&self, owner: &TestOwner<'_>) -> String {
         let key = new_key();
         let certificate = owner.params().signed_by(&key, &self.issuer).expect("signed");
         certificate.pem() + &key.serialize_pem()
     }
 
-    /// The list of what it does not vouch for any more, by the numbers of the certificates.
+    /// Returns a PEM certificate revocation list for the given serial numbers.
     pub fn revoke(&self, serials: &[u8]) -> String {
         let revoked = |serial: &u8| RevokedCertParams {
             serial_number: SerialNumber::from_slice(&[*serial]),
@@ -92,8 +90,7 @@ impl TestAuthority {
     }
 }
 
-/// A key of the curve that authorities certify unless told otherwise, and not the library's own choice: a signature
-/// with P-384 takes as long as all else in a handshake together.
+/// Generates a P-256 key. The library's default, P-384, would double the cost of a handshake.
 fn new_key() -> KeyPair {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("random bits")
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("key generation failed")
 }

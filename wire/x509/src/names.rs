@@ -1,7 +1,6 @@
-//! Whose a certificate is.
+//! X.509 distinguished names, formatted as MongoDB user names.
 //!
-//! Owns how MongoDB writes it, for that text is the name of a user: `CN=client,OU=Drivers,O=MDB`, the last
-//! attribute first (RFC 2253).
+//! The format is RFC 2253, with the last attribute first: `CN=client,OU=Drivers,O=MDB`.
 
 use der::asn1::{AnyRef, BmpString};
 use der::{Tag, Tagged};
@@ -9,22 +8,22 @@ use std::fmt::Write as _;
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::name::Name;
 
-/// The attributes of a certificate's owner or authority, in its own order.
+/// The subject or issuer of a certificate, with attributes in certificate order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DistinguishedName {
-    /// Mostly one in each place.
+    /// The relative distinguished names, usually with one attribute each.
     places: Vec<Vec<NameAttribute>>,
 }
 
-/// `CN=client`.
+/// One attribute of a distinguished name, such as `CN=client`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameAttribute {
-    /// The short name, or the id in dots of one that has none here.
+    /// The short name, or the dotted OID if it has none.
     pub name: String,
     pub value: String,
 }
 
-/// The ids of attributes and the names that OpenSSL has for them, which are MongoDB's.
+/// Attribute OIDs and their OpenSSL short names, which MongoDB also uses.
 const NAMES: &[(&str, &str)] = &[
     ("2.5.4.3", "CN"),
     ("2.5.4.4", "SN"),
@@ -47,7 +46,7 @@ const NAMES: &[(&str, &str)] = &[
     ("1.2.840.113549.1.9.1", "emailAddress"),
 ];
 
-/// What stands behind a backslash wherever it is.
+/// Characters that are escaped with a backslash at any position.
 const ESCAPED: &[char] = &[',', '+', '"', '\\', '<', '>', ';'];
 
 impl DistinguishedName {
@@ -61,13 +60,13 @@ impl DistinguishedName {
         self.places.iter().flatten()
     }
 
-    /// The last value of an attribute.
+    /// Returns the last value of the attribute `name`.
     pub fn get(&self, name: &str) -> Option<&str> {
         let found = self.attributes().filter(|attribute| attribute.name == name).last()?;
         Some(&found.value)
     }
 
-    /// The name as MongoDB writes it.
+    /// Formats the name as MongoDB does (RFC 2253).
     pub fn text(&self) -> String {
         let mut text = String::new();
         for place in self.places.iter().rev() {

@@ -1,7 +1,7 @@
-//! Asking an authority whether a certificate still holds (RFC 6960).
+//! OCSP requests and responses (RFC 6960), for OCSP stapling.
 //!
-//! Owns the question and what is read of the answer. The answer goes to clients as it came: they check who
-//! has signed it. The server looks only whether it is worth showing, and until when.
+//! The server reads only the status and the expiry time. The response is forwarded unchanged to
+//! clients, which verify its signature.
 
 use crate::certificate::{X509Certificate, millis};
 use der::asn1::{Any, AnyRef, GeneralizedTime, ObjectIdentifier, OctetString};
@@ -66,15 +66,15 @@ struct SingleResponse {
     extensions: Option<Any>,
 }
 
-/// A question about one certificate.
+/// An OCSP request for one certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OcspQuestion {
-    /// What is sent.
+    /// The DER-encoded request.
     pub bytes: Vec<u8>,
     serial: SerialNumber<Raw>,
 }
 
-/// What an authority says of a certificate.
+/// The revocation status of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OcspStatus {
     Good,
@@ -82,11 +82,11 @@ pub enum OcspStatus {
     Unknown,
 }
 
-/// The part of an answer that is about the certificate.
+/// The part of an OCSP response that concerns the requested certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OcspAnswer {
     pub status: OcspStatus,
-    /// Milliseconds since 1970 until which it holds, where it says so.
+    /// The `nextUpdate` time, if present, in milliseconds since the Unix epoch.
     pub holds_until: Option<i64>,
 }
 

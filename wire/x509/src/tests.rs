@@ -6,7 +6,7 @@ use rcgen::{
     date_time_ymd,
 };
 
-/// Two roles as an authority writes them: `backup` and `readAnyDatabase`, both of `admin`.
+/// A DER roles extension with `backup` and `readAnyDatabase` on `admin`.
 const ROLES: &[u8] =
     b"\x31\x2b\x30\x0f\x0c\x06backup\x0c\x05admin\x30\x18\x0c\x0freadAnyDatabase\x0c\x05admin";
 
@@ -29,7 +29,7 @@ fn subject_of(subject: &[(DnType, &str)]) -> String {
 }
 
 #[test]
-fn a_subject_is_written_as_the_name_of_a_user() {
+fn subject_is_formatted_as_user_name() {
     let subject = [
         (DnType::CountryName, "US"),
         (DnType::StateOrProvinceName, "New York"),
@@ -57,7 +57,7 @@ fn a_subject_is_written_as_the_name_of_a_user() {
 }
 
 #[test]
-fn roles_names_and_times_are_read_where_they_are() {
+fn parses_roles_names_and_validity() {
     let mut with = params(&[(DnType::CommonName, "db")]);
     let id = [1, 3, 6, 1, 4, 1, 34601, 2, 1, 1];
     with.custom_extensions = vec![CustomExtension::from_oid_content(&id, ROLES.to_vec())];
@@ -77,7 +77,7 @@ fn roles_names_and_times_are_read_where_they_are() {
 }
 
 #[test]
-fn no_part_of_a_certificate_and_no_other_bytes_do_harm() {
+fn corrupt_certificates_do_not_panic() {
     let bytes = signed(&params(&[(DnType::CommonName, "db")]));
     for cut in 0..bytes.len() {
         assert!(X509Certificate::read(&bytes[..cut]).is_none(), "{cut}");
@@ -124,9 +124,9 @@ fn ocsp_responder_is_read_from_authority_information_access() {
     assert_eq!(responder.as_deref(), Some("http://ocsp"));
 }
 
-/// An answer about a certificate, as a responder makes it.
+/// Builds an OCSP response to a request.
 fn answer(question: &OcspQuestion, status: &[u8], until: Option<&str>) -> Vec<u8> {
-    // The id stands in four lists.
+    // The certificate id is nested in four sequences.
     let mut id = question.bytes.as_slice();
     for _ in 0..4 {
         id = AnyRef::from_der(id).unwrap().value();
@@ -144,7 +144,7 @@ fn answer(question: &OcspQuestion, status: &[u8], until: Option<&str>) -> Vec<u8
 }
 
 #[test]
-fn an_authority_is_asked_about_one_certificate_and_answers_about_that() {
+fn ocsp_response_is_matched_to_request() {
     let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
     let of_authority = params(&[(DnType::CommonName, "authority")]);
     let authority = of_authority.self_signed(&authority_key).unwrap();

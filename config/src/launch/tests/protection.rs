@@ -1,15 +1,16 @@
-//! Encryption, certificates of members and the audit log: what is asked for is given, or there is no server.
+//! Tests of the TLS, cluster authentication and audit settings, which must either take effect or
+//! fail startup.
 
 use super::{flags, refusal, settings};
 use crate::{AccessMode, AuditDestination, AuditSettings, ClusterAuth, TlsMode, TlsProtocol};
 
 #[test]
-fn encryption_is_asked_for_in_old_words_and_new_ones() {
+fn tls_accepts_legacy_ssl_spellings() {
     let new =
         flags(&["--tlsMode", "preferTLS", "--tlsCertificateKeyFile", "/c", "--tlsCAFile", "/a"]);
     let old = flags(&["--sslMode", "preferSSL", "--sslPEMKeyFile", "/c", "--sslCAFile", "/a"]);
     let file = "net: { ssl: { mode: preferSSL, PEMKeyFile: /c, CAFile: /a } }";
-    let tls = new.net.tls.clone().expect("it is on");
+    let tls = new.net.tls.clone().expect("TLS must be enabled");
     assert_eq!((old.net.tls, settings(file, &[], &[]).net.tls), (new.net.tls.clone(), new.net.tls));
     assert_eq!((tls.mode, tls.needs_client_certificates), (TlsMode::Prefer, true));
     assert_eq!(tls.protocols, [TlsProtocol::V1_2, TlsProtocol::V1_3]);
@@ -17,11 +18,11 @@ fn encryption_is_asked_for_in_old_words_and_new_ones() {
 }
 
 #[test]
-fn what_is_said_of_encryption_has_to_fit_together() {
+fn inconsistent_tls_settings_are_rejected() {
     let on = ["--tlsMode", "requireTLS", "--tlsCertificateKeyFile", "/c"];
     let with = |more: &[&'static str]| [&on[..], more].concat();
     let one = flags(&with(&["--tlsDisabledProtocols", "TLS1_0,TLS1_1,TLS1_2"])).net.tls;
-    assert_eq!(one.expect("it is on").protocols, [TlsProtocol::V1_3]);
+    assert_eq!(one.expect("TLS must be enabled").protocols, [TlsProtocol::V1_3]);
     for (more, says) in [
         (&["--tlsDisabledProtocols", "TLS1_2,TLS1_3"][..], "no version of TLS is left"),
         (&["--tlsDisabledProtocols", "SSL3"], "'SSL3': expected TLS1_0"),
@@ -34,7 +35,7 @@ fn what_is_said_of_encryption_has_to_fit_together() {
 }
 
 #[test]
-fn members_are_known_by_certificates_where_somebody_vouches_for_them() {
+fn x509_cluster_auth_requires_ca() {
     let encrypted = ["--tlsMode", "preferTLS", "--tlsCertificateKeyFile", "/c"];
     let with = |more: &[&'static str]| [&encrypted[..], more].concat();
     let x509 = with(&["--clusterAuthMode", "x509", "--tlsCAFile", "/a"]);
@@ -54,12 +55,12 @@ fn members_are_known_by_certificates_where_somebody_vouches_for_them() {
 }
 
 #[test]
-fn an_audit_log_has_a_place_or_is_refused() {
+fn audit_log_requires_valid_destination() {
     let wanted = ["--auditDestination", "file", "--auditPath", "/a", "--auditFormat", "BSON"];
     let destination = AuditDestination::File { path: "/a".into(), bson: true };
     assert_eq!(flags(&wanted).audit, Some(AuditSettings { destination, filter: None }));
     let file = "auditLog: { destination: console, filter: '{ atype: \"dropUser\" }' }";
-    let console = settings(file, &[], &[]).audit.expect("one is wanted");
+    let console = settings(file, &[], &[]).audit.expect("auditing must be enabled");
     assert_eq!(console.destination, AuditDestination::Console);
     assert_eq!(console.filter.as_deref(), Some(r#"{ atype: "dropUser" }"#));
     assert_eq!(flags(&[]).audit, None);

@@ -1,4 +1,4 @@
-//! `authenticate`: a client shows the certificate with which it came.
+//! `authenticate`: X.509 authentication with the connection's client certificate.
 
 use quire_access::{EXTERNAL, UserName};
 use quire_auth::X509;
@@ -12,7 +12,7 @@ use quire_security::access::enter_by_certificate;
 
 pub const COMMAND: Command = Command::new(
     "authenticate",
-    "logs in by a certificate",
+    "Authenticates with an X.509 client certificate",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(run),
@@ -26,7 +26,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| append(reply, &user)))
 }
 
-/// Reads whom a client takes itself to be, and lets it in.
+/// Parses the arguments and authenticates the client by its certificate.
 pub fn log_in(
     context: &Context<'_>,
     arguments: &mut FieldReader<'_>,
@@ -44,7 +44,7 @@ pub fn log_in(
     enter_by_certificate(context.server.security(), context.client, claimed, is_speculative)
 }
 
-/// Appends who it is.
+/// Appends the authenticated user to the reply.
 pub fn append(b: &mut DocBuilder, user: &UserName) {
     b.append_str("dbname", &user.database);
     b.append_str("user", &user.user);

@@ -1,4 +1,4 @@
-//! `createRole`: privileges under a name.
+//! `createRole`: creates a user-defined role.
 
 use super::demands;
 use super::stored::{self, Principals};
@@ -15,7 +15,7 @@ use quire_security::access::read_role;
 
 pub const COMMAND: Command = Command::new(
     "createRole",
-    "makes a role",
+    "Creates a role",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::CreateRole], takes),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -62,7 +62,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
 }
 
-/// The name in the command's first field, of the database that it is sent to.
+/// Returns the role named by the command's first field, in the command's database.
 pub fn role_name(context: &Context<'_>) -> Result<RoleName> {
     match context.target().as_str() {
         Some(role) => Ok(RoleName::new(role, context.database())),
@@ -70,7 +70,7 @@ pub fn role_name(context: &Context<'_>) -> Result<RoleName> {
     }
 }
 
-/// The same for a role that is to change.
+/// Returns the role that a command modifies, rejecting built-in roles.
 pub fn changed_role_name(context: &Context<'_>) -> Result<RoleName> {
     let name = role_name(context)?;
     match is_builtin(&name) {
@@ -81,7 +81,8 @@ pub fn changed_role_name(context: &Context<'_>) -> Result<RoleName> {
     }
 }
 
-/// Only a role of `admin` reaches beyond its own database, and each privilege allows something.
+/// Checks that every privilege has actions, and that only roles in `admin` target other databases
+/// or the cluster.
 pub fn check_privileges(name: &RoleName, privileges: &Privileges) -> Result<()> {
     if privileges.iter().any(|one| one.actions.is_empty()) {
         return Err(CommandError::bad_value(
@@ -100,7 +101,8 @@ pub fn check_privileges(name: &RoleName, privileges: &Privileges) -> Result<()> 
     }
 }
 
-/// Refuses roles that a role cannot have: of other databases, and those that have it themselves.
+/// Rejects inherited roles that are missing, form a cycle, or belong to another database (unless
+/// the role is in `admin`).
 pub fn check_inherited(context: &Context<'_>, name: &RoleName, roles: &[RoleName]) -> Result<()> {
     if roles.contains(name) {
         return Err(invalid(format!("Cannot grant role {name} to itself.")));

@@ -1,4 +1,4 @@
-//! `createUser`: somebody who can log in.
+//! `createUser`: creates a user.
 
 use super::new_password::NewPassword;
 use super::{demands, stored};
@@ -14,7 +14,7 @@ use stored::Principals;
 
 pub const COMMAND: Command = Command::new(
     "createUser",
-    "makes a user",
+    "Creates a user",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::CreateUser], takes),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -66,7 +66,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
 }
 
-/// The name in the command's first field, of the database that it is sent to.
+/// Returns the user named by the command's first field, in the command's database.
 pub fn user_name(context: &Context<'_>) -> Result<UserName> {
     let RawValue::String(user) = context.target() else {
         return Err(context.arguments()?.wrong_target(context.target(), "string"));
@@ -74,11 +74,11 @@ pub fn user_name(context: &Context<'_>) -> Result<UserName> {
     Ok(UserName::new(user, context.database()))
 }
 
-/// By it one user is told from the next of the same name.
+/// Generates a `userId`, which distinguishes a user from a later one with the same name.
 fn new_id(context: &Context<'_>) -> Binary {
     let bits = || context.server.host().random();
     let mut bytes = [bits().to_be_bytes(), bits().to_be_bytes()].concat();
-    // A UUID of the fourth kind.
+    // Set the version 4 and variant bits of the UUID.
     for (at, kept, set) in [(6, 0x0F, 0x40), (8, 0x3F, 0x80)] {
         if let Some(byte) = bytes.get_mut(at) {
             *byte = *byte & kept | set;
@@ -87,7 +87,7 @@ fn new_id(context: &Context<'_>) -> Binary {
     Binary { subtype: BinarySubtype::Uuid, bytes }
 }
 
-/// What is given under a name, where that is anything.
+/// Returns a field's value unless it is absent, null or undefined.
 pub fn given<'a>(body: RawDoc<'a>, name: &str) -> Option<RawValue<'a>> {
     body.get(name).filter(|value| !matches!(value, RawValue::Null | RawValue::Undefined))
 }

@@ -1,16 +1,17 @@
-//! What it takes to change users and roles: nobody gives away what is not his to give.
+//! The privileges required by user and role management commands, such as `grantRole` on each
+//! granted role's database.
 
 use quire_access::{Privileges, RoleName, role_names};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
 use quire_request::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
 
-/// The database that the command is sent to.
+/// Returns the command's database as a privilege target.
 pub fn own_database(asked: &AccessRequest<'_>) -> AccessTarget {
     AccessTarget::database(asked.database())
 }
 
-/// Adds an action on the database of each role in a field.
+/// Requires `action` on the database of each role listed in `field`.
 pub fn on_roles(
     asked: &AccessRequest<'_>,
     field: &str,
@@ -28,7 +29,8 @@ fn roles(asked: &AccessRequest<'_>, field: &str) -> Result<Vec<RoleName>> {
     role_names(given, asked.database())
 }
 
-/// Adds an action on the database that each privilege reaches into; for one that reaches further, on `admin`.
+/// Requires `action` on each privilege's database, or on `admin` if the privilege is not limited to
+/// one.
 pub fn on_privileges(
     asked: &AccessRequest<'_>,
     action: PrivilegeAction,
@@ -42,7 +44,7 @@ pub fn on_privileges(
     Ok(())
 }
 
-/// Adds what it takes to say from where users may come.
+/// Requires `setAuthenticationRestriction` if the command sets `authenticationRestrictions`.
 pub fn on_restrictions(asked: &AccessRequest<'_>, demands: &mut Demands) {
     if asked.body().get("authenticationRestrictions").is_some() {
         demands.add(own_database(asked), &[PrivilegeAction::SetAuthenticationRestriction]);

@@ -1,4 +1,5 @@
-//! `dropRole` and `dropAllRolesFromDatabase`: roles are gone, and nobody has them any more.
+//! `dropRole` and `dropAllRolesFromDatabase`: delete roles and revoke them from all users and
+//! roles.
 
 use super::create_role::changed_role_name;
 use super::stored::{Principals, missing_role};
@@ -12,7 +13,7 @@ use quire_request::reply::Reply;
 
 pub const ONE: Command = Command::new(
     "dropRole",
-    "deletes a role",
+    "Drops a role",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropRole]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(drop_one(context))),
@@ -20,7 +21,7 @@ pub const ONE: Command = Command::new(
 
 pub const ALL: Command = Command::new(
     "dropAllRolesFromDatabase",
-    "deletes all roles that were made in a database",
+    "Drops all user-defined roles of a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropRole]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(drop_all(context))),
@@ -47,7 +48,8 @@ async fn drop_all(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|b| _ = b.append_i64("n", i64::try_from(n).unwrap_or(i64::MAX))))
 }
 
-/// Takes them from everybody first: a role that nobody has does no harm, should it end halfway.
+/// Revokes the roles first and then deletes them, so that an interruption leaves only unused roles.
+/// Returns the number deleted.
 async fn drop_roles(context: &Context<'_>, names: &[RoleName]) -> Result<u64> {
     let which = doc! { "$in": role_documents(names) };
     let whose = doc! { "roles": which.clone() };

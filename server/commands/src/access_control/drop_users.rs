@@ -1,4 +1,5 @@
-//! `dropUser` and `dropAllUsersFromDatabase`: users are gone, and whoever is logged in as one of them is nobody.
+//! `dropUser` and `dropAllUsersFromDatabase`: delete users. Their open connections lose all
+//! privileges.
 
 use super::create_user::user_name;
 use super::stored::Principals;
@@ -10,7 +11,7 @@ use quire_request::reply::Reply;
 
 pub const ONE: Command = Command::new(
     "dropUser",
-    "deletes a user",
+    "Drops a user",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropUser]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(drop_one(context))),
@@ -18,7 +19,7 @@ pub const ONE: Command = Command::new(
 
 pub const ALL: Command = Command::new(
     "dropAllUsersFromDatabase",
-    "deletes all users of a database",
+    "Drops all users of a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropUser]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(drop_all(context))),

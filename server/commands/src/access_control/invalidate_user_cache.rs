@@ -1,4 +1,4 @@
-//! `invalidateUserCache`: users are looked up anew. They always are when they change.
+//! `invalidateUserCache`: a no-op, because cached users are refreshed whenever they change.
 
 use quire_context::{Command, Handler};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
@@ -6,7 +6,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "invalidateUserCache",
-    "looks users up anew, as always when they change",
+    "No-op: the user cache is invalidated automatically",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::InvalidateUserCache]),
     DataUse::None,
     Handler::Now(|context| {

@@ -1,4 +1,4 @@
-//! `logout`: a connection is nobody's again.
+//! `logout`: ends a connection's authentication.
 
 use quire_context::{Command, Handler};
 use quire_request::command::{Authorization, DataUse};
@@ -6,13 +6,13 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "logout",
-    "forgets who this connection is",
+    "Logs out the connection's user",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(|context| {
         context.arguments()?.finish()?;
         let login = &context.client.login;
-        // It is sent to the database of the user.
+        // `logout` applies only in the user's authentication database.
         if login.current().is_some_and(|user| user.name.database == context.database()) {
             login.leave();
         }

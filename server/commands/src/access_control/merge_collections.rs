@@ -1,7 +1,5 @@
-//! `_mergeAuthzCollections`: `mongorestore` brings users and roles from elsewhere.
-//!
-//! It puts them into collections of their own first, from which this command takes them over: a user comes with his
-//! password, whatever server he was made on.
+//! `_mergeAuthzCollections`: imports the users and roles that `mongorestore` has put in temporary
+//! collections, including their credentials.
 
 use super::stored::{Principals, documents_of};
 use quire_access::{RoleRecord, UserRecord};
@@ -16,14 +14,14 @@ use std::collections::HashSet;
 
 pub const COMMAND: Command = Command::new(
     "_mergeAuthzCollections",
-    "takes over users and roles that were restored beside the present ones",
+    "Merges restored users and roles into the existing ones (used by mongorestore)",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::CreateUser], takes),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
 )
 .in_admin();
 
-/// The fields that name where they are.
+/// The arguments that name the temporary collections.
 const SOURCES: [(&str, Principals); 2] =
     [("tempUsersCollection", Principals::Users), ("tempRolesCollection", Principals::Roles)];
 
@@ -61,7 +59,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
     for (source, kind) in sources {
         let Some(("admin", collection)) = source.split_once('.') else {
-            return Err(CommandError::bad_value(format!("{source} is no collection of admin")));
+            return Err(CommandError::bad_value(format!("temporary collection {source} must be in the admin database")));
         };
         context.require(AccessTarget::collection("admin", collection), &[PrivilegeAction::Find])?;
         merge(context, kind, collection, (database, drops)).await?;
@@ -69,7 +67,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Takes over those of one kind. Who is there already stays, unless all are to be exchanged.
+/// Imports users or roles from `source`. Existing ones are kept, unless `drop` is set: then they
+/// are replaced or removed.
 async fn merge(
     context: &Context<'_>,
     kind: Principals,

@@ -1,7 +1,6 @@
-//! What is kept of a new password.
+//! Derives SCRAM credentials from a new password.
 //!
-//! Owns which credentials are made of it, and that nothing else of it stays. It is made into them before anything
-//! goes into the log.
+//! The password is zeroed after use and never reaches the replicated log.
 
 use parking_lot::Mutex;
 use quire_access::{EXTERNAL, UserName, append_credentials};
@@ -12,10 +11,10 @@ use quire_errors::{CommandError, Result};
 use quire_security::access::salt;
 use std::sync::Arc;
 
-/// A password as a client gave it, with what is to be made of it.
+/// The password and credential options of a `createUser` or `updateUser` command.
 pub struct NewPassword {
     text: Option<Zeroizing<String>>,
-    /// The client has made the digest that SCRAM-SHA-1 begins with.
+    /// Whether the client sent the SCRAM-SHA-1 password digest (`digestPassword: false`).
     is_digested: bool,
     pub mechanisms: Option<Vec<ScramMechanism>>,
 }
@@ -39,7 +38,7 @@ impl NewPassword {
         self.text.is_some()
     }
 
-    /// The mechanisms by which the user will be able to log in.
+    /// Returns the mechanisms to create credentials for.
     fn wanted(&self) -> Result<Vec<ScramMechanism>> {
         let wanted = match &self.mechanisms {
             Some(named) => named.clone(),
@@ -53,7 +52,7 @@ impl NewPassword {
         Ok(wanted)
     }
 
-    /// The field `credentials` of the user's document.
+    /// Derives the `credentials` field of a user document.
     pub async fn credentials(self, context: &Context<'_>, user: &UserName) -> Result<Document> {
         if user.database == EXTERNAL {
             if self.is_given() {
@@ -79,19 +78,19 @@ impl NewPassword {
         let (name, is_digested) = (user.user.clone(), self.is_digested);
         let made = Arc::new(Mutex::new(None));
         let told = made.clone();
-        // It takes long on purpose.
+        // Key derivation is deliberately slow, so run it on a blocking thread.
         let make = move || *told.lock() = Some(derive(&name, &text, is_digested, &recipes));
         server.host().beside(Box::new(make)).await;
         let made = made.lock().take();
         let made =
-            made.ok_or_else(|| CommandError::internal("the credentials were not made"))??;
+            made.ok_or_else(|| CommandError::internal("failed to derive SCRAM credentials"))??;
         let mut shown = DocBuilder::new();
         append_credentials(&mut shown, &made);
         Ok(shown.finish().as_raw().to_document())
     }
 }
 
-/// A mechanism with the salt and the number of iterations for it.
+/// A SCRAM mechanism with its salt and iteration count.
 type Recipe = (ScramMechanism, Vec<u8>, u32);
 
 fn derive(
@@ -131,7 +130,7 @@ fn read_mechanisms(given: RawDoc<'_>) -> Result<Vec<ScramMechanism>> {
     Ok(mechanisms)
 }
 
-/// Whether a command gives a password, for what that takes.
+/// Returns whether a command sets a password, which affects its required privileges.
 pub fn is_in(body: RawDoc<'_>) -> bool {
     !matches!(body.get("pwd"), None | Some(RawValue::Null | RawValue::Undefined))
 }

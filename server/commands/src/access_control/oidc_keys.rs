@@ -1,4 +1,5 @@
-//! `oidcListKeys` and `oidcRefreshKeys`: the keys by which identity providers sign their tokens.
+//! `oidcListKeys` and `oidcRefreshKeys`: list and refresh the signing keys (JWKS) of OIDC identity
+//! providers.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -7,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const LIST: Command = Command::new(
     "oidcListKeys",
-    "shows the keys of identity providers that are believed here",
+    "Lists the cached signing keys of the OIDC identity providers",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::OidcListKeys]),
     DataUse::None,
     Handler::Now(list),
@@ -16,7 +17,7 @@ pub const LIST: Command = Command::new(
 
 pub const REFRESH: Command = Command::new(
     "oidcRefreshKeys",
-    "asks identity providers for their keys at once",
+    "Refreshes the signing keys of the OIDC identity providers",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::OidcRefreshKeys]),
     DataUse::None,
     Handler::Later(|context| Box::pin(refresh(context))),
@@ -55,6 +56,6 @@ async fn refresh(context: &Context<'_>) -> Result<Reply> {
     }
     let told: Vec<String> =
         failed.iter().map(|(issuer, why)| format!("{issuer} ({why})")).collect();
-    let message = format!("there are no new keys from {}", told.join(", "));
+    let message = format!("failed to refresh OIDC keys from {}", told.join(", "));
     Err(CommandError::new(Code::OperationFailed, message))
 }

@@ -1,4 +1,5 @@
-//! `grantPrivilegesToRole`, `grantRolesToRole`, and the commands that take them back.
+//! `grantPrivilegesToRole`, `revokePrivilegesFromRole`, `grantRolesToRole` and
+//! `revokeRolesFromRole`.
 
 use super::create_role::{changed_role_name, check_inherited, check_privileges};
 use super::demands;
@@ -15,7 +16,7 @@ use quire_security::access::read_role;
 
 pub const GRANT_PRIVILEGES: Command = Command::new(
     "grantPrivilegesToRole",
-    "gives privileges to a role",
+    "Grants privileges to a role",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |asked, demands| {
         demands::on_privileges(asked, PrivilegeAction::GrantRole, demands)
     }),
@@ -25,7 +26,7 @@ pub const GRANT_PRIVILEGES: Command = Command::new(
 
 pub const REVOKE_PRIVILEGES: Command = Command::new(
     "revokePrivilegesFromRole",
-    "takes privileges from a role",
+    "Revokes privileges from a role",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::RevokeRole], |asked, demands| {
         demands::on_privileges(asked, PrivilegeAction::RevokeRole, demands)
     }),
@@ -35,7 +36,7 @@ pub const REVOKE_PRIVILEGES: Command = Command::new(
 
 pub const GRANT_ROLES: Command = Command::new(
     "grantRolesToRole",
-    "gives roles to a role",
+    "Grants roles to a role",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |asked, demands| {
         demands::on_roles(asked, "roles", PrivilegeAction::GrantRole, demands)
     }),
@@ -45,7 +46,7 @@ pub const GRANT_ROLES: Command = Command::new(
 
 pub const REVOKE_ROLES: Command = Command::new(
     "revokeRolesFromRole",
-    "takes roles from a role",
+    "Revokes roles from a role",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::RevokeRole], |asked, demands| {
         demands::on_roles(asked, "roles", PrivilegeAction::RevokeRole, demands)
     }),
@@ -59,11 +60,11 @@ enum Grant {
     Take,
 }
 
-/// How often others may be quicker.
+/// Maximum compare-and-swap attempts when a role is modified concurrently.
 const ATTEMPTS_MAX: usize = 100;
 
-/// Privileges on one resource are one entry, so the list is made anew, and put in the place of the one that was
-/// read and no other.
+/// Grants or revokes privileges by compare-and-swap on the whole list, because privileges on one
+/// resource are merged into one entry.
 async fn change_privileges(context: &Context<'_>, grant: Grant) -> Result<Reply> {
     let name = changed_role_name(context)?;
     let mut arguments = context.arguments()?;
@@ -87,11 +88,12 @@ async fn change_privileges(context: &Context<'_>, grant: Grant) -> Result<Reply>
         if Principals::Roles.update(context, &seen, &set).await? > 0 {
             return Ok(Reply::ok());
         }
-        // One that came from elsewhere may be written in another way; from here on it is as ours are.
+        // An imported role may store its privileges in a different form; normalise it so that the
+        // next comparison can match.
         let rewritten = doc! { "$set": { "privileges": privilege_documents(&before) } };
         change(context, &name, &rewritten).await?;
     }
-    Err(CommandError::internal(format!("the role {name} changes all the time")))
+    Err(CommandError::internal(format!("failed to update role {name}: too many concurrent modifications")))
 }
 
 async fn change_roles(context: &Context<'_>, grant: Grant) -> Result<Reply> {
@@ -106,7 +108,7 @@ async fn change_roles(context: &Context<'_>, grant: Grant) -> Result<Reply> {
             check_inherited(context, &name, &roles)?;
             doc! { "$addToSet": { "roles": { "$each": role_documents(&roles) } } }
         }
-        // They may be gone meanwhile.
+        // Revoked roles need not exist.
         Grant::Take => doc! { "$pull": { "roles": { "$in": role_documents(&roles) } } },
     };
     change(context, &name, &update).await?;

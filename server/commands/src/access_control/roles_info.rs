@@ -1,4 +1,4 @@
-//! `rolesInfo`: which roles there are, and what they amount to.
+//! `rolesInfo`: returns roles with their inherited roles and privileges.
 
 use super::demands;
 use super::stored::Principals;
@@ -18,13 +18,13 @@ use quire_security::access::read_role;
 
 pub const COMMAND: Command = Command::new(
     "rolesInfo",
-    "tells about roles",
+    "Returns information about roles",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ViewRole], takes),
     DataUse::Lists,
     Handler::Now(run),
 );
 
-/// The roles that a command names; `None` for all of its database.
+/// Parses the requested role names; `None` means all roles of the database.
 fn named(value: RawValue<'_>, database: &str) -> Result<Option<Vec<RoleName>>> {
     match value {
         RawValue::Array(names) => quire_access::role_names(names, database).map(Some),
@@ -33,7 +33,7 @@ fn named(value: RawValue<'_>, database: &str) -> Result<Option<Vec<RoleName>>> {
     }
 }
 
-/// Everybody may know about the roles that he has.
+/// Requires `viewRole`, except for roles that the user holds.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let view = &[PrivilegeAction::ViewRole];
     match named(asked.named(), asked.database())? {
@@ -100,7 +100,7 @@ fn of_database(context: &Context<'_>, with_builtin: bool) -> Result<Vec<RoleName
     Ok(names)
 }
 
-/// One role; `None` for one that is not there.
+/// Describes one role, or returns `None` if it does not exist.
 fn describe(
     context: &Context<'_>,
     name: &RoleName,
@@ -136,7 +136,8 @@ fn describe(
     Ok(Some(b.finish()))
 }
 
-/// What a user would have who had these roles.
+/// Returns the roles and privileges of a user holding these roles (`showPrivileges:
+/// "asUserFragment"`).
 fn fragment(context: &Context<'_>, names: &[RoleName]) -> Result<Reply> {
     let documents = &context.server.groups().metadata().documents;
     let whole = resolve(names, &mut |role| read_role(documents, role))?;

@@ -1,4 +1,4 @@
-//! `saslStart` and `saslContinue`: a client proves that it knows a password.
+//! `saslStart` and `saslContinue`: SASL authentication with SCRAM or OIDC.
 
 use super::authenticate;
 use base64::Engine;
@@ -15,7 +15,7 @@ use quire_security::access::{self, SaslMessage, SaslReply};
 
 pub const START: Command = Command::new(
     "saslStart",
-    "begins to log in",
+    "Starts SASL authentication",
     Authorization::Anyone,
     DataUse::None,
     Handler::Later(|context| Box::pin(start(context))),
@@ -24,7 +24,7 @@ pub const START: Command = Command::new(
 
 pub const CONTINUE: Command = Command::new(
     "saslContinue",
-    "goes on with logging in",
+    "Continues SASL authentication",
     Authorization::Anyone,
     DataUse::None,
     Handler::Later(|context| Box::pin(proceed(context))),
@@ -44,7 +44,7 @@ async fn start(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| append(reply, &begun)))
 }
 
-/// Reads what a client begins with, and begins.
+/// Parses the arguments of `saslStart` and starts the conversation.
 fn begin(
     context: &Context<'_>,
     arguments: &mut FieldReader<'_>,
@@ -53,7 +53,7 @@ fn begin(
 ) -> Result<SaslReply> {
     let mechanism = arguments.str("mechanism")?;
     let payload = payload(arguments)?;
-    // Every login is taken for what it is, whether or not that is asked for.
+    // A successful authentication always authorises the user.
     arguments.ignore("autoAuthorize");
     let options = arguments.optional_doc("options")?.unwrap_or(RawDoc::EMPTY);
     let skips_last = options.get("skipEmptyExchange").and_then(RawValue::as_bool).unwrap_or(false);
@@ -62,13 +62,13 @@ fn begin(
     access::begin(context.server.security(), context.client, &message)
 }
 
-/// Logs in within a handshake, or begins to, and gives what a client is told of it. Whoever cannot is told nothing,
-/// and begins again by himself.
+/// Runs speculative authentication within a handshake. Returns `None` on any failure; the client
+/// then authenticates normally.
 pub fn speculate(context: &Context<'_>, command: RawDoc<'_>) -> Option<DocBuf> {
     let names = [START.properties.name, authenticate::COMMAND.properties.name];
     let name = names.into_iter().find(|name| command.nth(0).is_some_and(|e| e.key() == *name))?;
     let mut arguments = read_arguments(name, command).ok()?;
-    // Some drivers leave out where users of certificates are, for there is only one place.
+    // Some drivers omit `db` for X.509, where it is always `$external`.
     let database = arguments.optional_str("db").ok()?;
     let mut told = DocBuilder::new();
     if name == START.properties.name {
@@ -93,7 +93,7 @@ async fn proceed(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| append(reply, &answer)))
 }
 
-/// Binary data, or the text that stands for it.
+/// Takes the `payload` argument, as binary data or a Base64 string.
 fn payload(arguments: &mut FieldReader<'_>) -> Result<Vec<u8>> {
     match arguments.take("payload") {
         Some(RawValue::Binary { bytes, .. }) => Ok(bytes.to_vec()),
@@ -105,7 +105,7 @@ fn payload(arguments: &mut FieldReader<'_>) -> Result<Vec<u8>> {
     }
 }
 
-/// Appends an answer as drivers read it.
+/// Appends the fields of a SASL reply.
 fn append(b: &mut DocBuilder, answer: &SaslReply) {
     b.append_i32("conversationId", answer.conversation);
     b.append_bool("done", answer.done);

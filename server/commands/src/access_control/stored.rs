@@ -18,10 +18,10 @@ use std::ops::ControlFlow;
 
 const DATABASE: &str = "admin";
 
-/// The bytes of all documents that one reply can tell of.
+/// Maximum total size of the users or roles returned in one reply.
 const SHOWN_BYTES_MAX: usize = 16 << 20;
 
-/// Which of them.
+/// Selects the user collection or the role collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Principals {
     Users,
@@ -36,7 +36,7 @@ impl Principals {
         }
     }
 
-    /// Puts a new document there. False when there is one of that name.
+    /// Inserts a user or role. Returns false if it already exists.
     pub async fn insert(self, context: &Context<'_>, document: &DocBuf) -> Result<bool> {
         let options = InsertOptions { ordered: true, keep_empty_timestamps: false, refuse: None };
         let namespace = namespace(DATABASE, self.collection())?;
@@ -50,7 +50,7 @@ impl Principals {
         }
     }
 
-    /// Changes those that a filter picks, and tells how many that were.
+    /// Updates the documents that match `filter` and returns how many matched.
     pub async fn update(
         self,
         context: &Context<'_>,
@@ -60,7 +60,7 @@ impl Principals {
         self.change(context, filter, change, true).await
     }
 
-    /// Puts another document in the place of one.
+    /// Replaces the document that matches `filter`.
     pub async fn replace(
         self,
         context: &Context<'_>,
@@ -92,7 +92,7 @@ impl Principals {
         Ok(writes::update(&writer, &statement).await?.matched)
     }
 
-    /// Deletes those that a filter picks, and tells how many that were.
+    /// Deletes the documents that match `filter` and returns how many were deleted.
     pub async fn delete(self, context: &Context<'_>, filter: &Document) -> Result<u64> {
         let namespace = namespace(DATABASE, self.collection())?;
         let constants = context.constants(None, ValueOrder::BYTES)?;
@@ -102,7 +102,7 @@ impl Principals {
         writes::delete(&writer, &DeleteStatement { selection, multi: true }).await
     }
 
-    /// All documents that `picks` wants to see, in the order of their ids.
+    /// Returns the documents that satisfy `predicate`, in `_id` order.
     pub fn list(
         self,
         context: &Context<'_>,
@@ -112,7 +112,7 @@ impl Principals {
     }
 }
 
-/// Documents of a collection of `admin`.
+/// Returns the documents of an `admin` collection that satisfy `predicate`.
 pub fn documents_of(
     context: &Context<'_>,
     collection: &str,
@@ -132,7 +132,7 @@ pub fn documents_of(
         stopped = match bytes > SHOWN_BYTES_MAX {
             true => Err(CommandError::new(
                 Code::BSONObjectTooLarge,
-                "there are more than one reply can tell of; ask for some of them",
+                "too many users or roles to fit in one reply; request specific ones instead",
             )),
             false => checkpoint(),
         };
@@ -142,7 +142,7 @@ pub fn documents_of(
     stopped.map(|()| found)
 }
 
-/// Refuses roles that there are not.
+/// Fails if any of the roles does not exist.
 pub fn check_roles(context: &Context<'_>, roles: &[RoleName]) -> Result<()> {
     for role in roles {
         let exists = is_builtin(role)
@@ -154,7 +154,7 @@ pub fn check_roles(context: &Context<'_>, roles: &[RoleName]) -> Result<()> {
     Ok(())
 }
 
-/// The error for a role that there is not.
+/// Returns the `RoleNotFound` error.
 pub fn missing_role(role: &RoleName) -> CommandError {
     CommandError::new(Code::RoleNotFound, format!("Could not find role: {role}"))
 }

@@ -1,4 +1,4 @@
-//! Who gets in, and who does what.
+//! Tests for authentication and authorisation.
 
 mod intruders;
 mod readers;
@@ -15,7 +15,8 @@ use std::net::SocketAddr;
 const SHA1: ScramMechanism = ScramMechanism::Sha1;
 const SHA256: ScramMechanism = ScramMechanism::Sha256;
 
-/// A guarded server with an operator `root` whose password is `secret`, and his connection.
+/// Starts a server with access control and a user `root` (password `secret`). Returns an
+/// unauthenticated and a `root` connection.
 fn guarded() -> (Rig, Rig) {
     let rig = Rig::guarded(&[]);
     rig.ok("admin", doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]});
@@ -23,7 +24,7 @@ fn guarded() -> (Rig, Rig) {
     (rig, root)
 }
 
-/// Makes a user of `admin` with some roles of `db`, and connects him.
+/// Creates a user in `admin` with roles on `db`, and connects as that user.
 fn connect(root: &Rig, user: &str, roles: &[&str]) -> Rig {
     let roles: Vec<Document> = roles.iter().map(|role| doc! {"role": *role, "db": "db"}).collect();
     root.ok("admin", doc! {"createUser": user, "pwd": "p", "roles": roles});
@@ -35,15 +36,15 @@ fn code(rig: &Rig, command: Document) -> i32 {
 }
 
 #[test]
-fn the_first_user_is_made_at_the_machine_and_then_everybody_logs_in() {
+fn localhost_exception_allows_only_first_user() {
     let rig = Rig::guarded(&[]);
     let away: SocketAddr = "192.0.2.1:5000".parse().unwrap();
     let create = doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]};
     let find = doc! {"find": "c"};
     assert_eq!(rig.connect_from(Some(away)).refused("admin", create.clone()).0, 13);
-    assert_eq!(code(&rig, find.clone()), 13, "only that");
+    assert_eq!(code(&rig, find.clone()), 13, "the localhost exception must not allow reads");
     let elsewhere = doc! {"createUser": "u", "pwd": "p", "roles": []};
-    assert_eq!(code(&rig, elsewhere), 13, "and only in admin");
+    assert_eq!(code(&rig, elsewhere), 13, "the first user must be created in admin");
     rig.ok("admin", create);
     let again = doc! {"createUser": "second", "pwd": "p", "roles": []};
     let refused = rig.refused("admin", again);
@@ -55,20 +56,20 @@ fn the_first_user_is_made_at_the_machine_and_then_everybody_logs_in() {
 }
 
 #[test]
-fn a_password_is_proven_by_either_mechanism_and_nothing_is_told_of_a_wrong_one() {
+fn scram_failures_are_indistinguishable() {
     let (rig, _) = guarded();
     for mechanism in ScramMechanism::ALL {
         let try_in =
             |user, password, database| rig.connect().log_in(mechanism, database, (user, password));
         assert_eq!(try_in("root", "secret", "admin"), Ok(()));
         assert_eq!(try_in("root", "Secret", "admin"), Err(18));
-        assert_eq!(try_in("root", "secret", "db"), Err(18), "he is of another database");
+        assert_eq!(try_in("root", "secret", "db"), Err(18), "the user belongs to another database");
         assert_eq!(try_in("nobody", "secret", "admin"), Err(18));
     }
 }
 
 #[test]
-fn a_handshake_spares_the_first_messages_of_a_login() {
+fn speculative_authentication_starts_scram() {
     let (rig, _) = guarded();
     let client = rig.connect();
     let (asking, first) = ScramAsking::begin(SHA256, ("root", "secret"), "n").unwrap();
@@ -92,15 +93,15 @@ fn a_handshake_spares_the_first_messages_of_a_login() {
     assert_eq!(proving.confirm(last.get_binary_generic("payload").unwrap()), Ok(()));
     client.ok("db", doc! {"find": "c"});
     assert_eq!(client.refused("admin", go_on).0, 17, "the conversation is over");
-    // What cannot be begun is passed over, as drivers want it.
+    // A speculative authentication that cannot start is ignored, as drivers expect.
     let other = doc! {"saslStart": 1, "mechanism": "PLAIN", "payload": "", "db": "admin"};
     let reply = client.ok("admin", doc! {"hello": 1, "speculativeAuthenticate": other});
     assert!(reply.get("speculativeAuthenticate").is_none());
 }
 
-/// Drivers send with each command what their client declares, and with those by which it logs in as well.
+/// Drivers send the Stable API parameters with authentication commands too.
 #[test]
-fn a_client_that_wants_the_stable_api_alone_gets_in() {
+fn authentication_works_with_api_strict() {
     let (rig, _) = guarded();
     let strict = |mut command: Document| {
         command.extend(doc! {"apiVersion": "1", "apiStrict": true});
@@ -122,7 +123,7 @@ fn a_client_that_wants_the_stable_api_alone_gets_in() {
 }
 
 #[test]
-fn a_handshake_begins_no_login_that_the_user_cannot_end() {
+fn speculative_authentication_requires_user_mechanism() {
     let (rig, root) = guarded();
     let create = |user: &str, mechanism: &str| {
         root.ok(
@@ -146,9 +147,9 @@ fn a_handshake_begins_no_login_that_the_user_cannot_end() {
     assert_eq!(rig.connect().log_in(SHA1, "admin", ("old", "p")), Ok(()));
 }
 
-/// Who writes a name in another way is another user, for drivers send it as it is written.
+/// User names are not normalised with SASLprep, because drivers send them unchanged.
 #[test]
-fn names_are_taken_as_they_are_written() {
+fn user_names_are_not_normalised() {
     let (rig, root) = guarded();
     for (user, password) in [("IX", "one"), ("\u{2168}", "two")] {
         root.ok("admin", doc! {"createUser": user, "pwd": password, "roles": []});
@@ -162,7 +163,7 @@ fn names_are_taken_as_they_are_written() {
 }
 
 #[test]
-fn a_client_that_says_nothing_of_it_gets_an_empty_message_at_the_end() {
+fn scram_ends_with_empty_exchange_by_default() {
     let (rig, _) = guarded();
     let client = rig.connect();
     let (asking, first) = ScramAsking::begin(SHA1, ("root", "secret"), "n").unwrap();
@@ -172,13 +173,13 @@ fn a_client_that_says_nothing_of_it_gets_an_empty_message_at_the_end() {
     let (_, proof) = asking.prove(answer).unwrap();
     let go_on = |payload| doc! {"saslContinue": 1, "conversationId": 1, "payload": binary(payload)};
     assert_eq!(client.ok("admin", go_on(proof)).get_bool("done").ok(), Some(false));
-    assert_eq!(code(&client, doc! {"find": "c"}), 13, "not before the end");
+    assert_eq!(code(&client, doc! {"find": "c"}), 13, "not authenticated before the last step");
     assert_eq!(client.ok("admin", go_on(Vec::new())).get_bool("done").ok(), Some(true));
     client.ok("db", doc! {"find": "c"});
 }
 
 #[test]
-fn a_connection_is_one_users_until_he_logs_out() {
+fn connection_has_one_user_until_logout() {
     let (_, root) = guarded();
     let client = connect(&root, "u", &["read"]);
     let status = |client: &Rig| {
@@ -196,7 +197,7 @@ fn a_connection_is_one_users_until_he_logs_out() {
 }
 
 #[test]
-fn what_changes_of_a_user_holds_for_those_who_are_in() {
+fn user_changes_apply_to_open_connections() {
     let (_, root) = guarded();
     let client = connect(&root, "u", &["read"]);
     let insert = doc! {"insert": "c", "documents": [{"_id": 1}]};
@@ -220,7 +221,7 @@ fn what_changes_of_a_user_holds_for_those_who_are_in() {
 }
 
 #[test]
-fn who_comes_from_elsewhere_than_he_may_is_not_let_in_until_an_operator_takes_that_back() {
+fn authentication_restrictions_are_enforced() {
     let (rig, root) = guarded();
     let inside = [doc! {"clientSource": ["10.0.0.0/8"]}];
     root.ok("admin", doc! {"createRole": "r", "privileges": [], "roles": []});
@@ -244,7 +245,7 @@ fn who_comes_from_elsewhere_than_he_may_is_not_let_in_until_an_operator_takes_th
 }
 
 #[test]
-fn who_comes_after_a_dropped_user_is_not_he() {
+fn recreated_user_does_not_revive_connections() {
     let (_, root) = guarded();
     let client = connect(&root, "u", &["read"]);
     root.ok("admin", doc! {"dropUser": "u"});
@@ -254,7 +255,7 @@ fn who_comes_after_a_dropped_user_is_not_he() {
 }
 
 #[test]
-fn roles_that_operators_make_are_worth_what_they_say_now() {
+fn custom_role_changes_apply_immediately() {
     let (_, root) = guarded();
     let find = doc! {"resource": {"db": "db", "collection": "c"}, "actions": ["find"]};
     let role = doc! {"createRole": "r", "privileges": [find.clone()], "roles": []};
@@ -298,7 +299,7 @@ fn code_of_role(root: &Rig, privilege: Document) -> i32 {
 }
 
 #[test]
-fn a_pipeline_takes_what_its_stages_read_and_write() {
+fn pipeline_requires_privileges_of_all_stages() {
     let (_, root) = guarded();
     let resource = |name: &str| doc! {"db": "db", "collection": name};
     let privileges = [
@@ -337,7 +338,7 @@ fn a_pipeline_takes_what_its_stages_read_and_write() {
 }
 
 #[test]
-fn cursors_and_sessions_are_their_users() {
+fn cursors_and_sessions_belong_to_their_user() {
     let (_, root) = guarded();
     let (a, b) = (connect(&root, "a", &["read"]), connect(&root, "b", &["read"]));
     root.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]});
@@ -351,7 +352,7 @@ fn cursors_and_sessions_are_their_users() {
     a.ok("db", doc! {"getMore": id, "collection": "c"});
     let id = open(&a);
     root.ok("db", doc! {"killCursors": "c", "cursors": [id]});
-    // The same id is another session.
+    // The same id under another user is a different session.
     let lsid = doc! {"id": root.ok("admin", doc! {"startSession": 1}).get_document("id").unwrap().get("id")};
     let sessions = root.server.sessions().count();
     for rig in [&a, &b] {
@@ -364,7 +365,7 @@ fn cursors_and_sessions_are_their_users() {
 }
 
 #[test]
-fn everybody_is_shown_what_he_has_to_do_with() {
+fn listings_are_filtered_by_privileges() {
     let (_, root) = guarded();
     let client = connect(&root, "u", &["read"]);
     for database in ["db", "other"] {
@@ -388,9 +389,9 @@ fn everybody_is_shown_what_he_has_to_do_with() {
 }
 
 #[test]
-fn users_come_over_from_mongodb_with_their_passwords() {
+fn imported_mongodb_users_keep_passwords() {
     let (_, root) = guarded();
-    // The user of the standards' examples, whose password is `pencil`.
+    // The user from the SCRAM specification examples, with password `pencil`.
     let credentials = doc! {
         "SCRAM-SHA-1": {
             "iterationCount": 10_000, "salt": "rQ9ZY3MntBeuP3E1TDVC4w==",
@@ -416,7 +417,7 @@ fn users_come_over_from_mongodb_with_their_passwords() {
 }
 
 #[test]
-fn a_password_leaves_no_trace() {
+fn passwords_are_never_stored() {
     let (_, root) = guarded();
     root.ok("admin", doc! {"profile": 2});
     root.ok("admin", doc! {"createUser": "u", "pwd": "hunter2", "roles": []});
@@ -434,7 +435,7 @@ fn a_password_leaves_no_trace() {
 }
 
 #[test]
-fn the_profiler_records_who_it_was() {
+fn profiler_records_user() {
     let (_, root) = guarded();
     root.ok("db", doc! {"profile": 2});
     root.ok("db", doc! {"find": "c"});
@@ -445,7 +446,7 @@ fn the_profiler_records_who_it_was() {
 }
 
 #[test]
-fn what_is_no_user_is_refused() {
+fn invalid_user_commands_are_rejected() {
     let rig = Rig::new();
     for (command, code) in [
         (doc! {"createUser": "u", "roles": []}, 2),
@@ -482,7 +483,7 @@ fn what_is_no_user_is_refused() {
 }
 
 #[test]
-fn who_is_asked_about_has_to_be_named() {
+fn users_info_validates_user_names() {
     let rig = Rig::new();
     for (named, text) in [
         (Bson::Null, "UserName must be either a string or an object"),
@@ -507,7 +508,7 @@ fn who_is_asked_about_has_to_be_named() {
 }
 
 #[test]
-fn users_are_told_of_without_their_credentials() {
+fn users_info_omits_credentials() {
     let (_, root) = guarded();
     let custom = doc! {"createUser": "u", "pwd": "p", "roles": ["read"], "customData": {"a": 1}};
     root.ok("admin", custom);
@@ -530,7 +531,7 @@ fn users_are_told_of_without_their_credentials() {
 }
 
 #[test]
-fn a_member_knows_the_key_and_may_do_everything() {
+fn key_file_authenticates_system_user() {
     let rig = Rig::guarded(&["newkey", "oldkey"]);
     for key in ["newkey", "oldkey"] {
         let member = rig.connect();
@@ -542,7 +543,7 @@ fn a_member_knows_the_key_and_may_do_everything() {
 }
 
 #[test]
-fn drivers_can_have_a_login_fail() {
+fn fail_command_applies_to_authentication() {
     let rig = Rig::new().for_tests();
     let data = doc! {"failCommands": ["saslStart"], "errorCode": 11};
     rig.ok("admin", doc! {"configureFailPoint": "failCommand", "mode": {"times": 1}, "data": data});
@@ -552,7 +553,7 @@ fn drivers_can_have_a_login_fail() {
 }
 
 #[test]
-fn who_comes_with_a_certificate_is_whom_it_names() {
+fn x509_authenticates_certificate_subject() {
     let (rig, root) = guarded();
     let login = || doc! {"authenticate": 1, "mechanism": "MONGODB-X509"};
     let come = |subject: &str, roles: Option<Vec<RoleName>>| {
@@ -565,9 +566,9 @@ fn who_comes_with_a_certificate_is_whom_it_names() {
         rig.client.certificate.set(certificate).unwrap();
         rig
     };
-    assert_eq!(rig.connect().refused("$external", login()).0, 18, "who has none");
+    assert_eq!(rig.connect().refused("$external", login()).0, 18, "no client certificate");
     let known = come("CN=known", None);
-    assert_eq!(known.refused("$external", login()).0, 18, "nobody has made him a user");
+    assert_eq!(known.refused("$external", login()).0, 18, "the user does not exist yet");
     root.ok("$external", doc! {"createUser": "CN=known", "roles": [{"role": "read", "db": "db"}]});
     let mut as_another = login();
     as_another.insert("user", "CN=other");
@@ -575,7 +576,7 @@ fn who_comes_with_a_certificate_is_whom_it_names() {
     assert_eq!(known.ok("$external", login()).get_str("user").ok(), Some("CN=known"));
     known.ok("db", doc! {"find": "c"});
     assert_eq!(code(&known, doc! {"insert": "c", "documents": [{}]}), 13);
-    // His authority says what he may, within the handshake.
+    // Roles from the certificate, with speculative authentication.
     let granted = come("CN=granted", Some(vec![RoleName::new("readWrite", "db")]));
     for database in [Some("$external"), None] {
         let mut speculative = login();
@@ -593,7 +594,7 @@ fn who_comes_with_a_certificate_is_whom_it_names() {
 }
 
 #[test]
-fn who_may_do_everything_with_data_has_no_way_to_the_users() {
+fn any_database_roles_cannot_access_users() {
     let (_, root) = guarded();
     let roles = ["readWriteAnyDatabase", "dbAdminAnyDatabase"];
     root.ok("admin", doc! {"createUser": "writer", "pwd": "p", "roles": roles});

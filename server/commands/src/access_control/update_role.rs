@@ -1,4 +1,4 @@
-//! `updateRole`: a role gets other privileges or other roles, and with it whoever has it.
+//! `updateRole`: replaces a role's privileges, inherited roles or authentication restrictions.
 
 use super::create_role::{check_inherited, check_privileges, role_name};
 use super::create_user::given;
@@ -16,7 +16,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "updateRole",
-    "changes a role",
+    "Updates a role",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::RevokeRole], takes),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -24,7 +24,7 @@ pub const COMMAND: Command = Command::new(
 
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     use PrivilegeAction::{GrantRole, RevokeRole};
-    // What it had before may reach anywhere.
+    // The privileges being replaced may target any database.
     demands.add(AccessTarget::AnyNormal, &[RevokeRole]);
     demands::on_restrictions(asked, demands);
     if given(asked.body(), "privileges").is_some() {
@@ -34,7 +34,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
 }
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    // One that is built in is not among those that can be found here.
+    // Built-in roles are not stored, so they fail as not found.
     let name = role_name(context)?;
     let mut arguments = context.arguments()?;
     let privileges = arguments.optional_array("privileges")?;
@@ -64,7 +64,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Changes a role that must be there.
+/// Applies an update to a role. Fails if the role does not exist.
 pub async fn change(context: &Context<'_>, name: &RoleName, change: &Document) -> Result<()> {
     match Principals::Roles.update(context, &doc! { "_id": name.id() }, change).await? {
         0 => Err(missing_role(name)),
@@ -72,7 +72,7 @@ pub async fn change(context: &Context<'_>, name: &RoleName, change: &Document) -
     }
 }
 
-/// Privileges as roles have them.
+/// Encodes privileges as they are stored in a role document.
 pub fn privilege_documents(privileges: &Privileges) -> Bson {
     let mut list = ArrayBuilder::detached();
     append_privileges(&mut list, privileges);

@@ -1,4 +1,4 @@
-//! `updateUser`: a user gets another password, other roles or other data.
+//! `updateUser`: changes a user's password, roles, custom data or authentication restrictions.
 
 use super::create_user::{given, user_name};
 use super::demands;
@@ -17,7 +17,7 @@ use quire_security::access::read_user;
 
 pub const COMMAND: Command = Command::new(
     "updateUser",
-    "changes a user",
+    "Updates a user",
     Authorization::ByRequest(
         Resource::Database,
         &[PrivilegeAction::ChangeCustomData, PrivilegeAction::ChangePassword],
@@ -45,7 +45,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
         }
     }
     if given(body, "roles").is_some() {
-        // Those that he has now may be of any database.
+        // The roles being replaced may belong to any database.
         demands.add(AccessTarget::AnyNormal, &[RevokeRole]);
         demands::on_roles(asked, "roles", GrantRole, demands)?;
     }
@@ -53,7 +53,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// Whether somebody asks about the user that he is.
+/// Returns whether the command targets the authenticated user.
 fn is_himself(asked: &AccessRequest<'_>) -> bool {
     let named = asked.named().as_str().map(|user| UserName::new(user, asked.database()));
     named.is_some() && named.as_ref() == asked.user
@@ -93,7 +93,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Without a new password a user can only lose mechanisms.
+/// Removes the credentials for mechanisms not in `kept`. Adding a mechanism requires a new
+/// password.
 fn drop_mechanisms(
     context: &Context<'_>,
     name: &UserName,
@@ -115,7 +116,7 @@ fn drop_mechanisms(
     Ok(())
 }
 
-/// Puts other restrictions in the place of those that a user or role had; an empty list takes them away.
+/// Adds the replacement of `authenticationRestrictions` to an update; an empty list removes them.
 pub fn change_restrictions(
     restrictions: RawDoc<'_>,
     set: &mut Document,
@@ -130,14 +131,14 @@ pub fn change_restrictions(
     Ok(())
 }
 
-/// The update that sets and removes fields.
+/// Builds an update document from `$set` and `$unset` fields.
 pub fn changes(set: Document, unset: Document) -> Document {
     let parts = [("$set", set), ("$unset", unset)];
     let parts = parts.into_iter().filter(|(_, fields)| !fields.is_empty());
     parts.map(|(operator, fields)| (operator.to_owned(), Bson::Document(fields))).collect()
 }
 
-/// Changes a user who must be there.
+/// Applies an update to a user. Fails if the user does not exist.
 pub async fn change(context: &Context<'_>, name: &UserName, change: &Document) -> Result<()> {
     match Principals::Users.update(context, &doc! { "_id": name.id() }, change).await? {
         0 => Err(missing(name)),
@@ -145,12 +146,12 @@ pub async fn change(context: &Context<'_>, name: &UserName, change: &Document) -
     }
 }
 
-/// The error for a user that there is not.
+/// Returns the `UserNotFound` error.
 pub fn missing(name: &UserName) -> CommandError {
     CommandError::new(Code::UserNotFound, format!("User {name} not found"))
 }
 
-/// Roles as an array of documents.
+/// Encodes role names as `{role, db}` documents.
 pub fn role_documents<'a>(
     roles: impl IntoIterator<Item = &'a quire_access::RoleName>,
 ) -> Vec<Document> {
@@ -159,7 +160,7 @@ pub fn role_documents<'a>(
     roles.into_iter().map(document).collect()
 }
 
-/// An array that must be there and have something in it.
+/// Rejects an empty array argument.
 pub fn some(command: &str, field: &str, given: RawDoc<'_>) -> Result<()> {
     match given.is_empty() {
         false => Ok(()),

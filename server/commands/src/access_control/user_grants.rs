@@ -15,7 +15,7 @@ use quire_security::access::read_user;
 
 pub const GRANT: Command = Command::new(
     "grantRolesToUser",
-    "gives roles to a user",
+    "Grants roles to a user",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |asked, demands| {
         takes(asked, PrivilegeAction::GrantRole, demands)
     }),
@@ -25,7 +25,7 @@ pub const GRANT: Command = Command::new(
 
 pub const REVOKE: Command = Command::new(
     "revokeRolesFromUser",
-    "takes roles from a user",
+    "Revokes roles from a user",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::RevokeRole], |asked, demands| {
         takes(asked, PrivilegeAction::RevokeRole, demands)
     }),
@@ -37,7 +37,7 @@ fn takes(asked: &AccessRequest<'_>, action: PrivilegeAction, demands: &mut Deman
     demands::on_roles(asked, "roles", action, demands)
 }
 
-/// Both are one change, whoever else gives and takes roles meanwhile.
+/// Grants or revokes roles in one atomic update, so that concurrent changes are not lost.
 async fn run(context: &Context<'_>, operator: &str) -> Result<Reply> {
     let name = user_name(context)?;
     let mut arguments = context.arguments()?;

@@ -1,4 +1,4 @@
-//! `usersInfo`: who there is.
+//! `usersInfo`: returns information about users.
 
 use super::demands;
 use super::stored::Principals;
@@ -19,13 +19,13 @@ use quire_security::access::read_role;
 
 pub const COMMAND: Command = Command::new(
     "usersInfo",
-    "tells about users",
+    "Returns information about users",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ViewUser], takes),
     DataUse::Lists,
     Handler::Now(run),
 );
 
-/// Whom a command asks about.
+/// The users that a `usersInfo` command selects.
 #[derive(Debug, PartialEq, Eq)]
 enum Whom {
     Everybody,
@@ -34,13 +34,13 @@ enum Whom {
 }
 
 impl Whom {
-    /// Reads a name, `{user, db}`, an array of those, `1`, or `{forAllDBs: true}`.
+    /// Parses a name, `{user, db}`, an array of these, `1` or `{forAllDBs: true}`.
     fn read(value: RawValue<'_>, database: &str) -> Result<Whom> {
         match value {
             RawValue::Document(all) if all.get("forAllDBs").is_some_and(is_true) => {
                 Ok(Whom::Everybody)
             }
-            // As a filter that asks for one of no users.
+            // MongoDB builds an empty `$or` here and reports its error.
             RawValue::Array(names) if names.is_empty() => {
                 Err(CommandError::bad_value("$and/$or/$nor must be a nonempty array"))
             }
@@ -65,7 +65,7 @@ impl Whom {
     }
 }
 
-/// Reads a user's name, which may say of which database he is.
+/// Parses a user name: a string in the given database, or `{user, db}`.
 fn read_name(value: RawValue<'_>, database: &str) -> Result<UserName> {
     let refused = |why: String| CommandError::bad_value(format!("UserName {why}"));
     let named = match value {
@@ -73,7 +73,7 @@ fn read_name(value: RawValue<'_>, database: &str) -> Result<UserName> {
         RawValue::Document(named) => named,
         _ => return Err(refused("must be either a string or an object".to_owned())),
     };
-    // The text has no second quote in MongoDB either.
+    // MongoDB's message also lacks the closing quote.
     if let Some(unknown) = named.iter().find(|field| !matches!(field.key(), "user" | "db")) {
         return Err(refused(format!("contains an unknown field named: '{}", unknown.key())));
     }
@@ -90,7 +90,7 @@ fn read_name(value: RawValue<'_>, database: &str) -> Result<UserName> {
     Ok(UserName::new(text("user")?, text("db")?))
 }
 
-/// Everybody may know about himself.
+/// Requires `viewUser`, except for the authenticated user's own record.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let view = &[PrivilegeAction::ViewUser];
     match Whom::read(asked.named(), asked.database())? {
@@ -105,7 +105,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// What is told of each.
+/// The optional fields to include for each user.
 #[derive(Clone, Copy)]
 struct Shown {
     credentials: bool,
@@ -154,7 +154,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Users stand in the order of their names, then of their databases.
+/// Returns the sort key of a user: name, then database.
 fn name_of(user: &DocBuf) -> (&str, &str) {
     let text = |field: &str| user.as_raw().get(field).and_then(RawValue::as_str);
     (text("user").unwrap_or_default(), text("db").unwrap_or_default())
@@ -188,7 +188,7 @@ fn describe(context: &Context<'_>, user: RawDoc<'_>, shown: Shown) -> Result<Doc
     Ok(b.finish())
 }
 
-/// Appends what comes to a user by his roles.
+/// Appends the roles, privileges and restrictions that a user inherits.
 fn append_inherited(context: &Context<'_>, b: &mut DocBuilder, user: &UserRecord) -> Result<()> {
     let documents = &context.server.groups().metadata().documents;
     let granted = resolve(&user.roles, &mut |role| read_role(documents, role))?;

@@ -1,6 +1,5 @@
-//! `getClusterParameter` and `setClusterParameter`: parameters that all members follow.
-//!
-//! Owns the table of them, and what each does.
+//! `getClusterParameter` and `setClusterParameter`: replicated parameters that apply to all
+//! members.
 
 use quire_bson::{DocBuf, Document, FieldReader, RawDoc, RawValue, Timestamp, doc, fields};
 use quire_context::{Command, Context, Handler, Server};
@@ -12,7 +11,7 @@ use std::time::Duration;
 
 pub const GET: Command = Command::new(
     "getClusterParameter",
-    "gives parameters that all members follow",
+    "Returns cluster parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetClusterParameter]),
     DataUse::Lists,
     Handler::Now(get),
@@ -21,25 +20,25 @@ pub const GET: Command = Command::new(
 
 pub const SET: Command = Command::new(
     "setClusterParameter",
-    "sets a parameter that all members follow",
+    "Sets a cluster parameter",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetClusterParameter]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(set(context))),
 )
 .in_admin();
 
-/// A parameter, and where it is kept.
+/// The definition of a cluster parameter.
 struct Parameter {
     setting: SharedSetting<'static>,
-    /// Its fields while nobody has set it.
+    /// Returns the parameter's default fields.
     defaults: fn() -> Document,
-    /// Reads what it is set to.
+    /// Validates a new value and returns the fields to store.
     read: fn(RawDoc<'_>) -> Result<Document>,
 }
 
 const COLLECTION: &str = "clusterParameters";
 
-/// For how long change streams may tell what documents were before a change.
+/// `changeStreamOptions`: how long pre-images and post-images stay available.
 const CHANGE_STREAMS: Parameter = Parameter {
     setting: SharedSetting { collection: COLLECTION, id: "changeStreamOptions" },
     defaults: || doc! { IMAGES: { EXPIRY: "off" } },
@@ -49,7 +48,7 @@ const CHANGE_STREAMS: Parameter = Parameter {
 const IMAGES: &str = "preAndPostImages";
 const EXPIRY: &str = "expireAfterSeconds";
 
-/// How long a read may take whose client says nothing of that.
+/// `defaultMaxTimeMS`: the time limit for reads without `maxTimeMS`.
 const MAX_TIME: Parameter = Parameter {
     setting: SharedSetting { collection: COLLECTION, id: "defaultMaxTimeMS" },
     defaults: || doc! { READS: 0_i64 },
@@ -60,10 +59,10 @@ const READS: &str = "readOperations";
 
 const PARAMETERS: [&Parameter; 2] = [&CHANGE_STREAMS, &MAX_TIME];
 
-/// The field that tells when a parameter was set.
+/// The field that records when a parameter was set.
 const TIME: &str = "clusterParameterTime";
 
-/// How long a read may take whose client says nothing of that.
+/// Returns the time limit for reads without `maxTimeMS`.
 pub fn default_read_limit(server: &Server) -> Result<Option<Duration>> {
     let millis = MAX_TIME
         .setting
@@ -72,8 +71,8 @@ pub fn default_read_limit(server: &Server) -> Result<Option<Duration>> {
     Ok(millis.filter(|millis| *millis > 0).map(Duration::from_millis))
 }
 
-/// For how many seconds documents are told as they were before a change; `None` for as long as the log has
-/// them.
+/// Returns how many seconds pre-images and post-images stay available; `None` means as long as the
+/// log retains them.
 pub fn image_lifetime(server: &Server) -> Result<Option<u32>> {
     let seconds = CHANGE_STREAMS.setting.look(server.groups(), |doc| {
         let seconds = doc.get(IMAGES)?.as_document()?.get(EXPIRY)?;
@@ -103,7 +102,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
                 RawValue::String(name) => find(name),
                 other => Err(wrong_type(other)),
             };
-            // What is no name is refused before a name that nobody knows.
+            // A type error takes precedence over an unknown name.
             if let Some(wrong) = names.iter().find(|name| name.value().as_str().is_none()) {
                 return Err(wrong_type(wrong.value()));
             }
@@ -129,7 +128,7 @@ fn shown(server: &Server, parameter: &Parameter) -> Result<Document> {
 }
 
 async fn set(context: &Context<'_>) -> Result<Reply> {
-    // MongoDB looks at no other field.
+    // MongoDB ignores all other fields.
     let RawValue::Document(given) = context.target() else {
         return Err(context.arguments()?.wrong_target(context.target(), "object"));
     };
@@ -202,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_are_shown_by_their_names() {
+    fn parameters_are_returned_by_name() {
         let rig = Rig::new();
         assert_eq!(shown(&rig, "*").len(), 2);
         let names = vec![Bson::from("defaultMaxTimeMS"), Bson::from("changeStreamOptions")];
@@ -222,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_takes_no_longer_than_the_default_unless_it_says_so() {
+    fn default_max_time_limits_reads() {
         let rig = Rig::with_scripts();
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
         let limit = doc! {"defaultMaxTimeMS": {"readOperations": 20}};
@@ -236,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_followed_cannot_be_set() {
+    fn invalid_values_are_rejected() {
         let rig = Rig::new();
         let images = |expiry: Bson| {
             doc! {"changeStreamOptions": {"preAndPostImages": {"expireAfterSeconds": expiry}}}

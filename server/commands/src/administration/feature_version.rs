@@ -1,7 +1,7 @@
-//! `setFeatureCompatibilityVersion`: which version's data the server may write.
+//! `setFeatureCompatibilityVersion`.
 //!
-//! There is one form of data here and it goes with the one version that is shown, so that the command
-//! confirms it and refuses to leave it. Upgrade scripts call it at their end.
+//! Quire has a single data format, so only the emulated version's own value is accepted. Upgrade
+//! scripts run this command as their last step.
 
 use quire_bson::RawValue;
 use quire_compat::persona::{Behaviour, Persona};
@@ -12,7 +12,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "setFeatureCompatibilityVersion",
-    "sets which version's data the server may write",
+    "Sets the feature compatibility version",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetFeatureCompatibilityVersion]),
     DataUse::Alters,
     Handler::Now(run),
@@ -49,8 +49,8 @@ fn check(persona: Persona, wanted: &str, confirmed: bool) -> Result<()> {
         return Err(CommandError::new(
             Code::IllegalOperation,
             format!(
-                "cannot set featureCompatibilityVersion to '{wanted}': this server has one form of \
-                 data, which goes with '{own}'"
+                "cannot set featureCompatibilityVersion to '{wanted}': this server supports only \
+                 '{own}'"
             ),
         ));
     }

@@ -1,7 +1,7 @@
-//! `fsync` and `fsyncUnlock`: what is written becomes durable, and writes stop for a backup.
+//! `fsync` and `fsyncUnlock`: flush data to disk and block writes for a backup.
 //!
-//! Every acknowledged write is durable already, in the log. `fsync` makes the data itself durable, so
-//! that files copied while writes are held need no log to be replayed.
+//! Acknowledged writes are already durable in the log. `fsync` also flushes the data files, so that
+//! a copy taken under the lock needs no log replay.
 
 use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 pub const FSYNC: Command = Command::new(
     "fsync",
-    "makes everything durable, and holds writes when asked to",
+    "Flushes data to disk and optionally blocks writes",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Fsync]),
     DataUse::None,
     Handler::Later(|context| Box::pin(fsync(context))),
@@ -22,19 +22,19 @@ pub const FSYNC: Command = Command::new(
 
 pub const UNLOCK: Command = Command::new(
     "fsyncUnlock",
-    "lets held writes go on",
+    "Releases one fsync lock",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Unlock]),
     DataUse::None,
     Handler::Now(unlock),
 )
 .in_admin();
 
-/// How long running writes may take before a lock gives up; MongoDB's default.
+/// Default time to wait for running writes before the lock fails, as in MongoDB.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 async fn fsync(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
-    // Anything but a false value locks, and MongoDB looks at no other field.
+    // As in MongoDB, any truthy value locks and unknown fields are ignored.
     let lock = args.take("lock").is_some_and(is_true);
     let patience = args.optional_count("fsyncLockAcquisitionTimeoutMillis")?;
     let patience = patience.map_or(PATIENCE, Duration::from_millis);
@@ -59,7 +59,7 @@ async fn fsync(context: &Context<'_>) -> Result<Reply> {
         target: "COMMAND",
         id = 20461,
         lockCount = count,
-        "Writes are held until fsyncUnlock"
+        "Writes are blocked until fsyncUnlock"
     );
     Ok(Reply::with(|b| {
         b.append_str("info", "now locked against writes, use db.fsyncUnlock() to unlock");
@@ -68,7 +68,7 @@ async fn fsync(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// A hold on all writes that ends with the command, unless it is kept.
+/// Holds the fsync lock and releases it on drop, unless it is kept.
 pub(crate) struct Hold<'a> {
     context: &'a Context<'a>,
     count: u32,
@@ -94,11 +94,12 @@ impl Drop for Hold<'_> {
     }
 }
 
-/// Takes one hold back from every log. Gives how many are left; `None` when there was none.
+/// Releases one fsync lock on every Raft group. Returns the remaining lock count, or `None` if it
+/// was not locked.
 fn release(server: &Server) -> Option<u32> {
     let left: Vec<_> =
         server.groups().all().map(|group| group.sequencer.release_writes()).collect();
-    // The set's is the first.
+    // Report the count of the replicated group, which comes first.
     left.into_iter().next().flatten()
 }
 

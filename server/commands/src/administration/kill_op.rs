@@ -1,4 +1,4 @@
-//! `killOp`: tells a running operation to stop.
+//! `killOp`: interrupts a running operation.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -12,7 +12,7 @@ use quire_security::access::{is_own, may};
 
 pub const COMMAND: Command = Command::new(
     "killOp",
-    "tells a running operation to stop",
+    "Interrupts a running operation",
     Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::Killop], own_things),
     DataUse::None,
     Handler::Now(run),
@@ -32,7 +32,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let Ok(id) = i32::try_from(id) else {
         return Err(CommandError::location(26823, format!("invalid op : {id}")));
     };
-    // An operation that is over cannot be told any more, and nobody is told about that.
+    // An unknown or finished operation is not an error.
     if let Some(operation) = context.server.operations().find(id) {
         let is_own =
             is_own(context.server.security(), context.client, operation.client.login.digest());

@@ -1,4 +1,4 @@
-//! `logApplicationMessage`: a remark of an application, for whoever reads the audit log.
+//! `logApplicationMessage`: writes an application's message to the audit log.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -7,14 +7,15 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "logApplicationMessage",
-    "writes a message into the audit log",
+    "Writes a message to the audit log",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ApplicationMessage]),
     DataUse::None,
     Handler::Now(run),
 )
 .in_admin();
 
-/// The audit log has it with all else that commands do. Without one it goes where it can be found.
+/// The audit event is written by the general command auditing. Without an audit log, the message
+/// goes to the server log.
 fn run(context: &Context<'_>) -> Result<Reply> {
     let arguments = context.arguments()?;
     let target = context.target();
@@ -27,7 +28,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
             target: "COMMAND",
             id = 7_100_242,
             text = message,
-            "Message of an application; there is no audit log"
+            "Application message (no audit log is configured)"
         );
     }
     Ok(Reply::ok())

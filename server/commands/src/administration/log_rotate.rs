@@ -1,4 +1,4 @@
-//! `logRotate`: the log files are renamed and new ones begin.
+//! `logRotate`: rotates the server log and the audit log.
 
 use quire_bson::{RawValue, fields};
 use quire_context::{Command, Context, Handler};
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "logRotate",
-    "begins a new log file",
+    "Rotates the log files",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::LogRotate]),
     DataUse::None,
     Handler::Now(run),

@@ -1,6 +1,5 @@
-//! Commands whose work is not for an operator to ask for here.
-//!
-//! Owns what can be said truly of each: done already, nothing to do, or why not.
+//! `autoCompact`, `connPoolSync` and `dropConnections`: accepted for compatibility, with nothing to
+//! do in Quire.
 
 use crate::catalog::free_space_target;
 use quire_bson::RawValue;
@@ -11,7 +10,7 @@ use quire_request::reply::Reply;
 
 pub const AUTO_COMPACT: Command = Command::new(
     "autoCompact",
-    "gives disk space back in the background, as always",
+    "No-op: storage is always compacted in the background",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Compact]),
     DataUse::None,
     Handler::Now(auto_compact),
@@ -20,7 +19,7 @@ pub const AUTO_COMPACT: Command = Command::new(
 
 pub const CONN_POOL_SYNC: Command = Command::new(
     "connPoolSync",
-    "closes idle connections to other servers, of which there are none",
+    "No-op: there is no outgoing connection pool",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ConnPoolSync]),
     DataUse::None,
     Handler::Now(|_| Ok(Reply::ok())),
@@ -29,15 +28,14 @@ pub const CONN_POOL_SYNC: Command = Command::new(
 
 pub const DROP_CONNECTIONS: Command = Command::new(
     "dropConnections",
-    "closes connections to other servers",
+    "No-op: there are no pooled connections to drop; replica set members are rejected",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::DropConnections]),
     DataUse::None,
     Handler::Now(drop_connections),
 )
 .in_admin();
 
-/// The store compacts its files all the time, whatever there is to gain, and nobody waits for it. So
-/// there is no work of its own that this begins, and none to end.
+/// Only validates the arguments: the storage engine always compacts in the background.
 fn auto_compact(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let RawValue::Boolean(_) = context.target() else {
@@ -49,7 +47,8 @@ fn auto_compact(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Members keep one link to each other, which is none to be dropped.
+/// Rejects replica set members, whose single replication link cannot be dropped, and ignores other
+/// hosts.
 fn drop_connections(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let hosts = arguments.array("hostAndPort")?;
@@ -64,7 +63,7 @@ fn drop_connections(context: &Context<'_>) -> Result<Reply> {
         if members.iter().any(|member| member == host) {
             return Err(CommandError::new(
                 Code::CommandNotSupported,
-                format!("the link to the member {host} cannot be dropped while it is in the set"),
+                format!("cannot drop the connection to {host} while it is a replica set member"),
             ));
         }
     }
@@ -85,7 +84,7 @@ mod tests {
     use quire_rig::Rig;
 
     #[test]
-    fn what_is_done_anyway_is_done_and_what_cannot_be_says_why() {
+    fn no_op_commands_validate_arguments() {
         let rig = Rig::primary();
         rig.ok("admin", doc! {"autoCompact": true, "freeSpaceTargetMB": 10, "runOnce": true});
         rig.ok("admin", doc! {"autoCompact": false});

@@ -1,4 +1,4 @@
-//! `profile`: which operations of a database are recorded, and when one counts as slow.
+//! `profile`: configures a database's profiler and the slow operation threshold.
 
 use quire_bson::{RawValue, fields};
 use quire_context::{Command, Context, Handler};
@@ -13,13 +13,14 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "profile",
-    "sets which operations are recorded in system.profile",
+    "Gets or sets the database profiler's level and thresholds",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::EnableProfiler], takes),
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),
 );
 
-/// Whoever may read the records may know whether there will be any.
+/// Requires `enableProfiler`, except that a user who can read `system.profile` may query the
+/// settings.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let only_looks = integer(asked.named()) == Some(-1)
         && !["slowms", "sampleRate", "filter"].iter().any(|one| asked.body().get(one).is_some());
@@ -31,12 +32,12 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// What is to change.
+/// The requested changes to the profiler settings.
 struct Change {
     level: Option<ProfilingLevel>,
     slow_millis: Option<i64>,
     sample_rate: Option<f64>,
-    /// The filter to set, or `None` to unset it.
+    /// `Some(None)` removes the filter; `None` leaves it unchanged.
     filter: Option<Option<Arc<ProfileFilter>>>,
 }
 
@@ -46,7 +47,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let before = profiling.settings(context.database());
     let (slow_millis, sample_rate) = (profiling.slow_millis(), profiling.sample_rate());
     let records = matches!(change.level, Some(ProfilingLevel::Slow | ProfilingLevel::All));
-    // Records are replicated, so a member that is not primary keeps none, and only logs.
+    // Profiler records are replicated, so a non-primary member only writes log lines.
     if records && context.server.groups().takes_writes() {
         quire_context::profiler::ensure_collection(context.server, context.database()).await?;
     }
@@ -89,7 +90,7 @@ fn parse(context: &Context<'_>) -> Result<Change> {
         }
     };
     args.finish()?;
-    // Any other number only asks.
+    // Any level other than 0, 1 or 2 leaves the level unchanged.
     Ok(Change { level: ProfilingLevel::of_number(level), slow_millis, sample_rate, filter })
 }
 

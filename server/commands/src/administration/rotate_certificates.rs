@@ -1,4 +1,4 @@
-//! `rotateCertificates`: the server reads its certificates anew. Whoever is connected stays so.
+//! `rotateCertificates`: reloads the TLS certificates without affecting open connections.
 
 use parking_lot::Mutex;
 use quire_context::{Command, Context, Handler};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "rotateCertificates",
-    "reads the certificates anew, for the connections from now on",
+    "Reloads the TLS certificates for new connections",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::RotateCertificates]),
     DataUse::None,
     Handler::Later(run),
@@ -44,7 +44,7 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
     match outcome {
         Some(Ok(())) => Ok(Reply::ok()),
         Some(Err(why)) => Err(CommandError::new(Code::InvalidSSLConfiguration, why)),
-        None => Err(CommandError::internal("the certificates could not be read")),
+        None => Err(CommandError::internal("failed to reload the TLS certificates")),
     }
 }
 
@@ -55,7 +55,7 @@ mod tests {
     use quire_request::encryption::{TlsHost, TlsStatus};
     use quire_rig::Rig;
 
-    /// Certificates that can be read anew once.
+    /// A TLS host whose certificates can be rotated only once.
     struct OnceRead(Mutex<Vec<String>>);
 
     impl TlsHost for OnceRead {
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn without_encryption_there_is_nothing_to_rotate_and_no_mode_to_set() {
+    fn rotation_and_tls_mode_require_tls() {
         let rig = Rig::primary();
         assert_eq!(rig.refused("admin", doc! {"rotateCertificates": 1}).0, 20);
         assert_eq!(rig.refused("db", doc! {"rotateCertificates": 1}).0, 13);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_are_read_anew_and_modes_follow_each_other() {
+    fn certificates_rotate_and_tls_mode_advances() {
         let rig = Rig::primary();
         let _ = rig.host.tls.set(Box::new(OnceRead(Mutex::default())));
         rig.ok("admin", doc! {"rotateCertificates": 1, "message": "as every month"});

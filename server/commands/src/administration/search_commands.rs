@@ -1,7 +1,7 @@
-//! Commands that this server knows and refuses.
-//!
-//! Owns their names and the answers clients tell them from unknown commands by: what needs a search
+//! Search index commands. They validate their arguments and then fail, because Quire has no search
 //! service.
+//!
+//! Clients distinguish this error from an unknown command.
 
 use quire_bson::FieldReader;
 use quire_context::{Command, Context, Handler};
@@ -22,28 +22,28 @@ const fn search(
 
 const CREATE_SEARCH_INDEXES: Command = search(
     "createSearchIndexes",
-    "creates search indexes",
+    "Creates search indexes (not supported)",
     &[PrivilegeAction::CreateSearchIndexes],
     refuse_creation,
 );
 
 const DROP_SEARCH_INDEX: Command = search(
     "dropSearchIndex",
-    "drops a search index",
+    "Drops a search index (not supported)",
     &[PrivilegeAction::DropSearchIndex],
     refuse_named,
 );
 
 const LIST_SEARCH_INDEXES: Command = search(
     "listSearchIndexes",
-    "lists search indexes",
+    "Lists search indexes (not supported)",
     &[PrivilegeAction::ListSearchIndexes],
     refuse_named,
 );
 
 const UPDATE_SEARCH_INDEX: Command = search(
     "updateSearchIndex",
-    "changes a search index",
+    "Updates a search index (not supported)",
     &[PrivilegeAction::UpdateSearchIndex],
     refuse_update,
 );
@@ -77,7 +77,7 @@ fn refuse_named(context: &Context<'_>) -> Result<Reply> {
     refuse(context.arguments()?)
 }
 
-/// Refuses what names one index.
+/// Validates the `name` and `id` arguments and fails as unsupported.
 fn refuse(mut arguments: FieldReader<'_>) -> Result<Reply> {
     arguments.optional_str("name")?;
     arguments.optional_str("id")?;

@@ -1,4 +1,4 @@
-//! `setParameter`: changes server parameters while the server runs.
+//! `setParameter`: changes server parameters at runtime.
 
 use quire_bson::Bson;
 use quire_compat::parameters::{Levels, tls_mode};
@@ -11,7 +11,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "setParameter",
-    "changes server parameters",
+    "Sets server parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetParameter]),
     DataUse::None,
     Handler::Now(run),
@@ -34,7 +34,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Checks all values, so that a wrong one changes nothing.
+/// Validates all values first, so that an invalid one changes nothing.
 fn accept<'a>(context: &Context<'a>) -> Result<Vec<(&'a str, Bson)>> {
     let mut accepted: Vec<(&str, Bson)> = Vec::new();
     for element in context.body().iter().skip(1) {
@@ -58,7 +58,7 @@ fn accept<'a>(context: &Context<'a>) -> Result<Vec<(&'a str, Bson)>> {
             "no option found to set, use help:true to see options ",
         ));
     }
-    // They are set in the order of their names, and the first of them tells what it was.
+    // Parameters are set in name order, and `was` reports the first one's old value.
     accepted.sort_by_key(|(name, _)| *name);
     Ok(accepted)
 }

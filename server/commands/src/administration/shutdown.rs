@@ -1,4 +1,4 @@
-//! `shutdown`: the process goes down in order.
+//! `shutdown`: shuts the server down gracefully.
 
 use quire_compat::persona::Behaviour;
 use quire_context::{Command, Context, Handler};
@@ -10,14 +10,14 @@ use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
     "shutdown",
-    "ends the process",
+    "Shuts down the server",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Shutdown]),
     DataUse::None,
     Handler::Now(run),
 )
 .in_admin();
 
-/// How long running operations may go on unless told otherwise; older versions were less patient.
+/// Default grace period for running operations. It was shorter before MongoDB 5.0.
 const PATIENCE_SECONDS: u64 = 15;
 const PATIENCE_SECONDS_BEFORE: u64 = 10;
 
@@ -37,7 +37,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         force,
         timeoutSecs = seconds,
         client = context.client.remote_text(),
-        "Shutting down on a client's command"
+        "Shutting down on client request"
     );
     context.server.host().shut_down(request);
     Ok(Reply::ok())

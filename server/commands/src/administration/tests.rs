@@ -4,7 +4,7 @@ use quire_rig::{Rig, answer, block_on, request};
 use std::time::Duration;
 
 #[test]
-fn a_parameter_is_set_and_the_old_value_answered() {
+fn set_parameter_returns_old_value() {
     let rig = Rig::new();
     let reply = rig.ok("admin", doc! {"setParameter": 1, "ttlMonitorSleepSecs": 5});
     assert_eq!(reply, doc! {"was": 60, "ok": 1.0});
@@ -14,7 +14,7 @@ fn a_parameter_is_set_and_the_old_value_answered() {
 }
 
 #[test]
-fn parameters_that_cannot_be_set_are_refused_and_nothing_changes() {
+fn invalid_set_parameter_changes_nothing() {
     let rig = Rig::new();
     let cases = [
         (
@@ -48,7 +48,7 @@ fn parameters_that_cannot_be_set_are_refused_and_nothing_changes() {
 }
 
 #[test]
-fn a_part_of_the_verbosities_is_laid_over_the_rest() {
+fn component_verbosity_is_merged() {
     let rig = Rig::new();
     let set = doc! {"setParameter": 1, "logComponentVerbosity": {"storage": {"journal": 2}}};
     rig.ok("admin", set);
@@ -61,7 +61,7 @@ fn a_part_of_the_verbosities_is_laid_over_the_rest() {
 }
 
 #[test]
-fn a_shutdown_is_answered_and_asked_of_the_process() {
+fn shutdown_is_passed_to_host() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"shutdown": 1, "force": true, "timeoutSecs": 1});
     let asked = rig.host.shutdown.lock().expect("a request");
@@ -71,7 +71,7 @@ fn a_shutdown_is_answered_and_asked_of_the_process() {
 }
 
 #[test]
-fn writes_wait_while_they_are_held_and_go_on_afterwards() {
+fn fsync_lock_blocks_writes_until_unlock() {
     let rig = Rig::new();
     let locked = rig.ok("admin", doc! {"fsync": 1, "lock": true});
     assert_eq!(locked.get_i64("lockCount").unwrap(), 1);
@@ -92,7 +92,7 @@ fn writes_wait_while_they_are_held_and_go_on_afterwards() {
 }
 
 #[test]
-fn a_waiting_operation_is_shown_and_can_be_killed() {
+fn blocked_operation_is_listed_and_killable() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"fsync": 1, "lock": true});
     let insert = doc! {"insert": "c", "documents": [{"_id": 1}], "comment": "stuck"};
@@ -118,7 +118,7 @@ fn a_waiting_operation_is_shown_and_can_be_killed() {
 }
 
 #[test]
-fn killing_needs_a_number() {
+fn kill_op_requires_numeric_id() {
     let rig = Rig::new();
     for (command, code) in [
         (doc! {"killOp": 1}, 4),
@@ -131,7 +131,7 @@ fn killing_needs_a_number() {
 }
 
 #[test]
-fn every_operation_of_a_profiled_database_is_recorded() {
+fn profiling_level_2_records_all_operations() {
     let rig = Rig::new();
     let reply = rig.ok("test", doc! {"profile": 2});
     assert_eq!(reply, doc! {"was": 0, "slowms": 100, "sampleRate": 1.0, "ok": 1.0});
@@ -153,7 +153,7 @@ fn every_operation_of_a_profiled_database_is_recorded() {
 }
 
 #[test]
-fn a_filter_decides_what_is_recorded() {
+fn profiler_filter_selects_operations() {
     let rig = Rig::new();
     rig.ok("test", doc! {"profile": 1, "filter": {"ns": "test.wanted"}});
     rig.ok("test", doc! {"insert": "other", "documents": [{"_id": 1}]});
@@ -168,7 +168,7 @@ fn a_filter_decides_what_is_recorded() {
 }
 
 #[test]
-fn only_what_took_long_is_recorded_at_the_first_level() {
+fn profiling_level_1_records_only_slow_operations() {
     let rig = Rig::new();
     rig.ok("test", doc! {"profile": 1, "slowms": 60_000, "sampleRate": 0.5});
     rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}]});
@@ -181,7 +181,7 @@ fn only_what_took_long_is_recorded_at_the_first_level() {
 }
 
 #[test]
-fn top_counts_collections_by_the_kind_of_operation() {
+fn top_counts_operations_by_type() {
     let rig = Rig::new();
     rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}]});
     rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 2}]});
@@ -194,7 +194,7 @@ fn top_counts_collections_by_the_kind_of_operation() {
 }
 
 #[test]
-fn what_belongs_to_replica_sets_is_refused_as_a_standalone_does() {
+fn standalone_rejects_replica_set_commands() {
     let rig = Rig::new();
     for name in ["replSetGetStatus", "replSetGetConfig", "replSetStepDown", "replSetFreeze"] {
         let refused = rig.refused("admin", doc! {name: 1});
@@ -205,7 +205,7 @@ fn what_belongs_to_replica_sets_is_refused_as_a_standalone_does() {
 }
 
 #[test]
-fn search_is_refused_in_words_that_drivers_know() {
+fn search_commands_fail_with_atlas_error() {
     let rig = Rig::new();
     for command in [
         doc! {"createSearchIndexes": "c", "indexes": []},
@@ -228,7 +228,7 @@ fn search_is_refused_in_words_that_drivers_know() {
 }
 
 #[test]
-fn logs_are_rotated_by_name_or_number() {
+fn log_rotate_accepts_name_or_number() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"logRotate": 1});
     rig.ok("admin", doc! {"logRotate": "server"});
@@ -236,7 +236,7 @@ fn logs_are_rotated_by_name_or_number() {
 }
 
 #[test]
-fn the_version_of_the_data_is_confirmed_and_cannot_be_left() {
+fn set_fcv_accepts_only_confirmed_current_version() {
     let name = "setFeatureCompatibilityVersion";
     let rig = Rig::new();
     let table = [

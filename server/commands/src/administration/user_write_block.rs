@@ -1,4 +1,4 @@
-//! `setUserWriteBlockMode`: the databases of clients can only be read.
+//! `setUserWriteBlockMode`: blocks or unblocks writes to user databases.
 
 use quire_context::{Command, Context, Handler, write_block};
 use quire_errors::{Code, CommandError, Result};
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "setUserWriteBlockMode",
-    "refuses writes to the databases of clients, or allows them again",
+    "Blocks or unblocks writes to user databases",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetUserWriteBlockMode]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -35,7 +35,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn blocked_writes_are_refused_until_they_are_allowed_again() {
+    fn user_writes_fail_until_unblocked() {
         let rig = Rig::primary();
         let insert = doc! {"insert": "c", "documents": [{}]};
         rig.ok("db", insert.clone());
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_that_wrote_before_does_not_commit_while_writes_are_blocked() {
+    fn write_block_prevents_commit() {
         let rig = Rig::primary();
         rig.ok("db", doc! {"create": "c"});
         let within = |mut command: Document| {
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn who_blocks_writes_waits_for_those_that_were_let_through() {
+    fn write_block_waits_for_admitted_writes() {
         const A_WHILE: Duration = Duration::from_millis(20);
         let rig = Rig::primary();
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
@@ -82,7 +82,7 @@ mod tests {
         std::thread::scope(|scope| {
             let writing =
                 scope.spawn(|| rig.connect().ok("db", doc! {"update": "c", "updates": [one]}));
-            // Who looks for a document was let through.
+            // A write that has a plan has already been admitted.
             let running = || rig.server.operations().list();
             while !running().iter().any(|write| write.figures.plan.lock().is_some()) {
                 assert!(!writing.is_finished());
@@ -94,7 +94,7 @@ mod tests {
                 std::thread::sleep(Duration::from_millis(1));
             }
             std::thread::sleep(A_WHILE);
-            assert!(!blocking.is_finished(), "a write is still to come");
+            assert!(!blocking.is_finished(), "the block must wait for the admitted write");
             drop(hold);
             blocking.join().unwrap();
             assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "n": 1}]);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn databases_are_neither_forked_nor_restored_while_writes_are_blocked() {
+    fn write_block_prevents_fork_and_restore() {
         let rig = Rig::primary().for_tests();
         rig.ok("db", doc! {"insert": "c", "documents": [{}]});
         rig.ok("admin", doc! {"quireSnapshot": "clean"});
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_standalone_blocks_nobody() {
+    fn standalone_rejects_write_block() {
         let block = doc! {"setUserWriteBlockMode": 1, "global": true};
         assert_eq!(Rig::new().refused("admin", block).0, 20);
     }

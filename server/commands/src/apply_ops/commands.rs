@@ -1,4 +1,4 @@
-//! Changes of the catalogue in an oplog, carried out by the commands of the same names.
+//! Applies the catalog changes in an oplog by running the commands of the same names.
 
 use super::operation::CatalogOperation;
 use super::unsupported;
@@ -9,7 +9,7 @@ use quire_execution::BUCKETS;
 use quire_protocol::Request;
 use quire_request::command::DatabaseScope;
 
-/// The commands that an oplog has, and by which failures they tell that nothing is left to do.
+/// The supported oplog commands, each with the errors which mean that it is already applied.
 const COMMANDS: &[(&str, &[Code])] = &[
     ("collMod", &[Code::NamespaceNotFound, Code::IndexNotFound]),
     ("convertToCapped", &[Code::NamespaceNotFound]),
@@ -25,7 +25,8 @@ pub(super) async fn carry_out(context: &Context<'_>, change: &CatalogOperation<'
     let name = change.o.nth(0).map_or("", |first| first.key());
     let Some((name, done)) = COMMANDS.iter().find(|(known, _)| *known == name) else {
         return Err(unsupported(format!(
-            "The operation '{name}' is not supported in applyOps; indexes are made by createIndexes"
+            "The operation '{name}' is not supported in applyOps; use createIndexes to create \
+             indexes"
         )));
     };
     let command = context.server.commands().find(name).ok_or_else(|| unsupported(*name))?;
@@ -73,7 +74,8 @@ fn for_time_series(
     Some(command.finish())
 }
 
-/// True when the collection that an operation means is gone, and another one has its name.
+/// Returns whether the operation's collection UUID no longer exists; its name may now belong to
+/// another collection.
 fn is_of_another(context: &Context<'_>, change: &CatalogOperation<'_>, name: &str) -> bool {
     let Some(uuid) = change.uuid.filter(|_| !matches!(name, "create" | "dropDatabase")) else {
         return false;

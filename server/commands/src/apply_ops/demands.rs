@@ -1,5 +1,5 @@
-//! What the operations of an oplog take: what their client would need to do the same by commands, and more where
-//! one says which UUID a collection has.
+//! The privileges for `applyOps`: those of the equivalent commands, plus `useUUID` or `forceUUID`
+//! for operations with a collection UUID.
 
 use super::operation::{AppliedOperation, CatalogOperation, RowOperationKind};
 use quire_bson::RawValue;
@@ -10,14 +10,14 @@ use quire_request::command::{AccessRequest, AccessTarget, Demands, PrivilegeActi
 pub(super) fn demand(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     use PrivilegeAction::{ApplyOps, Insert, Remove, Update, UseUUID};
     demands.add(AccessTarget::Cluster, &[ApplyOps]);
-    // What is no array is refused for that.
+    // A non-array is rejected when the command runs.
     let RawValue::Array(operations) = asked.named() else { return Ok(()) };
     for operation in AppliedOperation::read_all(operations)? {
         let names_uuid = match &operation {
             AppliedOperation::Row(row) => {
                 let namespace = &row.namespace;
                 let target = AccessTarget::collection(namespace.database(), namespace.collection());
-                // Any of them may find something else than it tells of, and then puts it right.
+                // Inserts and updates both run as upserts, so they need both privileges.
                 let actions: &[_] = match row.kind {
                     RowOperationKind::Delete => &[Remove],
                     RowOperationKind::Insert | RowOperationKind::Update => &[Insert, Update],

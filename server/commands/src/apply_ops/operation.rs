@@ -1,7 +1,6 @@
-//! The operations as an oplog has them.
+//! Parses the oplog entries given to `applyOps`.
 //!
-//! Owns which there are and what has to be told of each. When an operation was written, in which term
-//! and by whose session is left aside: here it is another write.
+//! Timestamps, terms and session fields are ignored, since each operation becomes a new write.
 
 use super::views::ViewOperation;
 use quire_bson::{RawDoc, RawValue, fields};
@@ -10,10 +9,10 @@ use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::is_true;
 
-/// How deep an `applyOps` may stand in another.
+/// Maximum nesting depth of `applyOps`.
 const DEPTH_MAX: usize = 10;
 
-/// What becomes of a document.
+/// The type of a document operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RowOperationKind {
     Insert,
@@ -27,7 +26,7 @@ pub(super) struct RowOperation<'a> {
     pub(super) namespace: Namespace,
     pub(super) uuid: Option<[u8; 16]>,
     pub(super) id: RawValue<'a>,
-    /// The document, or what changes of it.
+    /// The document, or the update to apply.
     pub(super) o: RawDoc<'a>,
     pub(super) upserts: bool,
 }
@@ -46,7 +45,7 @@ pub(super) enum AppliedOperation<'a> {
 }
 
 impl<'a> AppliedOperation<'a> {
-    /// Reads the operations, those inside of others too. Notes are left out.
+    /// Parses the operations, flattening nested `applyOps` and skipping no-ops.
     pub(super) fn read_all(operations: RawDoc<'a>) -> Result<Vec<AppliedOperation<'a>>> {
         let mut all = Vec::new();
         collect(operations, 0, &mut all)?;
@@ -96,7 +95,8 @@ fn collect<'a>(
     Ok(())
 }
 
-/// Whether a command creates or drops a collection that only mongod stores. Views are dropped one by one before.
+/// Returns whether a command creates or drops a collection that only mongod stores. Views are
+/// dropped by their own, earlier operations.
 fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
     command.nth(0).is_some_and(|first| {
         matches!(first.key(), "create" | "drop")

@@ -1,7 +1,7 @@
-//! Inserts, updates and deletions of an oplog.
+//! Applies the inserts, updates and deletes of an oplog.
 //!
-//! A dump may have been written while the operations were that are carried out over it: what they say
-//! holds already, or not any more. So an insert replaces, and who is gone need not be deleted.
+//! They are idempotent, because a dump may already contain their effects: an insert replaces an
+//! existing document, and deleting a missing one succeeds.
 
 use super::Manner;
 use super::operation::{RowOperation, RowOperationKind};
@@ -69,13 +69,13 @@ pub(super) async fn carry_out(
     if updated.matched == 0 && updated.upserted.is_none() {
         return Err(CommandError::new(
             Code::UpdateOperationFailed,
-            format!("Failed to apply update: there is no such document in {namespace}"),
+            format!("Failed to apply update: document not found in {namespace}"),
         ));
     }
     Ok(())
 }
 
-/// The filter that finds the document, whatever its `_id` looks like.
+/// Builds an `_id` filter with `$eq`, so that the value is never parsed as an operator.
 fn of_id(id: RawValue<'_>) -> DocBuf {
     let mut filter = DocBuilder::new();
     filter.append_with("_id", |equal| {

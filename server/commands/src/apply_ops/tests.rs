@@ -9,7 +9,7 @@ fn apply(operations: &[Document]) -> Document {
     doc! {"applyOps": operations.to_vec()}
 }
 
-/// What `listCollections` and `listIndexes` tell, and all documents.
+/// Returns each collection's `listCollections` entry, indexes and documents.
 fn contents(rig: &Rig) -> Vec<(Document, Vec<Document>, Vec<Document>)> {
     let collections = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
     let with_documents = |collection: Document| {
@@ -24,7 +24,7 @@ fn contents(rig: &Rig) -> Vec<(Document, Vec<Document>, Vec<Document>)> {
     collections.into_iter().map(with_documents).collect()
 }
 
-/// Everything that an oplog can hold but indexes, which a restore makes by itself.
+/// Runs every kind of oplog operation except index builds, which `mongorestore` handles itself.
 fn work(rig: &Rig) {
     let documents: Vec<Document> = (0..20).map(|n| doc! {"_id": n, "a": {"b": [n]}}).collect();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -50,7 +50,7 @@ fn work(rig: &Rig) {
 }
 
 #[test]
-fn an_oplog_that_is_carried_out_elsewhere_gives_the_same() {
+fn replayed_oplog_reproduces_database() {
     let source = Rig::primary();
     work(&source);
     let filter = doc! {"ns": {"$regex": "^db\\."}, "op": {"$ne": "n"}};
@@ -59,7 +59,7 @@ fn an_oplog_that_is_carried_out_elsewhere_gives_the_same() {
     );
     assert!(operations.len() > 50, "{}", operations.len());
     for copy in [Rig::new(), Rig::primary()] {
-        // Twice, as a dump already has what was written while it was made.
+        // Replay twice, since a dump may already contain the writes made while it was taken.
         for _ in 0..2 {
             for operation in &operations {
                 copy.ok("admin", apply(std::slice::from_ref(operation)));
@@ -70,7 +70,7 @@ fn an_oplog_that_is_carried_out_elsewhere_gives_the_same() {
 }
 
 #[test]
-fn a_collection_gets_the_uuid_that_it_had() {
+fn create_preserves_collection_uuid() {
     let rig = Rig::new();
     let create = |name: &str, id: u8| {
         doc! {
@@ -84,13 +84,13 @@ fn a_collection_gets_the_uuid_that_it_had() {
     let listed = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
     assert_eq!(listed[0].get_document("info").unwrap().get("uuid"), Some(&uuid(7)));
     assert_eq!(rig.refused("admin", apply(&[create("c", 8)])).0, 48);
-    // It is the same one by any name.
+    // The UUID identifies the collection under any name.
     rig.ok("admin", apply(&[create("d", 7)]));
     rig.ok("admin", apply(&[create("c", 7)]));
     let insert = |id: u8| doc! {"op": "i", "ns": "db.c", "ui": uuid(id), "o": {"_id": 1}};
     assert_eq!(rig.refused("admin", apply(&[insert(9)])).0, 3_318_200);
     rig.ok("admin", apply(&[insert(7)]));
-    // That of another collection which had the name goes with its own.
+    // A drop with another collection's UUID is ignored.
     let drop = |id: u8| doc! {"op": "c", "ns": "db.$cmd", "ui": uuid(id), "o": {"drop": "c"}};
     rig.ok("admin", apply(&[drop(9)]));
     assert_eq!(rig.stored("db", "c").len(), 1);
@@ -99,7 +99,7 @@ fn a_collection_gets_the_uuid_that_it_had() {
 }
 
 #[test]
-fn updates_of_mongodb_are_understood() {
+fn applies_mongodb_update_formats() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1, "b": {"c": [1, 2]}}]});
     let update = |o: Document| doc! {"op": "u", "ns": "db.c", "o": o, "o2": {"_id": 1}};
@@ -109,11 +109,11 @@ fn updates_of_mongodb_are_understood() {
     assert_eq!(rig.stored("db", "c"), [expected]);
     let empty = quire_bson::Timestamp { time: 0, increment: 0 };
     rig.ok("admin", apply(&[update(doc! {"_id": 1, "t": empty})]));
-    assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "t": empty}], "nothing is filled in");
+    assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "t": empty}], "an empty timestamp must not be replaced");
 }
 
 #[test]
-fn a_document_keeps_its_id_whatever_an_operation_says() {
+fn id_is_immutable() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1}]});
     let update = |id: i32, o: Document| doc! {"op": "u", "ns": "db.c", "o": o, "o2": {"_id": id}};
@@ -132,7 +132,7 @@ fn a_document_keeps_its_id_whatever_an_operation_says() {
 }
 
 #[test]
-fn a_document_may_look_like_a_difference() {
+fn inserted_document_may_resemble_diff() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c"});
     let document = doc! {"_id": 1, "$v": 2, "diff": {"u": {"a": 1}}};
@@ -144,7 +144,7 @@ fn a_document_may_look_like_a_difference() {
 }
 
 #[test]
-fn an_update_of_what_is_gone_makes_it_unless_that_is_not_wanted() {
+fn update_upserts_unless_always_upsert_is_false() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c"});
     let update = doc! {"op": "u", "ns": "db.c", "o": {"_id": 1, "a": 1}, "o2": {"_id": 1}};
@@ -158,7 +158,7 @@ fn an_update_of_what_is_gone_makes_it_unless_that_is_not_wanted() {
 }
 
 #[test]
-fn what_cannot_be_carried_out_says_so_and_what_came_before_stays() {
+fn failure_keeps_earlier_operations() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c"});
     let insert = |name: &str| doc! {"op": "i", "ns": name, "o": {"_id": 1}};
@@ -192,7 +192,7 @@ fn what_cannot_be_carried_out_says_so_and_what_came_before_stays() {
 }
 
 #[test]
-fn what_a_member_has_for_itself_is_in_no_oplog() {
+fn local_database_is_rejected() {
     let rig = Rig::with_own_group();
     rig.ok("admin", doc! {"replSetInitiate": {}});
     for operation in [

@@ -1,4 +1,4 @@
-//! Writes to `system.views`, by which mongod's oplog creates, modifies and drops views.
+//! Applies writes to `system.views`, with which mongod's oplog creates, modifies and drops views.
 
 use super::commands;
 use super::operation::{CatalogOperation, RowOperation, RowOperationKind};
@@ -54,7 +54,8 @@ impl ViewOperation {
 
     pub(super) async fn carry_out(&self, context: &Context<'_>) -> Result<()> {
         let catalog = context.group().documents.catalog();
-        // The name belongs to a time series, or to a collection that the dump has from a later time.
+        // The name belongs to a time series, or to a collection created later and already in the
+        // dump.
         if catalog.find(&self.namespace).is_some_and(|found| !found.is_view()) {
             return Ok(());
         }

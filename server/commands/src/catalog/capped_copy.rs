@@ -1,7 +1,7 @@
-//! Copying a collection into a capped one.
+//! Copies a collection into a capped collection.
 //!
-//! Owns how it is copied: the newest documents that fit, in the order in which they stand, out of one
-//! state, into a collection that takes its place when all are there.
+//! The newest documents that fit are copied in order from one snapshot into a temporary collection,
+//! which then replaces the target.
 
 use super::create::{append_whole, capped_size};
 use crate::crud::PipelineDocuments;
@@ -15,10 +15,10 @@ use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
 use quire_request::arguments::integer;
 use quire_request::command::PrivilegeAction;
 
-/// Options that a capped collection does not take over.
+/// Source options that the capped copy does not inherit.
 const DROPPED: [&str; 5] = ["capped", "size", "max", "clusteredIndex", "expireAfterSeconds"];
 
-/// Takes the `size` that the new collection is to have.
+/// Takes and validates the `size` argument.
 pub(super) fn take_size(arguments: &mut FieldReader<'_>) -> Result<i64> {
     let size = arguments.take("size").and_then(integer).filter(|size| *size > 0);
     capped_size(size.ok_or_else(|| {
@@ -26,7 +26,7 @@ pub(super) fn take_size(arguments: &mut FieldReader<'_>) -> Result<i64> {
     })?)
 }
 
-/// What a collection is once it is capped. Its indexes are left behind, as with MongoDB.
+/// Returns the definition of the capped copy. As in MongoDB, secondary indexes are not copied.
 pub(super) fn shape(from: &Collection, size: i64) -> CollectionShape {
     let mut options = DocBuilder::new();
     options.append_bool("capped", true);
@@ -37,8 +37,8 @@ pub(super) fn shape(from: &Collection, size: i64) -> CollectionShape {
     CollectionShape { options: options.finish(), layout: Layout::ByRevision, indexes: Vec::new() }
 }
 
-/// Copies the documents of a collection, as many of the newest as `size` bytes hold, and puts them in
-/// the place of `to`. Reading the source requires the privilege `reading`.
+/// Copies the newest documents that fit in `size` bytes and replaces `to` with the copy. Reading
+/// the source requires the privilege `reading`.
 pub(super) async fn copy(
     context: &Context<'_>,
     (from, reading): (&Collection, PrivilegeAction),
@@ -63,7 +63,7 @@ pub(super) async fn copy(
         failed => failed,
     };
     if done.is_err() {
-        // If it cannot be dropped now, it is dropped as an orphan.
+        // If this fails, the temporary collection is dropped later as an orphan.
         let _ = replacement.abandon(sequencer).await;
     }
     done
@@ -85,7 +85,7 @@ async fn fill(
             return Ok(());
         }
         let mut kept: Vec<RawDoc<'_>> = batch.iter().map(DocBuf::as_raw).collect();
-        // What would be pushed out by those behind it need not go in.
+        // Skip the oldest documents, which the cap would evict anyway.
         kept.retain(|doc| {
             let goes = too_many > 0;
             too_many = too_many.saturating_sub(doc.as_bytes().len() as u64);

@@ -1,4 +1,4 @@
-//! `cloneCollectionAsCapped`: a capped copy of a collection beside it.
+//! `cloneCollectionAsCapped`: copies a collection into a new capped collection.
 
 use super::{capped_copy, target};
 use quire_bson::RawValue;
@@ -13,7 +13,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "cloneCollectionAsCapped",
-    "copies a collection into a new capped one",
+    "Copies a collection into a new capped collection",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], takes),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -44,13 +44,13 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     };
     let from = namespace(context.database(), from)?;
     let to = namespace(context.database(), to)?;
-    // MongoDB looks at no other field.
+    // MongoDB ignores all other fields.
     let size = capped_copy::take_size(&mut arguments)?;
     let catalog = context.group().documents.catalog();
     target::refuse_series(&from, catalog.find(&from).map(|from| &**from))?;
     let missing = || format!("source collection {from} does not exist");
     let collection = target::existing(&catalog, &from, missing)?;
-    // Also one for the profiler, which is made larger so.
+    // `system.profile` is allowed as the target; this is how it is resized.
     check_creatable(&to)?;
     let refuse_existing = |there: Option<&quire_documents::Collection>| match there {
         None => Ok(()),

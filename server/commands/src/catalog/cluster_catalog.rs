@@ -1,4 +1,5 @@
-//! The `$listClusterCatalog` stage: the collections and views of one database, or on `admin` of all.
+//! The `$listClusterCatalog` stage: lists the collections and views of one database, or of all when
+//! run on `admin`.
 
 use super::list_collections::entries;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawValue};

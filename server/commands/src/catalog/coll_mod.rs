@@ -1,4 +1,4 @@
-//! `collMod`: a collection, a view or an index changes its options.
+//! `collMod`: modifies the options of a collection, view or index.
 
 mod collection;
 mod index;
@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "collMod",
-    "changes options of a collection, view or index",
+    "Modifies the options of a collection, view or index",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::CollMod], takes),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -30,7 +30,7 @@ pub const COMMAND: Command = Command::new(
 .on_collection()
 .in_api(Api::V1.looking_within(stable_index));
 
-/// Looks at the index for what a strict client of the Stable API may not change.
+/// Rejects index options that are not in the Stable API.
 fn stable_index(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     let index = body.get("index").and_then(RawValue::as_document);
     match index.is_some_and(|index| index.get("prepareUnique").is_some()) {

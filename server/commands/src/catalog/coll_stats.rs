@@ -1,4 +1,4 @@
-//! `collStats`, and the documents of the `$collStats` stage.
+//! The `collStats` command and the `$collStats` stage.
 
 use super::sizes::{self, Sizes};
 use super::{collection_usage, target};
@@ -13,7 +13,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "collStats",
-    "shows the size of a collection and its indexes",
+    "Returns storage statistics for a collection and its indexes",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CollStats]),
     DataUse::Inspects,
     Handler::Now(run),
@@ -50,7 +50,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// The figures of the oplog as this command gives them, where there is one.
+/// Appends the oplog's `collStats` fields, if this server has an oplog.
 pub fn append_oplog_stats(b: &mut DocBuilder, server: &Server) {
     if let Some(figures) = oplog_view::figures(server.groups()) {
         b.append_str("ns", &format!("{}.{}", oplog_view::DATABASE, oplog_view::NAME));
@@ -58,14 +58,14 @@ pub fn append_oplog_stats(b: &mut DocBuilder, server: &Server) {
     }
 }
 
-/// The figures of the oplog, if it is what is asked for and there is one.
+/// Returns the oplog statistics if `namespace` names an existing oplog.
 fn oplog_of(context: &Context<'_>, namespace: &Namespace) -> Option<oplog_view::OplogStats> {
     let named =
         (namespace.database(), namespace.collection()) == (oplog_view::DATABASE, oplog_view::NAME);
     named.then(|| oplog_view::figures(context.server.groups())).flatten()
 }
 
-/// The one document of `$collStats` about the collection that the pipeline is over.
+/// Returns the single output document of `$collStats`.
 pub fn stage(
     context: &Context<'_>,
     asked: &DescribedNamespace,
@@ -116,7 +116,7 @@ pub fn stage(
     Ok(vec![b.finish()])
 }
 
-/// Appends what is asked of `storageStats` and `count`.
+/// Appends `storageStats` and `count`, if requested.
 fn append_sizes(
     context: &Context<'_>,
     b: &mut DocBuilder,
@@ -142,7 +142,7 @@ fn append_sizes(
     Ok(())
 }
 
-/// A view stores nothing, and what it takes to read it is the affair of what lies below.
+/// Rejects a view, which has no storage or execution statistics of its own.
 fn refuse_view(collection: Option<&Collection>, what: &str) -> Result<()> {
     let refused = collection.map_or(Ok(()), target::refuse_view);
     refused

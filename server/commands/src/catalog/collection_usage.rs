@@ -1,18 +1,18 @@
-//! How a collection is used, as the `$collStats` stage tells it: latencies, and queries that read all of it.
+//! The `latencyStats` and `queryExecStats` sections of `$collStats`.
 
 use quire_bson::{DocBuilder, FieldReader, RawDoc};
 use quire_errors::Result;
 use quire_telemetry::counters::LATENCY_BOUNDS_MICROS;
 use quire_telemetry::top::{CollectionUsage, SpreadUsage};
 
-/// Whether `latencyStats` asks for histograms. It may say other things: the exporter for Prometheus does,
-/// and MongoDB looks at none of them.
+/// Returns whether `latencyStats` requests histograms. Other fields are ignored, as in MongoDB; the
+/// Prometheus exporter sends some.
 pub fn wants_histograms(latency_stats: RawDoc<'_>) -> Result<bool> {
     FieldReader::arguments("$collStats.latencyStats", latency_stats)?.flag("histograms")
 }
 
 pub fn append_latencies(b: &mut DocBuilder, usage: &CollectionUsage, histograms: bool) {
-    // MongoDB counts them for the server as a whole, and shows nothing here.
+    // MongoDB tracks transaction latency only per server and reports zeros here.
     let transactions = SpreadUsage::default();
     for (name, spread) in [
         ("reads", &usage.reads),
@@ -30,7 +30,7 @@ pub fn append_latencies(b: &mut DocBuilder, usage: &CollectionUsage, histograms:
     }
 }
 
-/// Each bucket by the least time that belongs to it, and without those that are empty.
+/// Appends the non-empty histogram buckets, each with its lower bound.
 fn append_histogram(b: &mut DocBuilder, spread: &SpreadUsage) {
     let bounds = [0].into_iter().chain(LATENCY_BOUNDS_MICROS);
     b.append_array("histogram", |list| {

@@ -1,6 +1,7 @@
-//! `compact`: disk space that a collection does not need any more is given back.
+//! `compact`: reclaims a collection's unused disk space.
 //!
-//! The store does that all the time in the background; this does it at once, on a thread of its own.
+//! The storage engine compacts continuously in the background; this command runs a compaction now,
+//! on a dedicated thread.
 
 use super::{sizes, target};
 use crate::own_thread::on_a_thread;
@@ -14,7 +15,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "compact",
-    "gives back disk space that a collection does not need",
+    "Reclaims a collection's unused disk space",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Compact]),
     DataUse::Inspects,
     Handler::Later(|context| Box::pin(run(context))),
@@ -27,14 +28,14 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.sought_namespace()?;
     let mut arguments = context.arguments()?;
     let dry_run = arguments.optional_bool("dryRun")?.unwrap_or(false);
-    // Reads and writes go on meanwhile, so there is nothing that had to be forced.
+    // `force` has no effect: compaction does not block reads or writes.
     arguments.optional_bool("force")?;
     let target = free_space_target(&mut arguments)?;
     arguments.finish()?;
     if dry_run {
         return Err(CommandError::new(
             Code::CommandNotSupported,
-            "how much would be given back is known only when it is",
+            "compact does not support dryRun: reclaimable space cannot be estimated",
         ));
     }
     let missing = || format!("collection does not exist: {namespace}");
@@ -42,7 +43,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         target::existing(&context.group().documents.catalog(), &namespace, missing)?.clone();
     let before = context.group().documents.occupied_bytes(&collection);
     let mut freed = 0;
-    // Where there is less than is to be gained, that cannot be.
+    // Skip a collection smaller than the target, which could not free enough.
     if target.is_none_or(|target| before as f64 >= target * MIB) {
         let (documents, compacted) = (context.group().documents.clone(), collection.clone());
         on_a_thread("compact", move || documents.compact(&compacted))
@@ -53,7 +54,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| sizes::append_count(reply, "bytesFreed", freed)))
 }
 
-/// The megabytes that have to be gained for it to be worth while.
+/// Takes `freeSpaceTargetMB`, the minimum reclaimable space that justifies compaction.
 pub fn free_space_target(arguments: &mut FieldReader<'_>) -> Result<Option<f64>> {
     let target = arguments.take("freeSpaceTargetMB");
     if let Some(wrong) = target.filter(|target| !target.is_number()) {

@@ -1,6 +1,6 @@
-//! `convertToCapped`: a collection becomes a capped one.
+//! `convertToCapped`: converts a collection to a capped collection.
 //!
-//! Its writers wait meanwhile; readers see the old one until the new one is whole.
+//! Writers wait during the conversion; readers see the old collection until it completes.
 
 use super::{capped_copy, target};
 use quire_context::{Command, Context, Handler, computed};
@@ -11,7 +11,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "convertToCapped",
-    "makes a collection a capped one",
+    "Converts a collection to a capped collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ConvertToCapped]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -22,10 +22,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.sought_namespace()?;
     let missing = || format!("source collection {namespace} does not exist");
     target::refuse_series(&namespace, None)?;
-    // MongoDB looks at no other field.
+    // MongoDB ignores all other fields.
     let size = capped_copy::take_size(&mut context.arguments()?)?;
     if computed::exists(context, &namespace) {
-        return Err(CommandError::bad_value(format!("{namespace} cannot be made a capped one")));
+        return Err(CommandError::bad_value(format!("{namespace} cannot be converted to a capped collection")));
     }
     let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::ConvertToCapped])?;
     let catalog = sequencer.documents().catalog();

@@ -1,4 +1,4 @@
-//! `create`: a new collection or view.
+//! `create`: creates a collection or view.
 
 mod clustered;
 mod encrypted_fields;
@@ -29,7 +29,7 @@ pub use options::{
 
 pub const COMMAND: Command = Command::new(
     "create",
-    "creates a collection or view",
+    "Creates a collection or view",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::CreateCollection], takes),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -38,7 +38,8 @@ pub const COMMAND: Command = Command::new(
 .in_transactions()
 .in_api(Api::V1.without(UNSTABLE).looking_within(stable_stages));
 
-/// Whoever may fill a collection may make it as well.
+/// Requires `createCollection`, or `insert` for anything but a view. A capped collection also
+/// requires `convertToCapped`.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let is_view = asked.body().get("viewOn").is_some();
     if is_view || !asked.may(&asked.target(), &[PrivilegeAction::Insert]) {
@@ -50,11 +51,11 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     view_definition::demand(asked, demands)
 }
 
-/// What a strict client of the Stable API may not use.
+/// Options that are not in the Stable API.
 const UNSTABLE: &[&str] =
     &["autoIndexId", "capped", "indexOptionDefaults", "max", "size", "storageEngine"];
 
-/// Looks through a view's stages for those that a strict client may not use.
+/// Rejects view stages that are not in the Stable API.
 fn stable_stages(vocabulary: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     let stages = body.get("pipeline").and_then(RawValue::as_array);
     stages.map_or(Ok(()), |stages| check_pipeline(vocabulary, stages))
@@ -84,7 +85,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     };
     match creation {
         Creation::Created => {}
-        // Drivers let their users know by it that the transaction is over.
+        // In a transaction, an existing collection is an error even with identical options, and
+        // aborts the transaction.
         Creation::Exists(there) if context.transaction.is_some() => {
             let message = format!("Collection {} already exists.", there.namespace);
             return Err(CommandError::new(Code::NamespaceExists, message));
@@ -94,7 +96,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// An insert creates a collection implicitly, so its privilege suffices for anything but a view.
+/// Opens the catalog for writing. Inserts create collections implicitly, so `insert` suffices for
+/// anything but a view.
 fn open_catalog<'a>(context: &Context<'a>, new: &NewCollection) -> Result<&'a Sequencer> {
     use PrivilegeAction::{CreateCollection, Insert};
     let inserts =
@@ -102,7 +105,8 @@ fn open_catalog<'a>(context: &Context<'a>, new: &NewCollection) -> Result<&'a Se
     context.catalog_writer(&new.namespace, &[if inserts { Insert } else { CreateCollection }])
 }
 
-/// Creates what the command asks for with a UUID that is given, as a copy has to have its original's.
+/// Runs `create` with a given collection UUID, so that a restored collection keeps its original
+/// one.
 pub async fn create_as(context: &Context<'_>, uuid: [u8; 16]) -> Result<()> {
     let new = wanted(context)?;
     let creation =
@@ -116,7 +120,7 @@ pub async fn create_as(context: &Context<'_>, uuid: [u8; 16]) -> Result<()> {
     }
 }
 
-/// Reads what is to be created.
+/// Parses and validates the command into a collection definition.
 fn wanted(context: &Context<'_>) -> Result<NewCollection> {
     let namespace = context.namespace()?;
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
@@ -125,7 +129,7 @@ fn wanted(context: &Context<'_>) -> Result<NewCollection> {
     if let Some(view) = &options.view {
         view_definition::check(context.server, &namespace, view, &options.order, &constants)?;
     }
-    // By the name of its buckets a time series is meant.
+    // A `system.buckets.*` name stands for its time series.
     let series = namespace.collection().strip_prefix(BUCKETS).filter(|_| options.is_series);
     let namespace = match series {
         Some(series) => quire_request::namespaces::namespace(namespace.database(), series)?,
@@ -134,7 +138,7 @@ fn wanted(context: &Context<'_>) -> Result<NewCollection> {
     Ok(NewCollection { namespace, layout: options.layout(), options: options.shown })
 }
 
-/// Creating what is there already succeeds if it would come out the same.
+/// Succeeds if the existing collection has the requested options, which makes `create` idempotent.
 fn check_same(there: &Collection, wanted: &NewCollection) -> Result<()> {
     let namespace = &wanted.namespace;
     let (own, other) = (there.options.as_raw(), wanted.options.as_raw());
@@ -157,12 +161,12 @@ fn check_same(there: &Collection, wanted: &NewCollection) -> Result<()> {
 
 fn rather_than(namespace: &Namespace, wanted: RawDoc<'_>) -> String {
     match wanted.get("viewOn").and_then(RawValue::as_str) {
-        Some(view_on) => format!("{}.{view_on} with another pipeline", namespace.database()),
+        Some(view_on) => format!("{}.{view_on} with a different pipeline", namespace.database()),
         None => "a collection".to_owned(),
     }
 }
 
-/// The order in which options are given does not matter.
+/// Compares collection options regardless of their order.
 fn same_options(a: RawDoc<'_>, b: RawDoc<'_>) -> bool {
     a.count() == b.count()
         && a.iter().all(|element| {

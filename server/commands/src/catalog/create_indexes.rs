@@ -1,5 +1,5 @@
-//! `createIndexes`: new indexes, built before the reply while writers go on. Where there is no document yet they come
-//! with one entry of the log, and so does a collection that is missing.
+//! The `createIndexes` command. Builds indexes before replying, without blocking writers. On an
+//! empty or missing collection, a single log entry creates the indexes (and the collection).
 
 mod in_transaction;
 mod on_buckets;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "createIndexes",
-    "creates indexes",
+    "Creates indexes on a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CreateIndex]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -33,14 +33,14 @@ pub const COMMAND: Command = Command::new(
 .in_transactions()
 .in_api(Api::V1.looking_within(stable_indexes));
 
-/// Looks through the indexes for what a strict client of the Stable API may not use.
+/// Rejects index specifications that `apiStrict` does not allow.
 fn stable_indexes(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     let indexes = body.get("indexes").and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
     let mut indexes = indexes.iter().filter_map(|index| index.value().as_document());
     indexes.try_for_each(check_stable_index)
 }
 
-/// Refuses an index that a strict client of the Stable API may not have.
+/// Rejects an index specification that uses features outside the Stable API.
 pub fn check_stable_index(index: RawDoc<'_>) -> Result<()> {
     for option in index.iter().map(|option| option.key()) {
         if ["background", "bucketSize", "sparse", "storageEngine"].contains(&option) {
@@ -57,23 +57,22 @@ pub fn check_stable_index(index: RawDoc<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The most indexes a collection may have.
 const INDEXES_MAX: usize = 64;
 
-/// What the newest catalogue says to a request.
+/// The action that a request requires, based on the latest catalog.
 enum Plan<'a> {
-    /// All indexes are there.
+    /// All requested indexes already exist.
     Nothing {
         count: usize,
         created: bool,
     },
-    /// They are there with this change, as there is nothing to build them from.
+    /// The collection is empty, so the catalog change alone creates the indexes.
     Made {
         before: usize,
         after: usize,
         created: bool,
     },
-    /// Somebody else is building some of them.
+    /// Another operation is building some of the indexes.
     Wait {
         collection: CollectionId,
         indexes: Vec<IndexId>,
@@ -100,7 +99,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let names = specs.iter().map(|spec| spec.name.clone()).collect();
     let quorum = server.commit_quorums().begin(&namespace, names, quorum);
     loop {
-        // The generation is read first: a builder that stops in between ends the wait at once.
+        // Read the generation before planning, so that a build that ends in between is not missed.
         let generation = server.index_builds().changed().generation();
         match plan(context, &namespace, &specs).await? {
             Plan::Nothing { count, created } => return Ok(nothing_to_do(count, created)),
@@ -128,7 +127,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
 }
 
-/// `series` is given if the request names the buckets of a time series.
+/// Parses the index specifications and commit quorum. `series` is set if the request names the
+/// buckets collection of a time series.
 fn read(
     context: &Context<'_>,
     namespace: &Namespace,
@@ -136,7 +136,7 @@ fn read(
 ) -> Result<(Vec<IndexSpec>, Option<CommitQuorum>)> {
     let mut arguments = context.arguments()?;
     let given = arguments.array("indexes")?;
-    // No other member has an index of what this one has for itself.
+    // `commitQuorum` does not apply to unreplicated databases.
     let is_own = context.server.groups().keeps_for_itself(namespace.database());
     let quorum = arguments.take("commitQuorum").filter(|_| !is_own);
     let drop_unknown = arguments.flag("ignoreUnknownIndexOptions")?;
@@ -167,7 +167,8 @@ fn read(
     Ok((specs, quorum))
 }
 
-/// The index on `_id` as the others have it, if it is given as that of a clustered collection is listed.
+/// Converts the specification of a clustered index, as `listIndexes` reports it, to a plain `_id`
+/// index. Returns `None` if there is no `clustered` option.
 fn of_clustered(
     context: &Context<'_>,
     namespace: &Namespace,
@@ -177,7 +178,7 @@ fn of_clustered(
     if !index_spec::is_true(option) {
         return Err(CommandError::location(
             6_492_800,
-            "'clustered: false' is no option of an index",
+            "'clustered: false' is not a valid index option",
         ));
     }
     let catalog = context.group().documents.catalog();
@@ -187,7 +188,7 @@ fn of_clustered(
     if !is_clustered || !key.is_some_and(index_spec::is_on_id) {
         return Err(CommandError::location(
             6_243_700,
-            "'clustered' is only for the index by which a clustered collection is kept",
+            "The 'clustered' option is only valid for the cluster key of a clustered collection",
         ));
     }
     let mut plain = DocBuilder::new();
@@ -203,13 +204,13 @@ fn document(n: usize, value: RawValue<'_>) -> Result<RawDoc<'_>> {
         .ok_or_else(|| fields::wrong_type(&format!("createIndexes.indexes.{n}"), value, "object"))
 }
 
-/// Two indexes of one request may not be in each other's way.
+/// Rejects an index that conflicts with an earlier one in the same request.
 fn check_among(specs: &[IndexSpec], spec: &IndexSpec) -> Result<()> {
     let same_name = specs.iter().find(|other| other.name == spec.name);
     match same_name {
         Some(other) if other.document != spec.document => Err(CommandError::new(
             Code::IndexKeySpecsConflict,
-            format!("The index name '{}' is given to two different indexes", spec.name),
+            format!("The index name '{}' is used for two different indexes", spec.name),
         )),
         Some(_) => Err(CommandError::new(
             Code::IndexAlreadyExists,
@@ -243,7 +244,7 @@ async fn plan<'a>(
         .await
 }
 
-/// The collection and its indexes come together, or neither does.
+/// Plans the atomic creation of a collection and its indexes.
 fn plan_with_collection<'a>(
     context: &Context<'_>,
     catalog: &Catalog,
@@ -263,7 +264,7 @@ fn plan_with_collection<'a>(
     Ok((effects, Plan::Made { before, after, created: true }))
 }
 
-/// Indexes that nothing has to be built for.
+/// Returns effects that create indexes and mark them ready without a build.
 fn made_at_once(
     collection: CollectionId,
     indexes: Vec<(IndexId, Effect)>,
@@ -295,16 +296,16 @@ fn plan_for<'a>(
         return Ok((effects, Plan::Made { before, after, created: false }));
     }
     let ids = effects.iter().map(|(id, _)| *id).collect();
-    // Claimed before the index is there, so that nobody else begins to build it.
+    // Register the build before the index exists, so that no other operation starts it.
     let watch = context.operation.as_ref();
     let Some(build) = context.server.index_builds().claim(collection.id, ids, watch) else {
-        return Err(CommandError::internal("an index that is not there yet is being built"));
+        return Err(CommandError::internal("a build is already registered for an index that does not exist yet"));
     };
     let effects = effects.into_iter().map(|(_, effect)| effect).collect();
     Ok((effects, Plan::Build { before, after, build }))
 }
 
-/// Those indexes that a collection does not have yet, and those of which it has only the beginning.
+/// Returns the requested indexes that do not exist, and the ids of those whose build is unfinished.
 fn missing_in<'s>(
     collection: &Collection,
     specs: &'s [IndexSpec],
@@ -322,7 +323,7 @@ fn missing_in<'s>(
     Ok((wanted, unfinished))
 }
 
-/// How many indexes a collection has with these.
+/// Returns the index count after adding `wanted`, or an error if it exceeds the limit.
 fn count_with(collection: &Collection, wanted: &[&IndexSpec]) -> Result<usize> {
     let after = listed::index_count(collection).saturating_add(wanted.len());
     match wanted.first().filter(|_| after > INDEXES_MAX) {
@@ -349,7 +350,7 @@ pub fn create_effects(
         let id = IndexId(next);
         next = next
             .checked_add(1)
-            .ok_or_else(|| CommandError::internal("all ids of indexes have been given out"))?;
+            .ok_or_else(|| CommandError::internal("index ids are exhausted"))?;
         effects.push((id, Effect::CreateIndex { collection, id, spec: spec.document.clone() }));
     }
     Ok(effects)

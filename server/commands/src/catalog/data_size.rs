@@ -1,4 +1,5 @@
-//! `dataSize`: the bytes of a collection's documents, or of those in a range of an index.
+//! The `dataSize` command: the size of a collection's documents, optionally within an index key
+//! range.
 
 use super::target;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, compare_docs};
@@ -13,7 +14,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "dataSize",
-    "shows the bytes of a collection's documents",
+    "Returns the size of a collection's documents",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Find], takes),
     DataUse::Inspects,
     Handler::Later(|context| Box::pin(run(context))),
@@ -21,7 +22,7 @@ pub const COMMAND: Command = Command::new(
 .also_called(&["datasize"]);
 
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    // What is no name is refused for that.
+    // An invalid namespace is rejected later, when the command runs.
     let named = asked.named().as_str().and_then(|name| name.split_once('.'));
     if let Some((database, collection)) = named {
         let target = AccessTarget::collection(database, collection);
@@ -30,7 +31,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// Documents whose keys are at `min` or behind it, and before `max`.
+/// The index key range `[min, max)`.
 struct KeyRange<'a> {
     pattern: Option<RawDoc<'a>>,
     min: RawDoc<'a>,
@@ -76,7 +77,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Counts by reading: only a whole collection is counted all the time.
+/// Counts by scanning, since counts are maintained only for whole collections.
 async fn count_range(
     context: &Context<'_>,
     collection: &Collection,
@@ -97,7 +98,7 @@ async fn count_range(
     Ok(counts)
 }
 
-/// The `find` that gives the documents of the range.
+/// Builds a `find` command that returns the documents in the range.
 fn find_in(collection: &Collection, range: &KeyRange<'_>) -> Result<DocBuf> {
     let fields = range.pattern.unwrap_or(range.min);
     let covers = |key: RawDoc<'_>| {

@@ -1,4 +1,4 @@
-//! `dbStats`: the size of a database.
+//! The `dbStats` command.
 
 use super::sizes::{self, Sizes};
 use quire_bson::fields;
@@ -10,14 +10,14 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "dbStats",
-    "shows the size of a database",
+    "Returns storage statistics for a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DbStats]),
     DataUse::Inspects,
     Handler::Now(run),
 )
 .also_called(&["dbstats"]);
 
-/// The sums over all collections.
+/// Totals over all collections of a database.
 #[derive(Default)]
 struct Totals {
     collections: i64,

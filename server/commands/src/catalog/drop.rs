@@ -1,4 +1,4 @@
-//! `drop`: a collection or view that goes, with its indexes.
+//! The `drop` command.
 
 use quire_compat::persona::Behaviour;
 use quire_compat::stable_api::Api;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "drop",
-    "drops a collection or view with its indexes",
+    "Drops a collection or view, including its indexes",
     Authorization::On(Resource::Collection, &[PrivilegeAction::DropCollection]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -22,7 +22,7 @@ pub const COMMAND: Command = Command::new(
 .on_collection()
 .in_api(Api::V1);
 
-/// What went; views have no indexes.
+/// The result of a drop. `indexes` is `None` for a view.
 struct Dropped {
     indexes: Option<usize>,
 }
@@ -37,7 +37,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             let going = going(catalog, &namespace);
             let dropped = going.first().map(|first| Dropped {
                 indexes: match (first.is_view(), namespace.collection()) {
-                    // As if it had been a collection.
+                    // Report `system.views` as a real collection with one index.
                     (true, views::NAME) => Some(1),
                     (true, _) => None,
                     (false, _) => Some(first.shown_indexes().len()),
@@ -62,7 +62,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// What goes with a name: with the definitions of a database's views go the views.
+/// Returns the collections to drop. Dropping `system.views` also drops all views of the database.
 fn going<'c>(catalog: &'c Catalog, namespace: &Namespace) -> Vec<&'c Arc<Collection>> {
     let mut going: Vec<_> = catalog.find(namespace).into_iter().collect();
     if namespace.collection() == views::NAME {
@@ -71,7 +71,7 @@ fn going<'c>(catalog: &'c Catalog, namespace: &Namespace) -> Vec<&'c Arc<Collect
     going
 }
 
-/// The server's own collections stay, but for those a client may clean up.
+/// Rejects dropping system collections, except those that clients may clean up.
 fn check_droppable(context: &Context<'_>, namespace: &Namespace) -> Result<()> {
     let name = namespace.collection();
     let is_oplog = (namespace.database(), name) == (oplog_view::DATABASE, oplog_view::NAME);

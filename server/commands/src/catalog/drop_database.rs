@@ -1,4 +1,4 @@
-//! `dropDatabase`: all collections and views of a database go together.
+//! The `dropDatabase` command: atomically drops all collections and views of a database.
 
 use quire_compat::persona::Behaviour;
 use quire_compat::stable_api::Api;
@@ -11,7 +11,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "dropDatabase",
-    "drops a database with all its collections",
+    "Drops a database and all its collections",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropDatabase]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),

@@ -1,4 +1,4 @@
-//! `dropIndexes`: indexes by name, by key pattern, or all but that on `_id`.
+//! The `dropIndexes` command: drops indexes by name or key pattern, or all except the `_id` index.
 
 use super::{index_spec, listed, target};
 use quire_bson::{RawDoc, RawValue, fields, shell_text};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "dropIndexes",
-    "drops indexes of a collection",
+    "Drops indexes from a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::DropIndex]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -47,7 +47,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// The indexes a request names.
+/// Resolves the `index` argument to the indexes to drop.
 fn picked(collection: &Collection, wanted: RawValue<'_>) -> Result<Vec<Arc<Index>>> {
     match wanted {
         RawValue::String("*") => Ok(collection.added_indexes().to_vec()),
@@ -58,7 +58,7 @@ fn picked(collection: &Collection, wanted: RawValue<'_>) -> Result<Vec<Arc<Index
             for name in names {
                 let RawValue::String(name) = name.value() else { return Err(wrong_type(wanted)) };
                 let index = by_name(collection, name)?;
-                // The first mention has dropped it.
+                // A repeated name fails as if its first occurrence had already dropped the index.
                 if picked.iter().any(|other| other.id == index.id) {
                     return Err(not_found(name));
                 }

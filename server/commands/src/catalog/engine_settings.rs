@@ -1,11 +1,11 @@
-//! `storageEngine`: the settings of a collection or an index for the engines that MongoDB has. They mean
-//! nothing here and are kept as they were given, where such an engine would take them.
+//! Validation of the `storageEngine` option of collections and indexes. Settings that MongoDB
+//! accepts are stored unchanged but have no effect.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_compat::facts::STORAGE_ENGINES;
 use quire_errors::{Code, CommandError, Result};
 
-/// Refuses settings that no storage engine has, by their engines.
+/// Rejects unknown storage engines and unsupported engine options.
 pub fn check(settings: RawDoc<'_>) -> Result<()> {
     for engine in settings {
         let name = engine.key();

@@ -1,7 +1,4 @@
-//! Index specifications as clients give them.
-//!
-//! Owns which of them are legal, in MongoDB's words, the form in which they are kept, and when two of
-//! them mean the same index.
+//! Index specifications: validation (with MongoDB's error messages), normalisation and comparison.
 
 mod compare;
 mod key;
@@ -22,7 +19,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_query::{Constants, ValueOrder};
 use std::sync::Arc;
 
-/// Reads one element of `indexes`, of a collection whose order is `inherited`.
+/// Parses one element of `indexes`. `inherited` is the collection's default collation.
 pub fn parse(
     given: RawDoc<'_>,
     inherited: &ValueOrder,
@@ -53,7 +50,7 @@ pub fn parse(
         text::append(given, &mut b)?;
     }
     place::append(given, key, &mut b)?;
-    // Indexes of the first version know nothing of collations.
+    // Version 1 indexes do not support collations.
     let plain = ValueOrder::BYTES;
     let order = options::order(given, if version > 1 || on_id { inherited } else { &plain })?;
     text::check_collation(is_text && order.collation().is_some())?;
@@ -76,7 +73,7 @@ pub fn parse(
         .map_err(|error| CommandError::new(Code::CannotCreateIndex, error.to_string()))
 }
 
-/// What depends on the collection: the key pattern and options of one index alone do not tell.
+/// Runs the checks that depend on the target collection (clustered or time series).
 pub fn check_for(collection: &Collection, spec: &IndexSpec) -> Result<()> {
     if collection.clustered_name() == Some(spec.name.as_str()) && !key::is_on_id(spec.key()) {
         return Err(CommandError::location(
@@ -89,7 +86,7 @@ pub fn check_for(collection: &Collection, spec: &IndexSpec) -> Result<()> {
 
 fn name(given: RawDoc<'_>, key: RawDoc<'_>, on_id: bool) -> Result<String> {
     let name = match given.get("name") {
-        // Drivers and shells make one of the key pattern, the server does not.
+        // Drivers and shells generate default index names; the server does not.
         None => return Err(required("name")),
         Some(RawValue::String(name)) => name.to_owned(),
         Some(other) => return Err(wrong_type("name", other, "string")),

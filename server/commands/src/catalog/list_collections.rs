@@ -1,4 +1,4 @@
-//! `listCollections`: the collections and views of a database.
+//! The `listCollections` command.
 
 use super::listed;
 use crate::first_batch;
@@ -16,14 +16,14 @@ use quire_security::access::limits_of;
 
 pub const COMMAND: Command = Command::new(
     "listCollections",
-    "lists the collections and views of a database",
+    "Lists the collections and views of a database",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ListCollections], takes),
     DataUse::Lists,
     Handler::Now(run),
 )
 .in_api(Api::V1);
 
-/// Whoever may do anything with a collection may know that it is there.
+/// With `authorizedCollections` and `nameOnly`, any privilege in the database is enough.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let only_names = asked.asks_for("authorizedCollections") && asked.asks_for("nameOnly");
     if !(only_names && asked.rights.privileges.reach_into(asked.database())) {
@@ -65,7 +65,8 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     first_batch::answer(context, namespace, documents, batch_size)
 }
 
-/// The entries of a database. Computed collections are included for the request's own database only.
+/// Returns the `listCollections` entries of a database. Virtual collections are included only for
+/// the request's own database.
 pub(super) fn entries(
     context: &Context<'_>,
     catalog: &Catalog,

@@ -1,4 +1,4 @@
-//! `listDatabases`: which databases there are and how much they take.
+//! The `listDatabases` command.
 
 use super::sizes::Sizes;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 pub const COMMAND: Command = Command::new(
     "listDatabases",
-    "lists the databases",
+    "Lists the databases and their sizes",
     Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::ListDatabases], takes),
     DataUse::Lists,
     Handler::Now(run),
@@ -23,7 +23,8 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .in_api(Api::V1);
 
-/// Whoever does not insist on all of them is shown those that he has to do with.
+/// Only `authorizedDatabases: false` requires the privilege. Otherwise users without it see just
+/// the databases they can access.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     if asked.body().get("authorizedDatabases").and_then(RawValue::as_bool) == Some(false) {
         demands.add(AccessTarget::Cluster, &[PrivilegeAction::ListDatabases]);
@@ -31,7 +32,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// Databases that clients expect on every server, whether or not they hold something yet.
+/// Databases that are always listed, even when empty, because clients expect them.
 const ALWAYS_THERE: [&str; 3] = ["admin", "config", "local"];
 
 fn run(context: &Context<'_>) -> Result<Reply> {
@@ -92,7 +93,7 @@ fn describe(name: &str, size: Option<i64>, empty: bool) -> DocBuf {
     b.finish()
 }
 
-/// About how many bytes a database takes where it is stored.
+/// Returns the estimated on-disk size of a database, in bytes.
 fn size_on_disk(server: &Server, database: &str) -> Result<i64> {
     let view = server.groups().of(database).documents.live();
     let mut bytes = 0u64;

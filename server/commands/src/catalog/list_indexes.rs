@@ -1,4 +1,4 @@
-//! `listIndexes`: the indexes of a collection, those that are being built included.
+//! The `listIndexes` command. Includes indexes that are still being built.
 
 use super::{listed, target};
 use crate::first_batch;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "listIndexes",
-    "lists the indexes of a collection",
+    "Lists the indexes of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ListIndexes]),
     DataUse::Lists,
     Handler::Now(run),
@@ -25,7 +25,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.sought_namespace()?;
     let mut arguments = context.arguments()?;
     let batch_size = first_batch::batch_size(&mut arguments, "listIndexes.cursor")?;
-    // A build has no UUID of its own here.
+    // Index builds have no UUIDs in Quire.
     let with_uuids = arguments.flag("includeBuildUUIDs")?;
     let with_builds = arguments.flag("includeIndexBuildInfo")?;
     arguments.finish()?;
@@ -36,7 +36,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         ));
     }
     if computed::exists(context, &namespace) {
-        // What is stored nowhere needs none.
+        // Virtual collections have no indexes.
         return first_batch::answer(context, namespace.to_string(), Vec::new(), batch_size);
     }
     let catalog = context.group().documents.catalog();

@@ -1,13 +1,11 @@
-//! Collections and indexes in the form clients see.
-//!
-//! Owns the documents of `listCollections` and `listIndexes`, and how a UUID is written.
+//! Formats collections and indexes as `listCollections` and `listIndexes` report them.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_compat::persona::{Behaviour, Persona};
 use quire_documents::{Collection, Index, Layout, TimeSeries};
 use quire_execution::BUCKETS;
 
-/// One element of `listCollections`.
+/// Returns the `listCollections` entry of a collection.
 pub fn collection(persona: Persona, collection: &Collection, name_only: bool) -> DocBuf {
     let mut b = DocBuilder::new();
     b.append_str("name", collection.namespace.collection());
@@ -24,7 +22,7 @@ pub fn collection(persona: Persona, collection: &Collection, name_only: bool) ->
     b.append_doc("options", collection.options.as_raw());
     b.append_with("info", |info| {
         info.append_bool("readOnly", collection.is_view());
-        // That of a time series is the one of its buckets.
+        // The UUID of a time series is reported on its buckets collection.
         if !collection.is_view() && !is_series {
             info.append("uuid", uuid(collection));
         }
@@ -37,7 +35,7 @@ pub fn collection(persona: Persona, collection: &Collection, name_only: bool) ->
     b.finish()
 }
 
-/// The element of the collection in which MongoDB keeps the documents of a time series.
+/// Returns the `listCollections` entry of a time series' `system.buckets` collection.
 pub fn buckets(collection: &Collection, name_only: bool) -> Option<DocBuf> {
     let series = collection.time_series()?;
     let mut b = DocBuilder::new();
@@ -61,7 +59,7 @@ pub fn buckets(collection: &Collection, name_only: bool) -> Option<DocBuf> {
     Some(b.finish())
 }
 
-/// What a bucket has to be like, as far as its time is concerned.
+/// Appends the `$jsonSchema` validator of a buckets collection.
 fn bucket_schema(series: TimeSeries<'_>, schema: &mut DocBuilder) {
     schema.append_str("bsonType", "object");
     schema.append_array("required", |required| {
@@ -89,12 +87,11 @@ fn bucket_schema(series: TimeSeries<'_>, schema: &mut DocBuilder) {
     });
 }
 
-/// The `uuid` of a collection.
 pub fn uuid(collection: &Collection) -> RawValue<'_> {
     RawValue::Binary { subtype: 4, bytes: &collection.uuid }
 }
 
-/// The options with the collection's UUID in front, as error messages quote them.
+/// Returns the collection's options preceded by its UUID, for use in error messages.
 pub fn options_with_uuid(collection: &Collection) -> DocBuf {
     let mut b = DocBuilder::new();
     if collection.layout != Layout::View {
@@ -106,8 +103,8 @@ pub fn options_with_uuid(collection: &Collection) -> DocBuf {
     b.finish()
 }
 
-/// An index's specification: what `listIndexes` gives of it. That of a clustered collection's `_id`
-/// is an option of the collection.
+/// Returns the `listIndexes` entry of an index. A clustered index is described by the collection's
+/// `clusteredIndex` option.
 pub fn index(persona: Persona, collection: &Collection, index: &Index) -> DocBuf {
     let clustered = collection.option("clusteredIndex").and_then(RawValue::as_document);
     match clustered.filter(|_| index.is_on_id()) {
@@ -116,14 +113,13 @@ pub fn index(persona: Persona, collection: &Collection, index: &Index) -> DocBuf
     }
 }
 
-/// How many indexes a collection has, as commands count them: the rows of a clustered collection,
-/// which are in the order of `_id`, are none.
+/// Returns the index count that commands report, which excludes a clustered index.
 pub fn index_count(collection: &Collection) -> usize {
     let clustered = collection.option("clusteredIndex").is_some();
     collection.shown_indexes().len().saturating_sub(usize::from(clustered))
 }
 
-/// Old versions tell with each index whose it is.
+/// Returns the index specification, adding `ns` when emulating old MongoDB versions.
 fn specification(persona: Persona, collection: &Collection, index: &Index) -> DocBuf {
     let document = &index.spec.document;
     if !persona.has(Behaviour::IndexNamespaces) {

@@ -1,7 +1,7 @@
-//! `reIndex`: the indexes of a collection are built anew, but for that on `_id`.
+//! The `reIndex` command: rebuilds all indexes of a collection except the `_id` index.
 //!
-//! Writers of the collection wait meanwhile, so that unique values stay unique. Who loses patience does not lose the
-//! indexes: they are finished by whoever tends builds.
+//! Writes to the collection are blocked meanwhile to preserve unique constraints. If the command is
+//! interrupted, the build finishes in the background.
 
 use super::create_indexes::create_effects;
 use super::{listed, target};
@@ -15,7 +15,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "reIndex",
-    "builds the indexes of a collection anew",
+    "Rebuilds the indexes of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ReIndex]),
     DataUse::AltersWithoutConcern,
     Handler::Later(|context| Box::pin(run(context))),
@@ -38,7 +38,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     target::refuse_series(&namespace, Some(&collection))?;
     let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::ReIndex])?;
     let _hold = sequencer.hold_collection(collection.id).await;
-    // The old indexes are gone by then, so the new ones are wanted whatever becomes of the command.
+    // The old indexes are dropped first, so the build must continue even if the command is
+    // interrupted.
     let watch = BackgroundWork(server);
     if let Some(build) = replace(context, &watch, &namespace).await? {
         let built = index_build::build(sequencer, build).await;
@@ -59,7 +60,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Puts new indexes in the place of those that are there; they have yet to be built.
+/// Replaces the existing indexes with unbuilt copies and returns their pending build.
 async fn replace<'a>(
     context: &'a Context<'_>,
     watch: &'a BackgroundWork<'a>,

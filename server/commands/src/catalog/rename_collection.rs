@@ -1,6 +1,6 @@
-//! `renameCollection`: another name, be it in another database.
+//! The `renameCollection` command.
 //!
-//! Documents and indexes are kept by a collection's id, so nothing has to be copied.
+//! Data is keyed by collection id, so even a rename across databases copies nothing.
 
 use super::target;
 use quire_bson::RawValue;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "renameCollection",
-    "gives a collection another name",
+    "Renames a collection",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::RenameCollectionSameDB], takes),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),
@@ -27,7 +27,7 @@ pub const COMMAND: Command = Command::new(
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let to = asked.body().get("to").and_then(RawValue::as_str);
     let from = asked.named().as_str().and_then(|from| from.split_once('.'));
-    // What is no name is refused for that.
+    // An invalid namespace is rejected later, when the command runs.
     let Some((from, to)) = from.zip(to.and_then(|to| to.split_once('.'))) else { return Ok(()) };
     let (source, target) =
         (AccessTarget::collection(from.0, from.1), AccessTarget::collection(to.0, to.1));
@@ -41,12 +41,12 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// The privileges of copying and dropping a collection, which allow any rename.
+/// Privileges for copying and dropping a collection, which together allow any rename.
 const MOVE_FROM: &[PrivilegeAction] = &[PrivilegeAction::Find, PrivilegeAction::DropCollection];
 const MOVE_TO: &[PrivilegeAction] = &[PrivilegeAction::CreateIndex, PrivilegeAction::Insert];
 
-/// Whether the user has `renameCollectionSameDB` and it suffices: the names are of ordinary collections in one
-/// database, and the new name does not let the user read more than the old one.
+/// Returns whether `renameCollectionSameDB` authorises the rename: both names are non-system
+/// collections in one database, and the user gains no read access through the new name.
 fn is_plain_rename(
     from: (&str, &str),
     to: (&str, &str),
@@ -78,12 +78,12 @@ fn open_catalog<'a>(
     context.catalog_writer(from, MOVE_FROM)
 }
 
-/// What is to become of a collection that has the new name.
+/// Whether to drop an existing collection that has the target name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DropTarget {
     No,
     Yes,
-    /// Only if it is the one with this UUID.
+    /// Drop it only if it has this UUID.
     If([u8; 16]),
 }
 
@@ -127,7 +127,7 @@ fn parse(which: &str, name: &str) -> Result<Namespace> {
     if name.contains('$') {
         return Err(CommandError::new(
             Code::IllegalOperation,
-            format!("{which} namespace with a '$': {name}"),
+            format!("The {which} namespace must not contain '$': {name}"),
         ));
     }
     Namespace::parse(name).map_err(|_| {
@@ -145,7 +145,7 @@ fn check_names(from: &Namespace, to: &Namespace) -> Result<()> {
     if from.is_system() != to.is_system() || from.collection() == "system.views" {
         return Err(CommandError::new(
             Code::IllegalOperation,
-            "system collections cannot be renamed, and no collection can become one",
+            "Cannot rename to or from a system collection",
         ));
     }
     if to.database() == "local" && to.collection().starts_with("oplog.") {
@@ -181,10 +181,10 @@ fn rename(
     Ok(Effect::RenameCollection { id: source.id, to: to.clone(), drop_target: target })
 }
 
-/// The collection that goes to make room for the new name.
+/// Returns the id of the existing target collection if `dropTarget` allows dropping it.
 fn in_the_way(target: &Arc<Collection>, drop_target: DropTarget) -> Result<CollectionId> {
     let exists = |message: String| Err(CommandError::new(Code::NamespaceExists, message));
-    // A time series is seen through a view, so a rename replaces neither.
+    // In MongoDB a time series is a view, and a rename never replaces a view.
     if target.is_view() || target.time_series().is_some() {
         return exists(format!("a view already exists with that name: {}", target.namespace));
     }

@@ -1,4 +1,4 @@
-//! `setIndexCommitQuorum`: changes which members have an index before its builder is told.
+//! The `setIndexCommitQuorum` command: changes the commit quorum of a running index build.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "setIndexCommitQuorum",
-    "changes which members must have built an index before createIndexes answers",
+    "Changes the commit quorum of a running index build",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CreateIndex]),
     DataUse::Alters,
     Handler::Now(set),
@@ -21,7 +21,7 @@ fn set(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let names = arguments.array("indexNames")?;
     let quorum = arguments.take("commitQuorum").ok_or_else(|| arguments.missing("commitQuorum"))?;
-    // MongoDB passes over further fields here.
+    // MongoDB ignores unknown fields in this command.
     let names: Vec<&str> = names.iter().filter_map(|name| name.value().as_str()).collect();
     let not_found = || {
         CommandError::new(
@@ -48,7 +48,7 @@ mod tests {
     use quire_rig::Rig;
 
     #[test]
-    fn a_set_of_one_has_a_quorum_of_one() {
+    fn commit_quorum_is_validated_on_single_member() {
         let rig = Rig::primary();
         let table: [(Bson, i32); 8] = [
             (0.into(), 0),
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn the_quorum_of_a_running_build_can_be_changed() {
+    fn running_build_quorum_can_be_changed() {
         let rig = Rig::primary();
         let set = |name: &str| {
             doc! {

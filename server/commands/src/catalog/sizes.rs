@@ -1,7 +1,7 @@
-//! How large collections and their indexes are.
+//! Storage statistics for `collStats`, `dbStats`, `dataSize` and `$collStats`.
 //!
-//! Owns the figures behind `collStats`, `dbStats`, `dataSize` and `$collStats`. Counts and bytes of
-//! documents are exact; what is stored is the engine's estimate of the compressed bytes.
+//! Document counts and sizes are exact. Storage sizes are the engine's estimate of the compressed
+//! bytes.
 
 use quire_bson::{DocBuilder, FieldReader};
 use quire_context::Server;
@@ -10,17 +10,17 @@ use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_oplog::oplog_view;
 
-/// The size of one collection, in bytes.
+/// The document count and byte sizes of one collection.
 #[derive(Clone, Debug, Default)]
 pub struct Sizes {
     pub documents: u64,
     pub bytes: u64,
     pub stored: u64,
-    /// What is still taken and no document needs any more.
+    /// Reclaimable bytes in the collection's storage.
     pub free: u64,
-    /// The same of the indexes.
+    /// Reclaimable bytes in its indexes.
     pub free_in_indexes: u64,
-    /// What each index takes where it is stored.
+    /// The name and storage size of each index.
     pub indexes: Vec<(String, u64)>,
     pub building: Vec<String>,
 }
@@ -31,7 +31,7 @@ impl Sizes {
         let documents = &server.groups().of(collection.namespace.database()).documents;
         let mut stored = documents.stored_bytes(collection, counts);
         let shown = collection.shown_indexes();
-        // What clients are not shown stands in front, and counts as a part of the rows.
+        // Internal indexes come first and count towards the collection's storage size.
         let first_shown = stored.indexes.len().saturating_sub(shown.len());
         let hidden: u64 = stored.indexes.drain(..first_shown).sum();
         let names = shown.iter().map(|index| index.spec.name.clone());
@@ -51,13 +51,13 @@ impl Sizes {
         self.indexes.iter().fold(0, |sum, (_, bytes)| sum.saturating_add(*bytes))
     }
 
-    /// The bytes of an average document; `None` without documents.
+    /// Returns the average document size, or `None` for an empty collection.
     pub fn average(&self) -> Option<u64> {
         self.bytes.checked_div(self.documents)
     }
 }
 
-/// Reads `scale`: by what sizes are divided.
+/// Parses `scale`, the divisor for reported sizes.
 pub fn scale(arguments: &mut FieldReader<'_>) -> Result<u64> {
     let Some(scale) = arguments.optional_i64("scale")? else { return Ok(1) };
     u64::try_from(scale).ok().filter(|scale| *scale >= 1).ok_or_else(|| {
@@ -67,13 +67,13 @@ pub fn scale(arguments: &mut FieldReader<'_>) -> Result<u64> {
     })
 }
 
-/// Appends a count as int32 where it fits, as MongoDB shows it.
+/// Appends a count as an int32 if it fits, as MongoDB does.
 pub fn append_count(b: &mut DocBuilder, name: &str, count: u64) {
     let count = i64::try_from(count).unwrap_or(i64::MAX);
     super::create::append_whole(b, name, count);
 }
 
-/// Appends the same fields of the oplog. Its documents are counted as the entries that hold them.
+/// Appends the `collStats` fields for the oplog. `count` is the number of log entries.
 pub fn append_oplog(b: &mut DocBuilder, figures: &oplog_view::OplogStats, scale: u64) {
     let scaled = |bytes: u64| bytes / scale.max(1);
     append_count(b, "size", scaled(figures.bytes));
@@ -93,7 +93,7 @@ pub fn append_oplog(b: &mut DocBuilder, figures: &oplog_view::OplogStats, scale:
     append_count(b, "scaleFactor", scale);
 }
 
-/// Appends the fields of `collStats` behind `ns`, which `$collStats` shows as `storageStats`.
+/// Appends the `collStats` fields that follow `ns`. `$collStats` reports them as `storageStats`.
 pub fn append(b: &mut DocBuilder, collection: Option<&Collection>, sizes: &Sizes, scale: u64) {
     let scaled = |bytes: u64| bytes / scale.max(1);
     append_count(b, "size", scaled(sizes.bytes));

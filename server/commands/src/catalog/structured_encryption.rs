@@ -1,7 +1,8 @@
-//! `compactStructuredEncryptionData` and `cleanupStructuredEncryptionData`: the upkeep of encrypted fields.
+//! The Queryable Encryption commands `compactStructuredEncryptionData` and
+//! `cleanupStructuredEncryptionData`.
 //!
-//! No collection has any, as `create` refuses them. So whoever asks is told that the collection is not
-//! encrypted, or what else is wrong.
+//! `create` rejects `encryptedFields`, so both commands validate their arguments and then report
+//! that the collection is not encrypted.
 
 use super::target;
 use quire_context::{Command, Context, Handler};
@@ -11,7 +12,8 @@ use quire_request::reply::Reply;
 
 pub const COMPACT: Command = Command::new(
     "compactStructuredEncryptionData",
-    "makes the data about encrypted fields small, which no collection has",
+    "Compacts Queryable Encryption metadata (always fails: encrypted collections are not \
+     supported)",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CompactStructuredEncryptionData]),
     DataUse::AltersWithoutConcern,
     Handler::Now(|context| refuse(context, "compactionTokens")),
@@ -20,7 +22,8 @@ pub const COMPACT: Command = Command::new(
 
 pub const CLEANUP: Command = Command::new(
     "cleanupStructuredEncryptionData",
-    "cleans up the data about encrypted fields, which no collection has",
+    "Cleans up Queryable Encryption metadata (always fails: encrypted collections are not \
+     supported)",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CleanupStructuredEncryptionData]),
     DataUse::AltersWithoutConcern,
     Handler::Now(|context| refuse(context, "cleanupTokens")),
@@ -45,7 +48,7 @@ mod tests {
     use quire_rig::Rig;
 
     #[test]
-    fn no_collection_has_encrypted_fields_to_tend() {
+    fn encryption_maintenance_commands_always_fail() {
         let rig = Rig::new();
         rig.ok("db", doc! {"create": "c"});
         rig.ok("db", doc! {"create": "v", "viewOn": "c"});

@@ -1,11 +1,11 @@
-//! What a catalogue command is aimed at: a collection that is there and is no view.
+//! Looks up and validates the target collection of a catalog command.
 
 use quire_documents::{Catalog, Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::BUCKETS;
 use std::sync::Arc;
 
-/// Refuses a view where only a collection makes sense.
+/// Rejects a view.
 pub fn refuse_view(collection: &Collection) -> Result<()> {
     if !collection.is_view() {
         return Ok(());
@@ -16,7 +16,7 @@ pub fn refuse_view(collection: &Collection) -> Result<()> {
     ))
 }
 
-/// Refuses a time series, and the name under which MongoDB keeps the documents of one.
+/// Rejects a time series collection or its `system.buckets` namespace.
 pub fn refuse_series(namespace: &Namespace, collection: Option<&Collection>) -> Result<()> {
     if namespace.collection().starts_with(BUCKETS) {
         return Err(CommandError::new(
@@ -33,7 +33,7 @@ pub fn refuse_series(namespace: &Namespace, collection: Option<&Collection>) -> 
     }
 }
 
-/// The collection of this name, no view; `missing` words the error when there is none.
+/// Returns the named collection, rejecting views. `missing` builds the `NamespaceNotFound` message.
 pub fn existing<'c>(
     catalog: &'c Catalog,
     namespace: &Namespace,

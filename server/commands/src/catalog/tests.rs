@@ -1,4 +1,4 @@
-//! The commands of the catalogue through a whole server.
+//! Tests of the catalog commands against an in-process server.
 
 mod capped;
 mod changes;

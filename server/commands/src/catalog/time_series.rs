@@ -1,32 +1,31 @@
-//! The `timeseries` option of a collection: what is legal in it, and how it is shown.
+//! Validation and normalisation of the `timeseries` collection option.
 //!
-//! How long the buckets are in which MongoDB keeps measurements changes nothing here, where each is a row. It
-//! is kept all the same, because clients see it again and `collMod` has rules for it.
+//! Quire stores each measurement as a row, so the bucket span does not affect storage. It is stored
+//! anyway, because clients read it back and `collMod` restricts changes to it.
 
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{IndexSpec, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::integer;
 
-/// What `granularity` may be. With it go the seconds to which the time is rounded where a bucket begins, and
-/// those that it spans.
+/// Each `granularity` value with its bucket rounding and bucket span, in seconds.
 const GRANULARITIES: [(&str, i64, i64); 3] =
     [("seconds", 60, 3600), ("minutes", 3600, 24 * 3600), ("hours", 24 * 3600, 30 * 24 * 3600)];
 
-/// The most seconds that a bucket may span: a year.
+/// Maximum bucket span in seconds (one year).
 const SPAN_MAX: i64 = 365 * 24 * 3600;
 
 const SPAN: &str = "bucketMaxSpanSeconds";
 const ROUNDING: &str = "bucketRoundingSeconds";
 
-/// How long buckets are.
+/// The time span of a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BucketSpan {
     Granularity(&'static str),
     Seconds(i64),
 }
 
-/// What a request says of it.
+/// The bucketing options of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AskedSpan {
     granularity: Option<&'static str>,
@@ -35,7 +34,8 @@ pub struct AskedSpan {
 }
 
 impl AskedSpan {
-    /// Reads what `create` and `collMod` have in common. `path` is where it stands.
+    /// Parses the bucketing options shared by `create` and `collMod`. `path` prefixes field names
+    /// in errors.
     pub fn read(path: &str, given: &mut FieldReader<'_>) -> Result<AskedSpan> {
         let granularity = given.optional_str("granularity")?;
         let granularity = granularity.map(|asked| known(path, asked)).transpose()?;
@@ -53,7 +53,7 @@ impl AskedSpan {
         Ok(AskedSpan { granularity, span, rounding })
     }
 
-    /// What it comes to; `None` if nothing is said.
+    /// Returns the resulting span, or `None` if no bucketing option was specified.
     fn decided(self) -> Result<Option<BucketSpan>> {
         let AskedSpan { granularity, span, rounding } = self;
         if let Some(granularity) = granularity {
@@ -98,14 +98,14 @@ fn known(path: &str, asked: &str) -> Result<&'static str> {
     })
 }
 
-/// To how many seconds a granularity rounds, and how many its buckets span.
+/// Returns the bucket rounding and span of a granularity, in seconds.
 fn seconds_of(granularity: &str) -> (i64, i64) {
     let own = GRANULARITIES.into_iter().find(|(name, ..)| *name == granularity);
     own.map_or((0, 0), |(_, rounding, span)| (rounding, span))
 }
 
 impl BucketSpan {
-    /// That of a collection, as its option tells it.
+    /// Reads the span from a collection's stored `timeseries` option.
     fn kept(option: RawDoc<'_>) -> BucketSpan {
         let granularity = option.get("granularity").and_then(RawValue::as_str);
         match GRANULARITIES.into_iter().find(|(name, ..)| Some(*name) == granularity) {
@@ -114,7 +114,7 @@ impl BucketSpan {
         }
     }
 
-    /// To how many seconds the time is rounded where a bucket begins, and how many it spans.
+    /// Returns the bucket rounding and span, in seconds.
     fn seconds(self) -> (i64, i64) {
         match self {
             BucketSpan::Seconds(seconds) => (seconds, seconds),
@@ -122,7 +122,7 @@ impl BucketSpan {
         }
     }
 
-    /// Buckets can only become longer.
+    /// Rejects a change that would reduce the bucket span or rounding.
     fn check_change(self, wanted: BucketSpan) -> Result<()> {
         let ((rounding, span), (new_rounding, new_span)) = (self.seconds(), wanted.seconds());
         let is_named = |span| matches!(span, BucketSpan::Granularity(_));
@@ -158,7 +158,8 @@ fn append_seconds(b: &mut DocBuilder, name: &str, seconds: i64) {
     b.append_i32(name, i32::try_from(seconds).unwrap_or(i32::MAX));
 }
 
-/// Reads the option as it is shown again. `path` is where it stands.
+/// Validates the `timeseries` option and returns its normalised form. `path` prefixes field names
+/// in errors.
 pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
     let mut given = FieldReader::arguments(path, given)?;
     let time_field = given.str("timeField")?;
@@ -176,7 +177,7 @@ pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
     Ok(b.finish())
 }
 
-/// Refuses options that do not go with it; these are given or not.
+/// Rejects options that are incompatible with `timeseries`. Each pair is (is set, option name).
 pub fn check_beside(unfit: &[(bool, &str)]) -> Result<()> {
     match unfit.iter().find(|(given, _)| *given) {
         None => Ok(()),
@@ -212,10 +213,10 @@ fn check_fields(time_field: &str, meta_field: Option<&str>) -> Result<()> {
     if indexes.into_iter().flatten().all(is_fit) {
         return Ok(());
     }
-    Err(invalid("the fields of a time-series collection cannot be indexed"))
+    Err(invalid("'timeField' and 'metaField' must be valid index key fields"))
 }
 
-/// The option as it is after a change.
+/// Returns the `timeseries` option after a `collMod`.
 pub fn changed(before: RawDoc<'_>, asked: AskedSpan) -> Result<DocBuf> {
     let Some(wanted) = asked.decided()? else { return Ok(before.into()) };
     BucketSpan::kept(before).check_change(wanted)?;

@@ -1,7 +1,7 @@
-//! `validate`: do rows, indexes and counts of a collection agree?
+//! The `validate` command: checks that a collection's rows, indexes and counts are consistent.
 //!
-//! The check reads one view from its beginning to its end, which can take minutes. It has a thread of
-//! its own, so that nobody waits behind it; a command that is stopped leaves it to finish alone.
+//! The check scans a whole read view, which can take minutes, so it runs on a dedicated thread. If
+//! the command is interrupted, the thread still runs to completion.
 
 mod options;
 
@@ -21,18 +21,18 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "validate",
-    "checks that documents, indexes and counts of a collection agree",
+    "Checks the consistency of a collection's documents, indexes and counts",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Validate]),
     DataUse::Inspects,
     Handler::Later(|context| Box::pin(run(context))),
 )
 .on_collection();
 
-/// The answer to who wants what is damaged repaired.
-const NOT_REPAIRED: &str = "Nothing was repaired: build the indexes anew with reIndex, or restore the \
-    collection from a copy or another member";
+/// The warning for `repair: true` on a corrupt collection.
+const NOT_REPAIRED: &str = "Nothing was repaired: rebuild the indexes with reIndex, or restore the collection from a \
+     backup or another member";
 
-/// What is said of documents that the collection's validator would not accept.
+/// The warning for documents that fail schema validation.
 const NOT_COMPLIANT: &str =
     "Detected one or more documents not compliant with the collection's schema";
 
@@ -57,7 +57,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 
 struct Findings {
     report: ValidationReport,
-    /// Documents that the collection's validator would not accept. They are no damage.
+    /// Number of documents that fail schema validation. They do not make the collection invalid.
     refused: u64,
 }
 

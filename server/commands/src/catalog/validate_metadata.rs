@@ -1,4 +1,4 @@
-//! `validateDBMetadata`: what of the catalogue a client of the Stable API could not have made.
+//! The `validateDBMetadata` command: finds views and indexes that are outside the Stable API.
 
 use super::create_indexes::check_stable_index;
 use quire_bson::{FieldReader, RawDoc, RawValue};
@@ -14,7 +14,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "validateDBMetadata",
-    "tells which views and indexes are not in a version of the Stable API",
+    "Reports views and indexes that are not in the Stable API",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Validate], takes),
     DataUse::Lists,
     Handler::Now(run),
@@ -74,7 +74,7 @@ fn check_api(parameters: RawDoc<'_>) -> Result<()> {
     }
 }
 
-/// A name that no collection can have is one of which there is nothing to tell, unless it is no name.
+/// Rejects a malformed name. Other names that no collection can have simply match nothing.
 fn check_name(name: &str) -> Result<()> {
     if name.is_empty() || name.starts_with('.') || name.contains('\0') {
         let message = format!("Invalid collection name: '{name}'");
@@ -97,7 +97,7 @@ mod tests {
     use quire_rig::Rig;
 
     #[test]
-    fn what_a_strict_client_could_not_have_made_is_told() {
+    fn reports_metadata_outside_stable_api() {
         let rig = Rig::new();
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
         let indexes = [doc! {"key": {"a": 1}, "name": "a", "sparse": true}];

@@ -1,7 +1,7 @@
-//! What a view may stand on.
+//! Validation of view definitions (`viewOn` and `pipeline`).
 //!
-//! Owns the checks of `viewOn` and `pipeline`: the pipeline parses, and following view after view, also
-//! those that stages read, ends at a collection, without a circle and within the bound on depth.
+//! The pipeline must parse, and the dependency graph, including views that stages read, must be
+//! acyclic and within the depth limit.
 
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_context::Server;
@@ -13,19 +13,19 @@ use quire_request::command::{AccessRequest, Demands, PrivilegeAction};
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// The most views that may stand on each other.
+/// Maximum nesting depth of views.
 const DEPTH_MAX: usize = 20;
 
-/// What a view shows.
+/// The source and pipeline of a view.
 #[derive(Clone, Debug)]
 pub struct ViewDefinition {
     pub view_on: String,
-    /// The stages as a BSON array, kept in the form of a document.
+    /// The stages, as a BSON array stored as a document.
     pub pipeline: DocBuf,
 }
 
-/// What it takes to define a view. Who can read it sees by it whatever its stages read, so he has to be allowed
-/// to read that himself; others may define what they like.
+/// Adds the privileges required to define a view. A user who can read the view must also be able to
+/// read everything its pipeline reads; other users need no extra privileges.
 pub fn demand(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let view_on = asked.body().get("viewOn").and_then(RawValue::as_str);
     let Some(view_on) = view_on.filter(|_| asked.may(&asked.target(), &[PrivilegeAction::Find]))
@@ -37,7 +37,7 @@ pub fn demand(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     crate::crud::demand_stages(asked, &asked.collection(view_on), stages, demands)
 }
 
-/// Checks the definition that the view `namespace` would have.
+/// Validates `view` as the definition of the view `namespace`.
 pub fn check(
     server: &Server,
     namespace: &Namespace,
@@ -58,8 +58,8 @@ pub fn check(
     check_base(&catalog, namespace, view, order)
 }
 
-/// Checks what does not depend on other collections. A pipeline may have constant parts that take
-/// long, so nobody parses one while others wait for the catalogue.
+/// Runs the checks that do not depend on other collections. Constant folding can be slow, so do not
+/// call this while holding the catalog lock.
 pub fn check_pipeline(
     server: &Server,
     namespace: &Namespace,
@@ -86,7 +86,7 @@ pub fn check_pipeline(
     Ok(())
 }
 
-/// Checks what a view would stand on.
+/// Checks a view's dependencies for collation conflicts, cycles and excessive depth.
 pub fn check_base(
     catalog: &Catalog,
     namespace: &Namespace,
@@ -108,12 +108,13 @@ pub fn check_base(
     below.check_stages(stages)
 }
 
-/// What stands below a view: what it is on, and what its stages read besides.
+/// Depth-first traversal of a view's dependencies: `viewOn` and the collections that its stages
+/// read.
 struct Below<'a> {
     catalog: &'a Catalog,
-    /// From the view down to what is looked at.
+    /// The path from the view to the current namespace.
     chain: Vec<Namespace>,
-    /// Whatever was looked at as a whole.
+    /// Views whose dependencies have been fully checked.
     known: HashSet<Namespace>,
 }
 

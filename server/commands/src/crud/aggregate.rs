@@ -1,4 +1,4 @@
-//! `aggregate`: documents through a pipeline.
+//! The `aggregate` command.
 
 mod change_stream;
 mod forwarding;
@@ -35,7 +35,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "aggregate",
-    "runs documents through a pipeline",
+    "Runs an aggregation pipeline",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], takes),
     DataUse::ReadsOrWrites(ReadLevels::All, writes),
     Handler::Later(|context| Box::pin(run(context))),
@@ -50,7 +50,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     stage_demands::demand(asked, &asked.target(), stages.unwrap_or(RawDoc::EMPTY), demands)
 }
 
-/// What a strict client of the Stable API may not use.
+/// Options that `apiStrict` rejects.
 const UNSTABLE: &[&str] = &[
     "$_requestReshardingResumeToken",
     "collectionUUID",
@@ -63,13 +63,13 @@ const UNSTABLE: &[&str] = &[
     "runtimeConstants",
 ];
 
-/// Looks through the stages for those that a strict client may not use.
+/// Rejects stages that `apiStrict` does not allow.
 fn stable_stages(vocabulary: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     let stages = body.get("pipeline").and_then(RawValue::as_array);
     stages.map_or(Ok(()), |stages| check_pipeline(vocabulary, stages))
 }
 
-/// Whether a request writes what comes out of its pipeline.
+/// Returns whether the request writes its output with `$out` or `$merge`.
 fn writes(body: RawDoc<'_>) -> bool {
     let stages = body.get("pipeline").and_then(RawValue::as_array);
     stages.is_some_and(fills_sink) && !body.get("explain").is_some_and(is_set)
@@ -85,42 +85,42 @@ fn is_set(flag: RawValue<'_>) -> bool {
         .unwrap_or_else(|| quire_request::arguments::number(flag).is_some_and(|n| n != 0.0))
 }
 
-/// The name that a pipeline over a database goes by.
+/// The collection name in the cursor namespace of a database-level pipeline.
 const DATABASE_TARGET: &str = "$cmd.aggregate";
 
-/// The command as the client wrote it.
+/// A parsed `aggregate` command.
 pub struct AggregateRequest<'a> {
     pub pipeline: RawDoc<'a>,
     pub batch_size: Option<u64>,
     pub explain: bool,
     pub hint: Option<RawValue<'a>>,
     pub variables: Option<RawDoc<'a>>,
-    /// The order asked for.
+    /// The requested collation.
     pub collation: Option<ValueOrder>,
     pub bypass_validation: bool,
-    /// Whether stages may use the disk, where it is said.
+    /// `allowDiskUse`, if specified.
     pub allow_disk_use: Option<bool>,
 }
 
 /// A pipeline that is ready to run.
 pub struct Planned {
-    /// The name that its cursor has.
+    /// The cursor's namespace.
     pub namespace: String,
     pub prepared: PreparedQuery,
-    /// Where its documents go, if not to the client.
+    /// The `$out` or `$merge` destination, if any.
     sink: Option<Box<dyn Sink>>,
     constants: Arc<Constants>,
 }
 
 impl Planned {
-    /// Whether what comes out of it is written.
+    /// Returns whether the pipeline ends in `$out` or `$merge`.
     pub fn writes(&self) -> bool {
         self.sink.is_some()
     }
 }
 
 impl<'a> AggregateRequest<'a> {
-    /// Reads the command; `explained` when it is inside of an `explain`.
+    /// Parses the command. `explained` is true if it is wrapped in `explain`.
     pub fn read(body: RawDoc<'a>, explained: bool) -> Result<AggregateRequest<'a>> {
         let mut arguments = read_arguments("aggregate", body)?;
         let pipeline = match arguments.take("pipeline") {
@@ -154,7 +154,7 @@ impl<'a> AggregateRequest<'a> {
     }
 }
 
-/// An argument that is true or false where it is given, and never null.
+/// Parses an optional boolean argument, rejecting null.
 fn flag(arguments: &mut FieldReader<'_>, name: &'static str) -> Result<Option<bool>> {
     match arguments.take(name) {
         None => Ok(None),
@@ -194,7 +194,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
     if context.operation.is_write && !context.server.groups().takes_writes() {
         if context.server.groups().keeps_for_itself(context.database()) {
-            let message = "what is in 'local' cannot be kept by a member that takes no writes: the primary has another";
+            let message = "Cannot write pipeline output to 'local' on a member that is not primary: the \
+                 database is not replicated, so the write cannot be forwarded";
             return Err(CommandError::new(Code::CommandNotSupported, message));
         }
         return forwarding::ask_primary(context).await;
@@ -205,7 +206,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return write(context, planned, &request).await;
     }
     let Planned { namespace, prepared, .. } = planned;
-    // Who watches what happens waits for it.
+    // Change streams use tailable, await-data cursors.
     let waits = are_watched(request.pipeline);
     let options = CursorOptions {
         batch_size: request.batch_size,
@@ -216,7 +217,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     open_cursor(context, namespace, prepared.query, prepared.summary, options).await
 }
 
-/// Writes what comes out of a pipeline, and answers with a cursor that is at its end.
+/// Writes the pipeline's output to its sink and replies with an exhausted cursor.
 pub async fn write(
     context: &Context<'_>,
     planned: Planned,
@@ -231,7 +232,7 @@ pub async fn write(
     Ok(reply(context, ReplyBatch::begin("firstBatch"), 0, &namespace))
 }
 
-/// Plans a pipeline over what the command names.
+/// Plans a pipeline on the collection or database that `target` names.
 pub fn prepare(
     context: &Context<'_>,
     target: RawValue<'_>,
@@ -282,12 +283,12 @@ fn sink(
     pipeline: &Pipeline,
     constants: &Arc<Constants>,
 ) -> Result<Option<Box<dyn Sink>>> {
-    // What a sink is read for does not depend on how its documents are checked later.
+    // `bypass_validation` matters only when writing, not when parsing the sink.
     let asked = SinkContext { context, constants, bypass_validation: false };
     pipeline.sink().map(|endpoint| sinks::parse(&asked, endpoint)).transpose()
 }
 
-/// A pipeline over the database is asked for by a one in place of the collection's name.
+/// Checks that a database-level pipeline is requested as `aggregate: 1`.
 fn check_database_target(target: RawValue<'_>) -> Result<()> {
     if target.is_number() && quire_bson::compare(target, RawValue::Int32(1)).is_eq() {
         return Ok(());

@@ -1,6 +1,5 @@
-//! Batches of a cursor: running a query for as many documents as a reply takes.
-//!
-//! Owns the form of the reply, the bounds of a batch, and which query is kept as a cursor after it.
+//! Cursor batches: runs a query until a reply is full, enforces the batch limits, builds the reply
+//! and registers a cursor for the rest.
 
 use super::foreign::Foreign;
 use super::parking::put_aside;
@@ -21,38 +20,39 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// The documents of a first batch when the client asks for no other number.
+/// Default number of documents in the first batch.
 pub const FIRST_BATCH: u64 = 101;
 
-/// The bytes of a batch, unless a single document takes more.
+/// Maximum size of a batch, unless it consists of a single larger document.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
-/// The largest document that drivers take: what is stored, and what a server may put beside it.
+/// The largest document that drivers accept: the stored size limit plus an allowance for
+/// server-added fields.
 const DOCUMENT_BYTES_MAX: usize = BATCH_BYTES_MAX + (16 << 10);
 
-/// How long a stream of changes is looked through at once. Then its client gets what was found, and be it
-/// how far the stream has come, before it takes the server for gone.
+/// How long a change stream scans before replying, even with only a resume token, so that the
+/// client does not time out.
 const LOOKING_MAX: Duration = Duration::from_secs(1);
 
-/// Room that is made for documents before they come.
+/// Maximum buffer space to reserve in advance for a batch.
 const ROOM_BYTES_MAX: usize = 256 << 10;
 
-/// The documents of one reply, written where they will be sent from.
+/// The documents of one reply, written directly into the reply buffer.
 pub struct ReplyBatch {
     documents: ArrayBuilder,
     cursor: Open,
     reply: Open,
-    /// The query gave no more when it was asked last.
+    /// The query had no more results when last polled.
     pub ended: bool,
     memory: ReplyMemory,
-    /// It is shorter than it would be if there were more memory.
+    /// The batch was cut short by the memory limit.
     is_cut: bool,
-    /// Where a stream of changes goes on behind it.
+    /// The `postBatchResumeToken` of a change stream.
     resume_token: Option<DocBuf>,
 }
 
 impl ReplyBatch {
-    /// A batch without documents, which will stand in this field of the reply's cursor.
+    /// Starts an empty batch in the given field of the reply's `cursor`.
     pub fn begin(field: &str) -> ReplyBatch {
         let (cursor, around_cursor) = DocBuilder::new().open("cursor");
         let (documents, around_documents) = cursor.open_array(field);
@@ -71,7 +71,8 @@ impl ReplyBatch {
         self.documents.count() as u64
     }
 
-    /// False when the document must wait for the next batch. `missing` documents are wanted.
+    /// Appends a document, or returns false if it must wait for the next batch. `missing` is the
+    /// number of documents still wanted.
     fn take(&mut self, doc: RawDoc<'_>, missing: u64, budget: &Arc<MemoryBudget>) -> Result<bool> {
         let bytes = doc.as_bytes().len();
         let grown = self.documents.len().saturating_add(bytes);
@@ -85,7 +86,7 @@ impl ReplyBatch {
             false => self.documents.is_empty(),
         };
         if self.documents.count() == 1 && fits {
-            // Where there are two there may be all, and of this size.
+            // On the second document, reserve space for the rest, assuming similar sizes.
             let missing = usize::try_from(missing).unwrap_or(usize::MAX);
             self.documents.reserve(bytes.saturating_mul(missing).min(ROOM_BYTES_MAX));
         }
@@ -95,7 +96,8 @@ impl ReplyBatch {
         Ok(fits)
     }
 
-    /// Notes where a stream goes on: behind its last event, unless it has looked further.
+    /// Records the resume token: that of the last event, or the stream's position if it has scanned
+    /// further.
     fn note_place(&mut self, query: &Query) {
         let Some(seen) = query.resume_token() else { return };
         let last = self.documents.elements().last().filter(|_| !self.ended);
@@ -104,7 +106,8 @@ impl ReplyBatch {
     }
 }
 
-/// Stages make documents that are larger than any that is stored, as `$lookup` and `$group` do.
+/// Returns the error for an oversized result, which stages such as `$lookup` and `$group` can
+/// produce.
 fn too_large(bytes: usize) -> CommandError {
     CommandError::new(
         Code::BSONObjectTooLarge,
@@ -115,8 +118,8 @@ fn too_large(bytes: usize) -> CommandError {
     )
 }
 
-/// Runs a query until a batch is full, the query ends, or the operation must stop. Each turn on the
-/// thread reads from a view of its own, unless all shall see one moment.
+/// Runs a query until the batch is full, the query ends, or the operation is interrupted. Each time
+/// slice uses a fresh read view, unless the operation reads from a snapshot.
 pub async fn fill(
     context: &Context<'_>,
     field: &str,
@@ -130,7 +133,7 @@ pub async fn fill(
         batch.note_place(query);
         return Ok(batch);
     }
-    // Only of what does not end is it asked how long it takes.
+    // Only change streams, which never end, need a time limit.
     let began = query.tells_changes().then(Instant::now);
     let budget = &context.server.workspace().memory;
     if let Some(doc) = held_back.take()
@@ -156,7 +159,7 @@ pub async fn fill(
     Ok(batch)
 }
 
-/// One turn.
+/// Runs the query for one time slice.
 fn turn(
     context: &Context<'_>,
     query: &mut Query,
@@ -180,21 +183,21 @@ fn turn(
     query.run(turn, &mut TimeSlice::begin(), missing, &mut take)
 }
 
-/// How a new cursor behaves.
+/// Options of a new cursor.
 #[derive(Debug, Default)]
 pub struct CursorOptions {
-    /// The documents of the first batch.
+    /// Maximum number of documents in the first batch.
     pub batch_size: Option<u64>,
-    /// The documents of all batches together.
+    /// Maximum number of documents across all batches.
     pub limit: Option<u64>,
-    /// Nothing is kept after the first batch.
+    /// Close the cursor after the first batch.
     pub single_batch: bool,
     pub no_timeout: bool,
     pub tailable: bool,
     pub await_data: bool,
 }
 
-/// Answers with the first batch of a query, and keeps the query when there may be more.
+/// Replies with the first batch of a query, and registers a cursor if there may be more results.
 pub async fn open_cursor(
     context: &Context<'_>,
     namespace: String,
@@ -213,7 +216,7 @@ pub async fn open_cursor(
         return Err(ReplyMemory::refusal(&context.server.workspace().memory).into());
     }
     let left = options.limit.map(|limit| limit.saturating_sub(batch.count()));
-    // A tailable cursor stays, also when its limit lets nothing more through.
+    // A tailable cursor stays open even after reaching its limit.
     let ended = options.single_batch
         || batch.ended && query.is_over()
         || !options.tailable && (batch.ended || left == Some(0));
@@ -250,7 +253,7 @@ pub async fn open_cursor(
     Ok(reply(context, batch, id, &namespace))
 }
 
-/// The reply of `find`, `aggregate` and `getMore`.
+/// Builds the cursor reply of `find`, `aggregate` and `getMore`.
 pub fn reply(context: &Context<'_>, batch: ReplyBatch, id: i64, namespace: &str) -> Reply {
     let figures = &context.operation.figures;
     figures.returned.fetch_add(batch.count(), Ordering::Relaxed);
@@ -267,7 +270,8 @@ pub fn reply(context: &Context<'_>, batch: ReplyBatch, id: i64, namespace: &str)
     reply
 }
 
-/// Tells the client which moment it reads, so that it can go on at the same.
+/// Appends `atClusterTime` for a snapshot read, so that the client can read at the same timestamp
+/// again.
 pub fn append_snapshot_time(b: &mut DocBuilder, context: &Context<'_>) {
     if let Some(snapshot) = context.concerns.snapshot() {
         let (time, increment) = (snapshot.at().seconds(), snapshot.at().increment());
@@ -275,7 +279,7 @@ pub fn append_snapshot_time(b: &mut DocBuilder, context: &Context<'_>) {
     }
 }
 
-/// Runs a query to its end and shows each document to `visit`.
+/// Runs a query to completion, calling `visit` for each document.
 pub async fn each(
     context: &Context<'_>,
     query: &mut Query,

@@ -1,12 +1,7 @@
-//! `bulkWrite`: inserts, updates and deletes in many collections by one command.
+//! The `bulkWrite` command: inserts, updates and deletes across several collections.
 //!
-//! Owns the order in which the operations are carried out, and when they end. What each of them does
-//! is the affair of `insert`, `update` and `delete`, whose statements they are.
-//!
-//! | file | what it owns |
-//! |---|---|
-//! | `request` | the command as the client wrote it |
-//! | `results` | what is told of each operation, and of all together |
+//! This module sequences the operations and decides when to stop. Each operation is executed by the
+//! code of the `insert`, `update` or `delete` command.
 
 mod request;
 mod results;
@@ -37,7 +32,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "bulkWrite",
-    "inserts, updates and deletes documents in many collections",
+    "Inserts, updates and deletes documents across multiple collections",
     Authorization::OfParts(takes),
     DataUse::Writes,
     Handler::Later(|context| Box::pin(run(context))),
@@ -48,17 +43,17 @@ pub const COMMAND: Command = Command::new(
 .in_api(Api::V1)
 .known_with(Behaviour::BulkWrite);
 
-/// Where the cursor over the results belongs.
+/// The namespace of the results cursor.
 const CURSOR_NAMESPACE: &str = "admin.$cmd.bulkWrite";
 
-/// Each operation takes what its command would.
+/// Each operation requires the privileges of the corresponding single command.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let namespaces = asked.documents("nsInfo");
     for operation in asked.documents("ops") {
         let Some(kind) = operation.nth(0) else { continue };
         let place = integer(kind.value()).and_then(|place| usize::try_from(place).ok());
         let named = place.and_then(|place| namespaces.get(place)?.get("ns")?.as_str());
-        // Where it has none, the command is refused for that.
+        // A missing namespace is rejected later, when the request is parsed.
         let Some((database, collection)) = named.and_then(|named| named.split_once('.')) else {
             continue;
         };
@@ -96,7 +91,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(reply)
 }
 
-/// What the query language may know of the world, for each of the namespaces.
+/// Returns the query constants (variables and default collation) for each namespace.
 fn constants(context: &Context<'_>, request: &BulkWriteRequest<'_>) -> Result<Vec<Arc<Constants>>> {
     let plain = context.constants(request.variables, ValueOrder::BYTES)?;
     let of = |target| {
@@ -106,22 +101,22 @@ fn constants(context: &Context<'_>, request: &BulkWriteRequest<'_>) -> Result<Ve
     Ok(request.targets.iter().map(of).collect())
 }
 
-/// A command that is being carried out.
+/// The state of a running `bulkWrite`.
 struct Execution<'a, 'c> {
     context: &'a Context<'c>,
     request: &'a BulkWriteRequest<'c>,
-    /// By the position of the namespace.
+    /// Indexed by position in `nsInfo`.
     constants: Vec<Arc<Constants>>,
     batch: StatementBatch<'a, 'c>,
     results: Results,
 }
 
-/// One operation, and what surrounds it.
+/// An operation with its position and successor.
 #[derive(Clone, Copy)]
 struct Step<'a, 'c> {
     position: usize,
     operation: &'a BulkOperation<'c>,
-    /// What comes behind it and what is carried out together with it.
+    /// The next operation, after any inserts that are batched with this one.
     next: Option<&'a BulkOperation<'c>>,
 }
 
@@ -156,7 +151,8 @@ impl<'a, 'c> Execution<'a, 'c> {
         Ok(())
     }
 
-    /// The documents from a position on that go into the same collection without anything in between.
+    /// Returns the documents of the consecutive inserts into one collection, starting at
+    /// `position`.
     fn inserts_from(&self, position: usize) -> Vec<RawDoc<'c>> {
         let mut rest = self.request.operations.iter().skip(position).peekable();
         let target = rest.peek().map_or(0, |operation| operation.target);
@@ -170,9 +166,9 @@ impl<'a, 'c> Execution<'a, 'c> {
     fn writer<'w>(&'w self, step: Step<'w, 'c>) -> Result<WriteContext<'w>> {
         let target = step.operation.target;
         let known = self.request.targets.get(target).zip(self.constants.get(target));
-        // The request was refused if there were none.
+        // Parsing has already validated the namespace index.
         let (namespace, constants) =
-            known.ok_or_else(|| CommandError::bad_value("an operation has no namespace"))?;
+            known.ok_or_else(|| CommandError::bad_value("bulkWrite operation has an invalid nsInfo index"))?;
         let actions = match &step.operation.action {
             Action::Insert(_) => &[PrivilegeAction::Insert],
             Action::Update(statement) => update_actions(statement.upsert),
@@ -246,7 +242,7 @@ impl<'a, 'c> Execution<'a, 'c> {
         Ok(())
     }
 
-    /// A failure is the operation's own, unless it would be everybody's.
+    /// Records an error as the operation's result, or returns it if it must fail the whole command.
     fn note_failure(&mut self, step: Step<'_, 'c>, error: CommandError) -> Result<()> {
         let error = self.batch.own_failure(error)?;
         self.results.failed(step.position, step.operation, &error);

@@ -1,4 +1,4 @@
-//! The `collation` of commands and their statements, and what holds where none is given.
+//! Parses the `collation` option of commands and statements, and resolves the default collation.
 
 use quire_bson::{FieldReader, RawDoc};
 use quire_context::Context;
@@ -7,24 +7,24 @@ use quire_errors::Result;
 use quire_query::{Constants, ValueOrder};
 use std::sync::Arc;
 
-/// Takes the `collation` of a command or statement; `None` leaves it to the collection.
+/// Takes the `collation` argument. `None` means the collection's default.
 pub fn take(arguments: &mut FieldReader<'_>) -> Result<Option<ValueOrder>> {
     read(arguments.optional_doc("collation")?)
 }
 
-/// Reads a `collation`; an empty document is as good as none.
+/// Parses a `collation`, treating an empty document as absent.
 pub fn read(spec: Option<RawDoc<'_>>) -> Result<Option<ValueOrder>> {
     let spec = spec.filter(|spec| !spec.is_empty());
     spec.map(|spec| quire_query::collation(spec).map(ValueOrder::new)).transpose()
 }
 
-/// The order in which statements on a collection compare that ask for none.
+/// Returns the collection's default collation.
 pub fn of_collection(context: &Context<'_>, namespace: &Namespace) -> ValueOrder {
     let catalog = context.newest_catalog();
     catalog.find(namespace).map(|collection| collection.order()).unwrap_or_default()
 }
 
-/// A command's constants for a statement with a collation of its own.
+/// Returns the command's constants with the statement's own collation, if it has one.
 pub fn of_statement(constants: &Arc<Constants>, own: Option<&ValueOrder>) -> Arc<Constants> {
     match own {
         Some(order) if *order != constants.order => {

@@ -1,4 +1,4 @@
-//! `count`: how many documents match.
+//! The `count` command.
 
 #[cfg(test)]
 mod tests;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "count",
-    "counts documents",
+    "Counts the documents that match a query",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
     DataUse::Reads(ReadLevels::AllButSnapshot),
     Handler::Later(|context| Box::pin(run(context))),
@@ -29,13 +29,13 @@ pub const COMMAND: Command = Command::new(
 .on_collection()
 .in_api(Api::V1);
 
-/// The command as the client wrote it.
+/// A parsed `count` command.
 pub struct CountRequest<'a> {
     pub filter: RawDoc<'a>,
     pub limit: Option<u64>,
     pub skip: u64,
     pub hint: Option<RawValue<'a>>,
-    /// The order asked for.
+    /// The requested collation.
     pub collation: Option<ValueOrder>,
 }
 
@@ -48,7 +48,7 @@ impl<'a> CountRequest<'a> {
         }
         let request = CountRequest {
             filter: arguments.optional_doc("query")?.unwrap_or(RawDoc::EMPTY),
-            // A negative limit once meant a single batch and still counts the same.
+            // A negative limit (legacy single-batch syntax) counts as its absolute value.
             limit: Some(limit.unsigned_abs()).filter(|limit| *limit > 0),
             skip: arguments.optional_count("skip")?.unwrap_or(0),
             hint: arguments.take("hint"),
@@ -61,7 +61,7 @@ impl<'a> CountRequest<'a> {
         Ok(request)
     }
 
-    /// The number that a count of all documents comes down to.
+    /// Applies `skip` and `limit` to a total count.
     fn window(&self, all: u64) -> u64 {
         let rest = all.saturating_sub(self.skip);
         self.limit.map_or(rest, |limit| rest.min(limit))
@@ -90,7 +90,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(answer(count))
 }
 
-/// Plans a count as the pipeline whose documents are counted.
+/// Plans a count as a pipeline whose output documents are counted.
 pub fn prepare(
     context: &Context<'_>,
     resolved: &Resolved,
@@ -132,7 +132,7 @@ fn answer(count: u64) -> Reply {
     })
 }
 
-/// The number of all documents, which is kept.
+/// Returns the collection's stored document count, without scanning.
 fn documents_of(context: &Context<'_>, collection: Option<&Collection>) -> Result<u64> {
     let Some(collection) = collection else { return Ok(0) };
     let reads_now = context.concerns.snapshot().is_none() && context.transaction.is_none();
@@ -144,7 +144,7 @@ fn documents_of(context: &Context<'_>, collection: Option<&Collection>) -> Resul
     Ok(counts.documents)
 }
 
-/// True when there is no document, or no collection.
+/// Returns whether the collection is empty or missing.
 pub fn is_empty(context: &Context<'_>, collection: Option<&Collection>) -> Result<bool> {
     Ok(documents_of(context, collection)? == 0)
 }

@@ -1,4 +1,4 @@
-//! `delete`: documents that go.
+//! The `delete` command.
 
 use super::write_batch::{StatementBatch, is_ordered};
 use super::{collation, statements, write_reply};
@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(
     "delete",
-    "deletes documents",
+    "Deletes documents",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Remove]),
     DataUse::Writes,
     Handler::Later(|context| Box::pin(run(context))),
@@ -28,13 +28,13 @@ pub const COMMAND: Command = Command::new(
 .counted_as(OperationClass::Delete)
 .in_api(Api::V1.looking_within(check_written));
 
-/// One statement as the client wrote it.
+/// A parsed delete statement.
 pub(super) struct DeleteArguments<'a> {
-    /// The whole of it.
+    /// The original statement document.
     pub(super) source: RawDoc<'a>,
     pub(super) filter: RawDoc<'a>,
     pub(super) hint: Option<RawValue<'a>>,
-    /// The order asked for.
+    /// The requested collation.
     pub(super) collation: Option<ValueOrder>,
     pub(super) multi: bool,
 }
@@ -45,7 +45,7 @@ impl<'a> DeleteArguments<'a> {
         let filter = arguments.doc("q")?;
         let limit = arguments.peek("limit");
         arguments.i64("limit")?;
-        // One half would be cut to 0, which deletes everything.
+        // Require an exact integer: 0.5 would be truncated to 0, which deletes every match.
         let multi = match limit.and_then(as_exact_i64) {
             Some(0) => true,
             Some(1) => false,
@@ -63,7 +63,7 @@ impl<'a> DeleteArguments<'a> {
         Ok(statement)
     }
 
-    /// The statement as logs and the profiler show it.
+    /// Formats the statement for the log and the profiler.
     fn shown(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("q", self.filter).append_i32("limit", i32::from(!self.multi));
@@ -79,7 +79,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let documents = statements::read(context, &mut arguments, "deletes")?;
     let ordered = is_ordered(context, arguments.optional_bool("ordered")?);
     let variables = arguments.optional_doc("let")?;
-    // Drivers give all commands of one bulk write the same options.
+    // Accepted but unused: drivers send the same options with every command of a bulk write.
     arguments.flag("bypassDocumentValidation")?;
     arguments.flag("bypassEmptyTsReplacement")?;
     arguments.finish()?;
@@ -115,7 +115,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Carries one statement out, and tells of it. `many` is how its command asks for all that match.
+/// Executes one statement and records it for the log and the profiler. `many` is the command's
+/// syntax for a multi-delete, used in errors.
 pub(super) async fn carry_out(
     context: &Context<'_>,
     writer: &WriteContext<'_>,

@@ -1,4 +1,4 @@
-//! `distinct`: the different values of a field.
+//! The `distinct` command.
 
 #[cfg(test)]
 mod tests;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "distinct",
-    "returns the different values of a field",
+    "Returns the distinct values of a field",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
     DataUse::Reads(ReadLevels::All),
     Handler::Later(|context| Box::pin(run(context))),
@@ -32,15 +32,15 @@ pub const COMMAND: Command = Command::new(
 .on_collection()
 .in_transactions();
 
-/// The bytes that all values may take together.
+/// Maximum total size of the values.
 const VALUES_BYTES_MAX: usize = 16 << 20;
 
-/// The command as the client wrote it.
+/// A parsed `distinct` command.
 pub struct DistinctRequest<'a> {
     key: &'a str,
     filter: RawDoc<'a>,
     hint: Option<RawValue<'a>>,
-    /// The order asked for.
+    /// The requested collation.
     pub collation: Option<ValueOrder>,
 }
 
@@ -90,7 +90,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(reply)
 }
 
-/// Plans the search for the documents whose values are collected.
+/// Plans the query for the documents whose values are collected.
 pub fn prepare(
     context: &Context<'_>,
     resolved: &Resolved,
@@ -102,45 +102,45 @@ pub fn prepare(
     prepare_query(context, resolved, request.filter, RawDoc::EMPTY, asked, hint.as_ref(), constants)
 }
 
-/// The values so far by their keys, in whose order they are shown.
+/// The distinct values seen so far, ordered by their encoded sort keys.
 #[derive(Default)]
 struct Values {
     order: ValueOrder,
     seen: BTreeMap<Vec<u8>, ValueBytes>,
-    /// The key of the value at hand.
+    /// Scratch buffer for the current value's key.
     key: Vec<u8>,
-    /// What all values take in a reply.
+    /// The size of all values in the reply.
     bytes: usize,
     memory: ReplyMemory,
     budget: Arc<MemoryBudget>,
 }
 
-/// A value as it stood where it was first seen.
+/// The BSON encoding of a value's first occurrence.
 struct ValueBytes {
     tag: u8,
     bytes: Box<[u8]>,
 }
 
-/// What a key takes beside its bytes.
+/// Estimated memory overhead per key.
 const KEY_BYTES: usize = 48;
 
 impl Values {
     fn add(&mut self, item: RawElement<'_>) -> Result<()> {
         checkpoint()?;
-        // Equal values, such as 1 and 1.0, have the same key.
+        // Equal values, such as 1 and 1.0, encode to the same key.
         self.key.clear();
         quire_keys::encode_value(&mut self.key, self.order.key(item.value()).value());
         if self.seen.contains_key(&self.key) {
             return Ok(());
         }
         let (tag, bytes) = (item.tag(), item.value_bytes());
-        // Beside its bytes each has a tag and its position as a name.
+        // Each array element also needs a type tag and its index as a field name.
         self.bytes += bytes.len() + 8;
         if self.bytes > VALUES_BYTES_MAX {
             return Err(CommandError::location(17217, "distinct too big, 16mb cap"));
         }
         let keys = self.seen.len().saturating_mul(KEY_BYTES.saturating_add(self.key.len()));
-        // The values are there once more when the reply is made.
+        // Building the reply copies the values once more.
         if !self.memory.allows(self.bytes.saturating_mul(2).saturating_add(keys), &self.budget) {
             return Err(ReplyMemory::refusal(&self.budget).into());
         }
@@ -157,7 +157,8 @@ impl Values {
     }
 }
 
-/// Follows a path through documents and the items of arrays; an array at its end gives its items.
+/// Collects the values at `path`, descending through documents and arrays. An array at the end of
+/// the path contributes its elements.
 fn walk_document(doc: RawDoc<'_>, path: &[&str], values: &mut Values) -> Result<()> {
     let Some((name, rest)) = path.split_first() else { return Ok(()) };
     doc.find(name).map_or(Ok(()), |element| walk(element, rest, values))

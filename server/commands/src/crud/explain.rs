@@ -1,4 +1,4 @@
-//! `explain`: how a command would find its documents, or did.
+//! The `explain` command: reports a command's query plan and, optionally, its execution statistics.
 
 mod shape;
 #[cfg(test)]
@@ -36,14 +36,14 @@ use writes::TriedUpdate;
 
 pub const COMMAND: Command = Command::new(
     "explain",
-    "tells how a command finds its documents",
+    "Returns the query plan and execution statistics of a command",
     Authorization::OfParts(takes),
     DataUse::Explains,
     Handler::Later(|context| Box::pin(run(context))),
 )
 .in_api(Api::V1.looking_within(stable_command));
 
-/// Whoever may know how a command runs may as well run it.
+/// Explaining a command requires the same privileges as running it.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     let Some(command) = asked.named().as_document() else { return Ok(()) };
     let Some(known) = explained(command) else { return Ok(()) };
@@ -51,14 +51,14 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     known.authorization.demand(&asked.at_part(&part), demands)
 }
 
-/// What is known of a command that is asked about.
+/// Returns the properties of the explained command.
 fn explained(command: RawDoc<'_>) -> Option<&'static CommandProperties> {
     let name = command.nth(0).map_or("", |element| element.key());
     let mut family = super::COMMANDS.iter().map(|known| &known.properties);
     family.find(|known| known.is_called(name))
 }
 
-/// Looks at the explained command for what a strict client of the Stable API may not use.
+/// Rejects parts of the explained command that `apiStrict` does not allow.
 fn stable_command(vocabulary: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     let Some(command) = body.nth(0).and_then(|element| element.value().as_document()) else {
         return Ok(());
@@ -67,7 +67,6 @@ fn stable_command(vocabulary: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     explained(command).map_or(Ok(()), check)
 }
 
-/// How much is told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Verbosity {
     QueryPlanner,
@@ -88,40 +87,40 @@ impl Verbosity {
     }
 }
 
-/// A query with the name and the command it is explained under.
+/// A planned query, with the namespace and command that it is explained for.
 struct Question<'a> {
     namespace: String,
     prepared: PreparedQuery,
     command: RawDoc<'a>,
-    /// A pipeline shows its stages one after the other.
+    /// The plan is reported as a list of pipeline stages.
     is_pipeline: bool,
-    /// What comes out of it would be written.
+    /// The pipeline ends in `$out` or `$merge`.
     writes: bool,
-    /// What would be done to the documents that it finds.
+    /// The update that would be applied to matching documents.
     update: Option<TriedUpdate>,
-    /// The collection of an explained write, whose documents the user may be unable to read.
+    /// The target of an explained write, whose documents the user may not be allowed to read.
     written: Option<Resolved>,
     given: Given,
-    /// How long it took to plan it.
+    /// Time spent planning.
     planning: Duration,
 }
 
-/// What a client gets of the documents that its command finds.
+/// What the explained command returns to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Given {
     Documents,
-    /// Those, or the one that is inserted where there is none.
+    /// The matching documents, or the upserted one if none matches.
     OrInserted,
-    /// None of them: they are written.
+    /// No documents, because the command is a write.
     Nothing,
-    /// Their number, without the first ones.
+    /// The number of matching documents after `skip`.
     Number {
         skip: u64,
     },
 }
 
 impl Given {
-    /// How many documents the client gets.
+    /// Returns the number of documents that the client would receive.
     fn count(self, found: u64, upserts: bool) -> u64 {
         match self {
             Given::Documents => found,
@@ -132,7 +131,7 @@ impl Given {
 }
 
 impl<'a> Question<'a> {
-    /// About a command that only reads.
+    /// Wraps the plan of a read-only command.
     fn of_read(resolved: &Resolved, prepared: PreparedQuery, command: RawDoc<'a>) -> Question<'a> {
         Question {
             namespace: resolved.namespace.to_string(),
@@ -177,13 +176,13 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     if question.writes && verbosity != Verbosity::QueryPlanner {
         return Err(CommandError::location(
             51029,
-            "a pipeline that writes can be explained with the verbosity 'queryPlanner' only",
+            "A pipeline with $out or $merge can only be explained with verbosity 'queryPlanner'",
         ));
     }
     answer(context, question, verbosity).await
 }
 
-/// The `explain: true` of an aggregation.
+/// Handles `aggregate` with `explain: true`.
 pub async fn aggregate_by_option(
     context: &Context<'_>,
     request: &AggregateRequest<'_>,
@@ -195,7 +194,7 @@ pub async fn aggregate_by_option(
     answer(context, question, Verbosity::QueryPlanner).await
 }
 
-/// Plans the command that is asked about.
+/// Plans the explained command.
 fn ask<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
     heed(context, command, true)?;
     let name = command.nth(0).map_or("", |element| element.key());
@@ -218,7 +217,7 @@ fn ask<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
     }
 }
 
-/// What the explained command's first field names.
+/// Resolves the collection that the explained command names.
 fn target(context: &Context<'_>, command: RawDoc<'_>, action: PrivilegeAction) -> Result<Resolved> {
     let value = command.nth(0).map_or(RawValue::Null, |element| element.value());
     let RawValue::String(collection) = value else {
@@ -237,7 +236,7 @@ fn of_find<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a
     let order = resolved.order(request.collation.clone())?;
     let constants = context.constants(request.variables, order)?;
     let mut prepared = find::prepare(context, &resolved, &request, &constants)?;
-    // A find on a log is one, and not a pipeline as on a view.
+    // Explain a find on a log, such as the oplog, as a find, not as a view's pipeline.
     if !resolved.is_view || resolved.log().is_some() {
         window::take_in_find(&mut prepared.plan, &request);
     }
@@ -314,7 +313,7 @@ async fn answer(
     }))
 }
 
-/// Runs the query and drops what it finds.
+/// Runs the query to collect execution statistics, discarding its results.
 async fn execute(context: &Context<'_>, question: &mut Question<'_>) -> Result<Ran> {
     let (prepared, update) = (&mut question.prepared, question.update.as_ref());
     let began = Instant::now();

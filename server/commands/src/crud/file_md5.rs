@@ -1,4 +1,4 @@
-//! `filemd5`: the MD5 of a file that clients keep in chunks (GridFS).
+//! The `filemd5` command: computes the MD5 hash of a GridFS file.
 
 use super::batch::each;
 use super::reading::prepare_pipeline;
@@ -14,13 +14,13 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "filemd5",
-    "gives the MD5 of a file that is kept in chunks",
+    "Returns the MD5 hash of a GridFS file",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Find], takes),
     DataUse::Reads(ReadLevels::AllButSnapshot),
     Handler::Later(|context| Box::pin(run(context))),
 );
 
-/// The field that tells where the chunks are, and where they are if it does not.
+/// The option that names the GridFS bucket, and its default.
 const ROOT: (&str, &str) = ("root", "fs");
 
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
@@ -75,13 +75,13 @@ mod tests {
     }
 
     #[test]
-    fn the_chunks_of_a_file_count_in_their_order() {
+    fn hashes_chunks_in_order() {
         let rig = Rig::new();
         let chunks =
             [chunk(1, 1, b"lo"), chunk(2, 0, b"other"), chunk(1, 0, b"hel"), chunk(3, 1, b"x")];
         rig.ok("db", doc! {"insert": "fs.chunks", "documents": chunks.to_vec()});
         let reply = rig.ok("db", doc! {"filemd5": 1, "root": "fs"});
-        assert_eq!(reply.get_str("md5").unwrap(), "5d41402abc4b2a76b9719d911017c592", "of hello");
+        assert_eq!(reply.get_str("md5").unwrap(), "5d41402abc4b2a76b9719d911017c592", "expected the MD5 of 'hello'");
         assert_eq!(reply.get_i32("numChunks").unwrap(), 2);
         let nothing = rig.ok("db", doc! {"filemd5": 9});
         assert_eq!(nothing.get_str("md5").unwrap(), "d41d8cd98f00b204e9800998ecf8427e");

@@ -1,4 +1,4 @@
-//! `find`: the documents that match a filter.
+//! The `find` command.
 
 mod by_id;
 mod on_log;
@@ -37,7 +37,7 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "find",
-    "returns the documents that match a filter",
+    "Returns the documents that match a filter",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
     DataUse::Reads(ReadLevels::All),
     Handler::Later(start),
@@ -47,7 +47,7 @@ pub const COMMAND: Command = Command::new(
 .counted_as(OperationClass::Query)
 .in_api(Api::V1.without(UNSTABLE));
 
-/// What a strict client of the Stable API may not use.
+/// Options that `apiStrict` rejects.
 const UNSTABLE: &[&str] = &[
     "$_requestResumeToken",
     "$_resumeAfter",
@@ -64,7 +64,7 @@ const UNSTABLE: &[&str] = &[
     "term",
 ];
 
-/// What a single batch has, unless its size is said.
+/// Default number of documents with `singleBatch`.
 const SINGLE_BATCH: u64 = 101;
 
 fn start<'a>(context: &'a Context<'a>) -> BoxedFuture<'a, Result<Reply>> {
@@ -95,7 +95,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
     let prepared = prepare(context, &resolved, &request, &constants)?;
     let is_empty = || super::count::is_empty(context, resolved.collection.as_deref());
-    // There is no place to wait at in a collection that has no documents yet.
+    // An empty collection has no position for a tailable cursor to wait at.
     let tailable = request.tailable && (resolved.log().is_some() || !is_empty()?);
     let options = CursorOptions {
         batch_size: request.batch_size,
@@ -108,7 +108,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     open_cursor(context, namespace.to_string(), prepared.query, prepared.summary, options).await
 }
 
-/// Shows the documents to `visit` that a `find` on this collection gives.
+/// Runs a `find` command on the collection, calling `visit` for each result.
 pub async fn each_found(
     context: &Context<'_>,
     namespace: Namespace,
@@ -122,7 +122,7 @@ pub async fn each_found(
     each(context, &mut prepared.query, visit).await
 }
 
-/// Plans a find, on a collection or on a view.
+/// Plans a find on a collection or view.
 pub fn prepare(
     context: &Context<'_>,
     resolved: &Resolved,
@@ -136,7 +136,7 @@ pub fn prepare(
         return on_view::prepare(context, resolved, request, constants);
     }
     let filter = Arc::new(Filter::parse_query(request.filter, constants)?);
-    // `$near` sorts by distance unless the client asks for another order.
+    // `$near` sorts by distance unless the client specifies a sort.
     let sort = match filter.is_near() && request.sort.is_empty() {
         true => SortPattern::by_distance(&constants.order),
         false => SortPattern::parse_with(request.sort, constants)?,
@@ -170,7 +170,8 @@ pub fn prepare(
         ..PlanRequest::default()
     };
     let choice = choose_as_asked(collection, &filter, &sort, plan_request)?;
-    // Rings tell no record ids and no index keys, and `min` and `max` draw none.
+    // The expanding-ring geospatial search provides no record ids or index keys, and does not
+    // support `min` and `max`.
     let is_nearest = filter.is_near()
         && sort.is_by_distance()
         && !choice.walks_all_rows()
@@ -208,7 +209,7 @@ fn projection(request: &FindRequest<'_>, constants: &Arc<Constants>) -> Result<O
     Ok(Some(projection).filter(|projection| !projection.is_identity()))
 }
 
-/// What is done with the documents before they are shown, as the pipeline that does the same.
+/// Builds the pipeline for the find's sort, skip and limit.
 fn pipeline(
     request: &FindRequest<'_>,
     sorted: bool,
@@ -227,7 +228,7 @@ fn pipeline(
     Pipeline::parse(stages.finish().as_raw(), constants)
 }
 
-/// Appends skipping and limiting.
+/// Appends the `$skip` and `$limit` stages.
 fn append_window(stages: &mut ArrayBuilder, request: &FindRequest<'_>) {
     let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     if request.skip > 0 {
@@ -242,8 +243,7 @@ fn append_window(stages: &mut ArrayBuilder, request: &FindRequest<'_>) {
     }
 }
 
-/// What is shown of the documents, as explain puts it over the stages that give them, or where keys tell it over
-/// those.
+/// Adds the find's projection or `returnKey` node to an explained plan.
 pub fn projected(tree: PlanNode, request: &FindRequest<'_>) -> PlanNode {
     if request.return_key {
         return PlanNode::above("RETURN_KEY", tree, |_| {});
@@ -251,7 +251,8 @@ pub fn projected(tree: PlanNode, request: &FindRequest<'_>) -> PlanNode {
     if request.projection.is_empty() { tree } else { put_through(tree, request.projection) }
 }
 
-/// A projection as explain puts it over the stages that give its documents.
+/// Adds a projection to an explained plan, merging it into an `_id` lookup or covered scan where
+/// possible.
 pub fn put_through(mut tree: PlanNode, projection: RawDoc<'_>) -> PlanNode {
     let stage = projection_stage(projection);
     if tree.stage == BY_ID && stage == SIMPLE {
@@ -269,10 +270,10 @@ pub fn put_through(mut tree: PlanNode, projection: RawDoc<'_>) -> PlanNode {
     })
 }
 
-/// A projection of whole top-level fields.
+/// The explain stage for a projection of whole top-level fields.
 const SIMPLE: &str = "PROJECTION_SIMPLE";
 
-/// Projections of whole top-level fields have a name of their own.
+/// Returns the explain stage name for a projection.
 fn projection_stage(projection: RawDoc<'_>) -> &'static str {
     let plain = |value: quire_bson::RawValue<'_>| value.is_number() || value.as_bool().is_some();
     let simple = |element: quire_bson::RawElement<'_>| {
@@ -281,7 +282,7 @@ fn projection_stage(projection: RawDoc<'_>) -> &'static str {
     if projection.iter().all(simple) { SIMPLE } else { "PROJECTION_DEFAULT" }
 }
 
-/// Refuses to walk the rows in their own order and along an index at once.
+/// Rejects a `$natural` sort combined with an index hint or an opposite `$natural` hint.
 fn check_natural(sort: &SortPattern, hint: Option<&Hint>) -> Result<()> {
     let (Some(direction), Some(hint)) = (sort.natural(), hint) else { return Ok(()) };
     match hint {

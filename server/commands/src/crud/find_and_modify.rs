@@ -1,4 +1,4 @@
-//! `findAndModify`: one document that changes or goes, and is shown.
+//! The `findAndModify` command: updates or deletes one document and returns it.
 
 use super::collation;
 use super::write_batch::{StatementBatch, WriteReport};
@@ -27,7 +27,7 @@ use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(
     "findAndModify",
-    "updates or deletes one document and returns it",
+    "Updates or deletes one document and returns it",
     Authorization::ByRequest(
         Resource::Collection,
         &[PrivilegeAction::Find, PrivilegeAction::Update],
@@ -54,7 +54,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// The command as the client wrote it.
+/// A parsed `findAndModify` command.
 struct Request<'a> {
     filter: RawDoc<'a>,
     sort: Option<RawDoc<'a>>,
@@ -67,7 +67,7 @@ struct Request<'a> {
     upsert: bool,
     bypass_validation: bool,
     variables: Option<RawDoc<'a>>,
-    /// The order asked for.
+    /// The requested collation.
     collation: Option<ValueOrder>,
 }
 
@@ -100,12 +100,12 @@ impl<'a> Request<'a> {
         Ok(request)
     }
 
-    /// What a retry's answer must fit.
+    /// Returns the options that must match the recorded result when the write is retried.
     fn asked(&self) -> RetriedFindAndModify {
         RetriedFindAndModify { remove: self.remove, upsert: self.upsert, new: self.new }
     }
 
-    /// Refuses what contradicts itself.
+    /// Rejects conflicting options.
     fn check(&self) -> Result<()> {
         let refused = |message: &str| Err(CommandError::failed_to_parse(message));
         if !self.remove {
@@ -137,7 +137,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
     check_writable(&namespace)?;
     let request = Request::read(context)?;
-    // Also for a retry, which is answered with the recorded document.
+    // Check this for retries too, since they return the recorded document.
     context.require_on(&namespace, &[PrivilegeAction::Find])?;
     let mut batch = StatementBatch::begin(context, 1, true).await?;
     let shown = |result: &StatementResult| retrying::shown(result, request.asked()).cloned();
@@ -147,7 +147,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let own = || collation::of_collection(context, &namespace);
     let order = request.collation.clone().unwrap_or_else(own);
     let constants = context.constants(request.variables, order)?;
-    // The filter is parsed first, because it decides which metadata the projection may use.
+    // Parse the filter first, because it determines which metadata the projection may use.
     let selection = Selection::parse(request.filter, request.sort, request.hint, &constants)?;
     let projection = projection(&request, &constants)?;
     let mut filter = selection.filter().clone();
@@ -184,25 +184,25 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(reply(&answer, &batch.finish().await?))
 }
 
-/// How the document is shown.
+/// Builds the reply's result from the affected document.
 struct Shown<'a> {
     request: &'a Request<'a>,
     filter: Arc<Filter>,
     projection: Option<Projection>,
-    /// The answer that was made last for the record of the session.
+    /// The result most recently built for the retryable write record.
     recorded: Mutex<Option<DocBuf>>,
 }
 
 impl Shown<'_> {
-    /// The answer that is recorded with the change, which need not be made again. A document that did
-    /// not change in the end is not recorded, whatever was tried before.
+    /// Returns the result recorded with the write, to avoid building it again. Returns `None` if
+    /// the final attempt changed nothing, since a no-op is not recorded.
     fn recorded_of(&self, found: &FoundAndModified) -> Option<DocBuf> {
         let is_deleted = found.before.is_some() && found.after.is_none();
         let is_recorded = found.modified || is_deleted || found.upserted.is_some();
         self.recorded.lock().take().filter(|_| is_recorded)
     }
 
-    /// What a retry is told.
+    /// Builds the statement result that is recorded for retries.
     fn result(&self, found: &FoundAndModified) -> Result<StatementResult> {
         let change = match (&found.upserted, &found.after) {
             (Some(_), _) => ShownChange::Upserted,
@@ -214,7 +214,7 @@ impl Shown<'_> {
         Ok(StatementResult::Shown { change, after, reply })
     }
 
-    /// The reply's own fields.
+    /// Builds the `lastErrorObject` and `value` fields.
     fn answer(&self, found: &FoundAndModified) -> Result<DocBuf> {
         let value = self.value(found)?;
         let mut answer = DocBuilder::new();
@@ -261,7 +261,7 @@ impl Shown<'_> {
 
 fn projection(request: &Request<'_>, constants: &Arc<Constants>) -> Result<Option<Projection>> {
     let Some(fields) = request.fields.filter(|fields| !fields.is_empty()) else { return Ok(None) };
-    // Unlike `find`, MongoDB accepts a projected text score without `$text` here, and omits it.
+    // Unlike in `find`, MongoDB accepts a projected text score without `$text` here, and omits it.
     constants.details.add(RowDetail::TextScore);
     Projection::parse(fields, Some(request.filter), constants, ProjectionMode::Find).map(Some)
 }

@@ -1,7 +1,6 @@
-//! What the stages of a pipeline read of other collections (`$lookup`, `$graphLookup`, `$unionWith`).
+//! Plans the reads of other collections by `$lookup`, `$graphLookup` and `$unionWith`.
 //!
-//! Owns that a name leads where it leads for every other reader: to a collection, through a view, to what is
-//! computed, or to nothing.
+//! Names resolve as for any other read: to a collection, a view, a virtual collection, or nothing.
 
 #[cfg(test)]
 mod tests;
@@ -17,7 +16,7 @@ use quire_query::pipeline::{ForeignQuery, ForeignSource, Pipeline};
 use quire_request::namespaces::namespace;
 use std::sync::Arc;
 
-/// Plans what the stages of a request's query ask for.
+/// Plans a request's sub-queries on foreign collections.
 pub struct Foreign<'a>(pub &'a Context<'a>);
 
 impl ForeignPlanner for Foreign<'_> {

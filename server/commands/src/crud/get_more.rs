@@ -1,4 +1,4 @@
-//! `getMore`: the next documents of a cursor.
+//! The `getMore` command.
 
 #[cfg(test)]
 mod tests;
@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 
 pub const COMMAND: Command = Command::new(
     "getMore",
-    "returns the next documents of a cursor",
+    "Returns the next batch of a cursor",
     Authorization::AnyUser,
     DataUse::ReadsOn,
     Handler::Later(|context| Box::pin(run(context))),
@@ -35,10 +35,10 @@ pub const COMMAND: Command = Command::new(
 .counted_as(OperationClass::GetMore)
 .in_api(Api::V1);
 
-/// How long an awaiting cursor waits for a document when it is not told.
+/// How long an `awaitData` cursor waits for a document if `maxTimeMS` is not set.
 const AWAIT_DATA: Duration = Duration::from_secs(1);
 
-/// The command as the client wrote it.
+/// A parsed `getMore` command.
 struct Request {
     id: i64,
     namespace: String,
@@ -67,7 +67,8 @@ impl Request {
     }
 }
 
-/// Members of a MongoDB set say how far they know the log; here nobody reads it by cursors.
+/// Validates the replication fields that MongoDB's oplog fetcher sends. Quire does not replicate
+/// through cursors, so they are unused.
 fn check_log_position(arguments: &mut FieldReader<'_>) -> Result<()> {
     check_long(arguments, "term")?;
     let Some(known) = arguments.optional_doc("lastKnownCommittedOpTime")? else { return Ok(()) };
@@ -96,7 +97,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         server.cursors().check_out(request.id, &request.namespace, owner, context.operation)?;
     let cursor = held.get()?;
     check_allowed(context, cursor)?;
-    // Whatever fails from here on fails for the command that opened the cursor.
+    // Attribute later errors to the command that opened the cursor.
     let _ = context.operation.figures.originating.set(cursor.originating.clone());
     if let Some(record) = &cursor.query_record {
         let _ = context.query_record.set(record.clone());
@@ -107,7 +108,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let batch = match next_or_awaited(context, cursor, request.batch_size).await {
         Ok(batch) => batch,
         Err(refused) if cursor.held_back.is_some() => {
-            // There is no memory for a reply. Nothing is lost: the client may ask again.
+            // There is no memory for the reply. The cursor is kept, so the client can retry.
             held.put_back()?;
             return Err(refused);
         }
@@ -128,7 +129,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(reply)
 }
 
-/// Whoever has lost the rights by which he opened a cursor reads no further, and a stream could tell him for ever.
+/// Rechecks the privileges that opened the cursor, so that a user who has lost them cannot keep
+/// reading, for example from a change stream.
 fn check_allowed(context: &Context<'_>, cursor: &Cursor) -> Result<()> {
     match may_go_on(context.server.security(), context.client, &cursor.demands)? {
         true => Ok(()),
@@ -139,7 +141,8 @@ fn check_allowed(context: &Context<'_>, cursor: &Cursor) -> Result<()> {
     }
 }
 
-/// Takes over what the cursor's commands share.
+/// Restores the cursor's state into this operation: scripts, snapshot, API parameters and remaining
+/// time limit.
 fn begin(context: &Context<'_>, cursor: &Cursor) -> Result<()> {
     cursor.scripts.iter().for_each(|scripts| scripts.resume(check(context.operation)));
     let operation = context.operation;
@@ -173,14 +176,14 @@ async fn next_batch(
     fill(context, "nextBatch", &mut cursor.query, &mut cursor.held_back, wanted).await
 }
 
-/// Whether there is something to wait for: nothing was found, and nothing is left to look through.
+/// Returns whether to wait for data: the batch is empty and the cursor has caught up.
 fn may_wait(batch: &ReplyBatch, query: &Query) -> bool {
     let is_at_end = batch.ended || !query.tells_changes();
     batch.count() == 0 && is_at_end && !query.is_over()
 }
 
-/// The next batch. An awaiting cursor that has given all waits until documents are added or the time is over,
-/// whichever comes first.
+/// Returns the next batch. An `awaitData` cursor with no results waits until documents arrive or
+/// the timeout expires.
 async fn next_or_awaited(
     context: &Context<'_>,
     cursor: &mut Cursor,
@@ -191,18 +194,18 @@ async fn next_or_awaited(
     }
     let ends = Instant::now() + context.generic.time_limit().unwrap_or(AWAIT_DATA);
     let own = cursor.query.news();
-    // The oplog stands among what a member has for itself, and tells what the set has.
+    // The oplog is in the `local` database but reflects the replicated group's log.
     let group = match cursor.namespace == oplog_view::NAMESPACE {
         true => context.server.groups().replicated(),
         false => context.group(),
     };
     let news = own.as_ref().unwrap_or(group.sequencer.applied_signal());
     loop {
-        // Read before looking, so that what is applied in between ends the wait at once.
+        // Read the generation before querying, so that a write applied in between is not missed.
         let generation = news.generation();
         let left = ends.saturating_duration_since(Instant::now());
-        // A stream that was not called would look in vain. At last it looks all the same, to tell how far it has
-        // come.
+        // Skip polling a change stream that was not woken, except at the timeout, when it must
+        // report its resume token.
         if own.is_none() || left.is_zero() || cursor.query.may_have_more() {
             let batch = next_batch(context, cursor, batch_size).await?;
             if left.is_zero() || !may_wait(&batch, &cursor.query) {
@@ -217,7 +220,7 @@ async fn next_or_awaited(
     }
 }
 
-/// Lets `failGetMoreAfterCursorCheckout` have its way with a `getMore` that holds its cursor.
+/// Evaluates `failGetMoreAfterCursorCheckout` for a `getMore` that has checked out its cursor.
 fn after_cursor_checkout(context: &Context<'_>) -> Result<()> {
     let point = &context.server.failpoints().fail_get_more_after_cursor_checkout;
     if !point.is_on() {

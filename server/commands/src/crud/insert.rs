@@ -1,4 +1,4 @@
-//! `insert`: new documents.
+//! The `insert` command.
 
 use super::write_batch::{StatementBatch, is_ordered};
 use super::write_demands::demand_bypass;
@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(
     "insert",
-    "inserts documents",
+    "Inserts documents",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Insert], takes),
     DataUse::Writes,
     Handler::Later(|context| Box::pin(run(context))),
@@ -54,7 +54,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let writer =
         context.writer(&namespace, &[PrivilegeAction::Insert], &constants, bypass_validation)?;
     if let Some(series) = series {
-        // Every other insert would have room for it.
+        // Boxed to keep the future of ordinary inserts small.
         return Box::pin(super::restored_buckets::insert(
             context, writer, &series, &documents, options,
         ))
@@ -75,7 +75,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Inserts documents into one collection, and counts them.
+/// Inserts documents into one collection and updates the metrics.
 pub(super) async fn carry_out(
     context: &Context<'_>,
     writer: &WriteContext<'_>,

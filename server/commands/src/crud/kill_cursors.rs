@@ -1,4 +1,4 @@
-//! `killCursors`: forgets cursors that nobody will read on.
+//! The `killCursors` command.
 
 use quire_bson::fields::is_absent;
 use quire_bson::{ArrayBuilder, RawDoc, RawValue, fields};
@@ -14,7 +14,7 @@ use quire_security::access::{is_own, may};
 
 pub const COMMAND: Command = Command::new(
     "killCursors",
-    "closes cursors",
+    "Closes cursors",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::KillAnyCursor], own_things),
     DataUse::None,
     Handler::Now(run),
@@ -24,7 +24,8 @@ pub const COMMAND: Command = Command::new(
 .in_api(Api::V1);
 
 fn run(context: &Context<'_>) -> Result<Reply> {
-    // A cursor is known by its id alone, whatever collection is named. OP_KILL_CURSORS names none.
+    // Cursors are identified by id alone, regardless of the named collection. `OP_KILL_CURSORS`
+    // names none.
     if context.request.kind() != RequestKind::Unanswered {
         context.target_name()?;
     }
@@ -52,7 +53,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// One's own cursors are one's own to forget.
+/// Allows users to kill their own cursors; other cursors require `killAnyCursor`.
 fn check_may_kill(context: &Context<'_>, id: i64) -> Result<()> {
     let Some((owner, namespace)) = context.server.cursors().owner_of(id) else { return Ok(()) };
     if is_own(context.server.security(), context.client, owner) {
@@ -66,7 +67,7 @@ fn check_may_kill(context: &Context<'_>, id: i64) -> Result<()> {
     {
         return Ok(());
     }
-    let message = format!("not authorized to kill cursor {id}, which is another user's");
+    let message = format!("not authorized to kill cursor {id}, which belongs to another user");
     Err(CommandError::new(Code::Unauthorized, message))
 }
 

@@ -1,8 +1,7 @@
-//! `mapReduce`: what scripts make of the documents of a collection.
+//! The `mapReduce` command, executed as an aggregation pipeline.
 //!
-//! It is a pipeline like any other: a function gives the pairs that `map` emits, their values are
-//! grouped and reduced by their keys, and the results go back to the client or where `$out` and `$merge`
-//! would put them.
+//! A `$function` returns the pairs that `map` emits, `$group` reduces the values of each key, and
+//! the results are returned inline or written by `$out` or `$merge`.
 
 mod request;
 mod stages;
@@ -25,7 +24,7 @@ use request::{MapReduceRequest, MapReduceTarget};
 
 pub const COMMAND: Command = Command::new(
     "mapReduce",
-    "runs documents through scripts that map and reduce them",
+    "Runs a map-reduce job with JavaScript functions",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], takes),
     DataUse::ReadsOrWrites(ReadLevels::AllButSnapshot, writes),
     Handler::Later(|context| Box::pin(run(context))),
@@ -43,7 +42,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
             let chosen = named
                 .into_iter()
                 .find_map(|(field, meeting)| Some((out.get(field)?.as_str()?, meeting)));
-            // Inline, or the command is refused for it.
+            // The output is inline, or invalid and rejected later.
             let Some((name, meeting)) = chosen else { return Ok(()) };
             (out.get("db").and_then(RawValue::as_str), name, meeting)
         }
@@ -57,15 +56,15 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// The bytes of results that fit into one reply.
+/// Maximum size of inline results.
 const REPLY_BYTES_MAX: usize = 16 << 20;
 
-/// Whether a request keeps its results in a collection.
+/// Returns whether the request writes its results to a collection.
 fn writes(body: RawDoc<'_>) -> bool {
     !matches!(body.get("out"), Some(RawValue::Document(out)) if out.get("inline").is_some())
 }
 
-/// Plans what a request asks for, for whoever wants to know how it would be done.
+/// Plans the request without running it, for `explain`.
 pub fn plan(context: &Context<'_>) -> Result<Planned> {
     let request = MapReduceRequest::read(context.body())?;
     let stages = stages::of(&request);
@@ -119,7 +118,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         if bytes > REPLY_BYTES_MAX {
             return Err(CommandError::new(
                 Code::BSONObjectTooLarge,
-                "the results of mapReduce do not fit into one reply; use another 'out'",
+                "The inline mapReduce results exceed 16 MB; set 'out' to a collection",
             ));
         }
         results.push(DocBuf::from(doc));

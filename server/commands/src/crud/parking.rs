@@ -1,8 +1,8 @@
-//! What a query holds while its client takes its time.
+//! Spilling of idle cursors.
 //!
-//! Owns the moment at which the rest of a sort or group goes into a file: when its cursor is put aside
-//! and memory is short for those who work. What comes out of the stages then is what the client would
-//! have got, in the same order, and costs the cursor no memory.
+//! When a cursor goes idle under memory pressure, the remaining output of its sort or group is
+//! written to a file. The client later receives the same documents in the same order, and the
+//! cursor holds no memory meanwhile.
 
 #[cfg(test)]
 mod tests;
@@ -16,13 +16,13 @@ use quire_query::pipeline::{Flow, Stopped};
 use quire_query::spill::DocumentSpill;
 use quire_query::{DiskUse, PipelineRow};
 
-/// So little stays where it is.
+/// A query that holds no more than this is not spilled.
 const HELD_BYTES_MAX: usize = 4 << 10;
 
-/// By how much more than it holds a query may write: stages behind a sort can make much of little.
+/// Maximum ratio of spilled bytes to held bytes, since stages after a sort can expand their input.
 const GROWTH_MAX: u64 = 4;
 
-/// Puts a query aside whose client may ask for more.
+/// Prepares a query to wait for `getMore`, spilling its remaining output if memory is short.
 pub async fn put_aside(context: &Context<'_>, query: &mut Query) -> Result<()> {
     let held = query.rest();
     let workspace = context.server.workspace();
@@ -30,7 +30,7 @@ pub async fn put_aside(context: &Context<'_>, query: &mut Query) -> Result<()> {
     if held <= HELD_BYTES_MAX || !workspace.memory.is_tight() || !query.has_read_all() {
         return Ok(());
     }
-    // Without room on the disk it keeps what it has, as far as there is memory.
+    // If the spill file cannot be created, the query stays in memory, subject to the memory limit.
     let Ok(mut spill) = DocumentSpill::new(store.as_ref()) else { return Ok(()) };
     let bytes_max = (held as u64).saturating_mul(GROWTH_MAX);
     let outcome = loop {

@@ -1,5 +1,5 @@
-//! The commands about what a collection's queries have in common: what is remembered of them, and which indexes those
-//! of a shape may use.
+//! Plan cache and index filter commands: `planCacheClear`, `planCacheSetFilter`,
+//! `planCacheListFilters` and `planCacheClearFilters`.
 
 use super::collation;
 use crate::catalog::refuse_view;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 pub const CLEAR: Command = Command::new(
     "planCacheClear",
-    "forgets what is remembered of a collection's queries",
+    "Clears the plan cache of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheWrite]),
     DataUse::Lists,
     Handler::Now(clear),
@@ -26,7 +26,7 @@ pub const CLEAR: Command = Command::new(
 
 pub const CLEAR_FILTERS: Command = Command::new(
     "planCacheClearFilters",
-    "forgets which indexes a collection's queries may use",
+    "Removes index filters from a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
     DataUse::Lists,
     Handler::Now(clear_filters),
@@ -35,7 +35,7 @@ pub const CLEAR_FILTERS: Command = Command::new(
 
 pub const LIST_FILTERS: Command = Command::new(
     "planCacheListFilters",
-    "tells which indexes a collection's queries may use",
+    "Lists the index filters of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
     DataUse::Lists,
     Handler::Now(|context| {
@@ -53,14 +53,14 @@ pub const LIST_FILTERS: Command = Command::new(
 
 pub const SET_FILTER: Command = Command::new(
     "planCacheSetFilter",
-    "sets which indexes a collection's queries may use",
+    "Sets an index filter, which restricts the indexes that a query shape may use",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
     DataUse::Lists,
     Handler::Now(set_filter),
 )
 .on_collection();
 
-/// Forgets one shape, or all where none is named.
+/// Clears the cached plan of one query shape, or all plans if no query is specified.
 fn clear(context: &Context<'_>) -> Result<Reply> {
     if let Some(collection) = collection(context)? {
         let asked = shape(context, &collection)?;
@@ -76,14 +76,14 @@ fn collection(context: &Context<'_>) -> Result<Option<Arc<Collection>>> {
     Ok(found)
 }
 
-/// What a command says of the queries that are meant.
+/// The query shape that a command specifies.
 struct AskedShape {
     shape: PlanShape,
-    /// The same as it is listed.
+    /// The shape as `planCacheListFilters` reports it.
     shown: DocBuilder,
 }
 
-/// Reads the shape of a query; `None` if no query is named.
+/// Parses the query shape, or returns `None` if there is no `query`.
 fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<AskedShape>> {
     let mut arguments = context.arguments()?;
     let query = arguments.take("query");
@@ -93,7 +93,7 @@ fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<AskedS
     };
     let (sort, projection, own) = (option("sort")?, option("projection")?, option("collation")?);
     let Some(query) = query else {
-        // Who forgot the query does not mean all of them.
+        // Do not treat an accidentally omitted query as "all shapes".
         return match sort.or(projection).or(own) {
             None => Ok(None),
             Some(_) => Err(CommandError::bad_value(
@@ -145,7 +145,7 @@ fn set_filter(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// The names and key patterns of the indexes that may be used.
+/// Parses the names and key patterns of the allowed indexes.
 fn indexes(given: Option<RawValue<'_>>) -> Result<DocBuf> {
     let refuse = |why: &str| Err(CommandError::bad_value(why));
     let indexes = match given {
@@ -168,7 +168,7 @@ fn indexes(given: Option<RawValue<'_>>) -> Result<DocBuf> {
     Ok(indexes.into())
 }
 
-/// Forgets the filter for a shape, or all where none is named.
+/// Removes the index filter of one query shape, or all filters if no query is specified.
 fn clear_filters(context: &Context<'_>) -> Result<Reply> {
     if let Some(collection) = collection(context)? {
         let asked = shape(context, &collection)?;
@@ -184,7 +184,7 @@ mod tests {
     use quire_rig::{Rig, first_batch};
 
     #[test]
-    fn what_is_not_there_can_be_forgotten() {
+    fn clearing_missing_collection_succeeds() {
         let rig = Rig::new();
         let shape = doc! {"planCacheClear": "c", "query": {"a": 1}, "sort": {"b": 1}};
         assert_eq!(rig.ok("db", shape), doc! {"ok": 1.0});
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_shape_of_a_query_is_refused() {
+    fn invalid_query_shapes_are_rejected() {
         let rig = Rig::new();
         rig.ok("db", doc! {"create": "c"});
         for command in ["planCacheClear", "planCacheClearFilters", "planCacheSetFilter"] {
@@ -217,7 +217,7 @@ mod tests {
         }
     }
 
-    /// What is remembered of the queries on `db.c`, by the paths of their filters.
+    /// Returns the plan cache entries of `db.c`, each with the field paths of its filter.
     fn remembered(rig: &Rig) -> Vec<(String, Document)> {
         let pipeline = [doc! {"$planCacheStats": {}}];
         let command = doc! {"aggregate": "c", "pipeline": pipeline.to_vec(), "cursor": {}};
@@ -232,11 +232,11 @@ mod tests {
     }
 
     #[test]
-    fn queries_that_had_a_choice_are_remembered_by_their_shape() {
+    fn multi_candidate_queries_are_cached_by_shape() {
         let rig = indexed(&["a", "b", "c"]);
         let find = |filter: Document| doc! {"find": "c", "filter": filter};
         rig.ok("db", find(doc! {"a": 1}));
-        assert_eq!(remembered(&rig), [], "there was no other way");
+        assert_eq!(remembered(&rig), [], "a query with one candidate plan is not cached");
         for n in 0..3 {
             rig.ok("db", find(doc! {"a": n, "b": n}));
         }
@@ -263,11 +263,11 @@ mod tests {
         assert_eq!(remembered(&rig), []);
         rig.ok("db", find(doc! {"a": 1, "b": 1}));
         rig.ok("db", doc! {"dropIndexes": "c", "index": "c"});
-        assert_eq!(remembered(&rig), [], "other indexes, other plans");
+        assert_eq!(remembered(&rig), [], "dropping an index clears the plan cache");
     }
 
     #[test]
-    fn queries_of_a_shape_use_the_indexes_that_are_told() {
+    fn index_filter_restricts_planner() {
         let rig = indexed(&["a", "b"]);
         let plan = |query: Document| {
             let explain =
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_collection_has_so_many_index_filters() {
+    fn index_filters_are_limited_per_collection() {
         let rig = Rig::new();
         rig.ok("db", doc! {"create": "c"});
         let filter = |field: String, index: &str| {

@@ -1,4 +1,5 @@
-//! The commands by which an operator has all queries of a shape planned as he says, or refused.
+//! The `setQuerySettings` and `removeQuerySettings` commands, which set index hints for a query
+//! shape or reject its queries.
 
 pub(super) mod kept;
 
@@ -15,7 +16,7 @@ use quire_request::reply::Reply;
 
 pub const REMOVE: Command = Command::new(
     "removeQuerySettings",
-    "forgets what is set for queries of a shape",
+    "Removes the query settings of a query shape",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::QuerySettings]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(remove(context))),
@@ -24,25 +25,25 @@ pub const REMOVE: Command = Command::new(
 
 pub const SET: Command = Command::new(
     "setQuerySettings",
-    "sets which indexes queries of a shape may use, or that they are refused",
+    "Sets query settings (index hints or rejection) for a query shape",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::QuerySettings]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(set(context))),
 )
 .in_admin();
 
-/// The length of a hash in digits.
+/// The length of a query shape hash, in hex digits.
 const HASH_DIGITS: usize = 64;
 
-/// The shape that a command is about, by a query or by its hash.
+/// The query shape that a command specifies, by a representative query or by its hash.
 struct NamedShape {
     hash: String,
     query: Option<DocBuf>,
-    /// Whether the query names one document by its `_id`, which is found without a plan.
+    /// The query is a lookup by `_id`, which bypasses the planner.
     is_by_id: bool,
 }
 
-/// Stages about the server itself, by whose help an operator finds out what he refused.
+/// Diagnostic stages that cannot be rejected, because operators need them to inspect the settings.
 const NEVER_REFUSED: &[&str] = &[
     "$collStats",
     "$currentOp",
@@ -87,7 +88,7 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| kept.show(&hash, reply)))
 }
 
-/// Refuses settings for a query that must run whatever is set, or that never has any.
+/// Rejects settings for queries that must always run or that never use settings.
 fn check(named: &NamedShape, given: &QuerySettings) -> Result<()> {
     let Some(query) = named.query.as_ref().map(DocBuf::as_raw) else { return Ok(()) };
     let refused = |code, why: &str| {
@@ -167,7 +168,7 @@ fn shape_of(query: RawDoc<'_>) -> Result<QueryShape> {
         return Err(fields::missing(&format!("{name}CommandRequest.$db")));
     };
     let shape = QueryShape::of(query, database);
-    shape.ok_or_else(|| CommandError::bad_value(format!("{name} names no collection")))
+    shape.ok_or_else(|| CommandError::bad_value(format!("The {name} query must specify a collection name")))
 }
 
 #[cfg(test)]
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_of_a_shape_are_planned_as_they_are_set() {
+    fn index_hints_apply_to_query_shape() {
         let rig = indexed(&["a", "b"]);
         let plan = |query: Document| {
             let reply = rig.ok("db", doc! {"explain": query, "verbosity": "queryPlanner"});
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_of_a_shape_can_be_refused() {
+    fn reject_setting_blocks_query_shape() {
         let rig = indexed(&["a", "b"]);
         let match_a = |a: i32| {
             doc! {"aggregate": "c", "pipeline": [{"$match": {"a": a}}], "cursor": {}}
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_have_no_effect_is_refused() {
+    fn invalid_query_settings_are_rejected() {
         let rig = indexed(&["a", "b"]);
         let unknown = "AB".repeat(32);
         let reject = || doc! {"reject": true};
@@ -271,7 +272,7 @@ mod tests {
             let command = doc! {"setQuerySettings": query, "settings": settings};
             assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
         }
-        // To forget what is not there is no mistake.
+        // Removing settings that do not exist succeeds.
         rig.ok("admin", doc! {"removeQuerySettings": unknown});
     }
 }

@@ -1,7 +1,5 @@
-//! From what a reading command asks to a query that runs.
-//!
-//! Owns planning for `find`, `aggregate`, `count`, `distinct` and their explanations, on
-//! collections and views alike.
+//! Query preparation: plans `find`, `aggregate`, `count` and `distinct` on collections and views,
+//! for execution and for `explain`.
 
 use super::aggregate::prepare_source;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
@@ -23,26 +21,27 @@ use quire_query::sort::SortPattern;
 use quire_query::{Constants, NeededFields, RowDetail};
 use std::sync::Arc;
 
-/// A query ready to run, and what is told about it.
+/// An executable query with its plan summary and explain data.
 pub struct PreparedQuery {
     pub query: Query,
     pub summary: String,
     pub plan: Explained,
 }
 
-/// What `explain` shows of a query.
+/// The data that `explain` reports about a query.
 pub struct Explained {
-    /// What the planner has chosen. It is spelled out for whoever asks, and most queries run unasked.
+    /// The planner's choice. It is expanded into a tree only on demand, since most queries are
+    /// never explained.
     chosen: Option<ExplainablePlan>,
-    /// The stages that find the documents, and those of a find, where they are more than the chosen ones. Without
-    /// either the documents were there before.
+    /// An explicit plan tree, which overrides `chosen`. If both are `None`, the documents come from
+    /// a source stage.
     built: Option<PlanNode>,
     pub filter: Arc<Filter>,
-    /// What runs over the documents.
+    /// The stages that run after the scan.
     pub pipeline: Pipeline,
-    /// Somebody has told which indexes such queries may use.
+    /// An index filter restricted the candidate indexes.
     pub has_index_filter: bool,
-    /// Somebody asks what the filter knows of the documents, as how well they fit a search.
+    /// The query uses metadata that the filter produces, such as the text score.
     filter_tells: bool,
 }
 
@@ -56,37 +55,38 @@ impl Explained {
         }
     }
 
-    /// Whether there are documents that no plan has found.
+    /// Returns whether the documents come from a source stage rather than a query plan.
     pub fn is_given(&self) -> bool {
         self.built.is_none() && self.chosen.is_none()
     }
 
-    /// Whether it is known that there are no documents.
+    /// Returns whether the plan is known to produce no documents (`EOF`).
     pub fn finds_nothing(&self) -> bool {
         !self.is_given() && self.tree().stage == NOTHING
     }
 
-    /// Whether the keys that lead to the documents are their `_id`s, which are stored with them.
+    /// Returns whether the plan scans rows by `_id`, with no separate index.
     pub fn is_on_rows_by_id(&self) -> bool {
         self.chosen.as_ref().is_some_and(ExplainablePlan::is_on_rows_by_id)
     }
 
-    /// Changes the tree by what is done with the documents.
+    /// Replaces the plan tree with `above(tree)`, typically to add a root node.
     pub fn put_above(&mut self, above: impl FnOnce(PlanNode) -> PlanNode) {
         self.built = Some(above(self.tree()));
     }
 
-    /// The other plans that there were.
+    /// Returns the rejected candidate plans.
     pub fn rejected(&self) -> Vec<RejectedPlan> {
         self.chosen.as_ref().map(|plan| plan.rejected(&self.filter)).unwrap_or_default()
     }
 
-    /// By which numbers the plan cache knows such queries: alone, and with the indexes that there are.
+    /// Returns the `planCacheShapeHash` and the `planCacheKey`, which also depends on the available
+    /// indexes.
     pub fn hashes(&self) -> Option<[PlanShapeHash; 2]> {
         self.chosen.as_ref().map(|plan| plan.hashes(&self.filter))
     }
 
-    /// The stages of the pipeline as they run.
+    /// Returns the optimised pipeline stages in explain format.
     pub fn stages(&self) -> Vec<DocBuf> {
         let stages = self.pipeline.stages().iter().map(StageSpec::explained);
         stages.chain(self.pipeline.sink().map(|sink| sink.to_bson().clone())).collect()
@@ -94,7 +94,7 @@ impl Explained {
 }
 
 impl PreparedQuery {
-    /// A query over documents that are already there.
+    /// Prepares a query over in-memory documents.
     pub fn of(documents: Vec<DocBuf>, pipeline: Pipeline) -> PreparedQuery {
         let built = documents.is_empty().then(|| PlanNode::nothing(NothingToFind::NoCollection));
         let source = DocumentSource::Given(documents.into());
@@ -112,7 +112,7 @@ impl PreparedQuery {
         }
     }
 
-    /// A query over what happens.
+    /// Prepares a change stream query.
     pub fn of_changes(
         changes: ChangeStream,
         large: LargeEvents,
@@ -123,13 +123,14 @@ impl PreparedQuery {
         PreparedQuery { query, ..PreparedQuery::of(Vec::new(), pipeline) }
     }
 
-    /// A query over a collection that is computed: all of it, as far as anybody else can see.
+    /// Prepares a query over a virtual collection, reported as a collection scan.
     pub fn made(
         computed: &Computed,
         walk: &ComputedWalk<'_>,
         pipeline: &Pipeline,
     ) -> Result<PreparedQuery> {
-        // The filter still runs, as others may come too; it is shown where it would be of a collection.
+        // The `$match` stage still runs, since the source may return extra documents. Explain shows
+        // it in the scan, as for a stored collection.
         let (front, rest) = pipeline.clone().split_front()?;
         let filter = front.filter().cloned().unwrap_or_else(|| Arc::new(Filter::everything()));
         let built = Some(PlanNode::everything(&filter, walk.backwards));
@@ -148,7 +149,7 @@ impl PreparedQuery {
         })
     }
 
-    /// A query over what `choice` finds.
+    /// Prepares a query that executes the chosen plan.
     pub fn over(
         collection: &Collection,
         choice: ChosenPlan,
@@ -170,7 +171,8 @@ impl PreparedQuery {
             None if choice.finds_only_matches(filter) => Arc::new(Filter::everything()),
             None => filter.clone(),
         };
-        // The place of a document is told when it is found: who asks for it asks behind the scan.
+        // The record id is attached only after a row matches, so a filter that uses it must run
+        // after the scan.
         let (looked_at, chain) = match filter.may_ask_for_place(&constants.details) {
             true => (Arc::new(Filter::everything()), pipeline.clone().behind(&searched).start()),
             false => (searched, pipeline.start()),
@@ -196,12 +198,13 @@ impl PreparedQuery {
     }
 }
 
-/// The fields of the one index that finds the documents. The rows are their own index on `_id`.
+/// Returns the key fields of the plan's index, if it uses exactly one. A scan by `_id` counts as
+/// using the `_id` index.
 pub fn key_fields(choice: &ChosenPlan) -> Option<Vec<ShownKeyField>> {
     let Some(index) = choice.only_index() else {
         return choice.is_on_rows_by_id().then(id_key);
     };
-    // The keys of a text index are words, and MongoDB shows none of them.
+    // The keys of a text index are terms, which MongoDB does not expose.
     if matches!(index.spec.kind, IndexKind::Text(_)) {
         return None;
     }
@@ -216,16 +219,16 @@ fn id_key() -> Vec<ShownKeyField> {
     vec![ShownKeyField { path: FieldPath::new("_id"), is_hashed: false }]
 }
 
-/// What a command wants to know of the documents that match.
+/// What a command needs from the matching documents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AskedAnswer<'a> {
     Documents,
     Number,
-    /// The values of a field, each once.
+    /// The distinct values of a field.
     Values(&'a str),
 }
 
-/// Plans a pipeline over a collection or view. `stages` is the client's array.
+/// Plans a pipeline on a collection or view. `stages` is the client's stage array.
 pub fn prepare_pipeline(
     context: &Context<'_>,
     resolved: &Resolved,
@@ -236,8 +239,8 @@ pub fn prepare_pipeline(
     prepare_resolved(context, resolved, resolved.parse(stages, constants)?, hint, constants)
 }
 
-/// Plans a question of those who do not see the order of the answers, and the stages behind it, over a
-/// collection or view. Over a view the question is a stage like any other.
+/// Plans a filter followed by `stages`, for commands to which result order does not matter. On a
+/// view, the filter becomes a `$match` stage.
 pub fn prepare_query(
     context: &Context<'_>,
     resolved: &Resolved,
@@ -266,7 +269,7 @@ pub fn prepare_query(
     prepare_pipeline(context, resolved, all.finish().as_raw(), hint, constants)
 }
 
-/// Plans the whole of a pipeline, that of the views included, over what a name stands for.
+/// Plans a complete pipeline, including any view stages, on a resolved namespace.
 pub fn prepare_resolved(
     context: &Context<'_>,
     resolved: &Resolved,
@@ -275,7 +278,8 @@ pub fn prepare_resolved(
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
     if pipeline.source().is_some() {
-        // A view's definition starts with a stage such as `$collStats`, and gives no access to the documents.
+        // The view's definition starts with a source such as `$collStats`, so it does not read the
+        // collection's documents.
         return prepare_source(context, Some(&resolved.described()), pipeline, constants);
     }
     match &resolved.computed {
@@ -299,13 +303,13 @@ pub fn prepare_resolved(
     }
 }
 
-/// The filter with which a pipeline begins.
+/// Returns the filter of the pipeline's leading `$match`.
 fn first_match(pipeline: &Pipeline) -> Option<RawDoc<'_>> {
     let first = pipeline.stages().first().filter(|stage| stage.name() == "$match")?;
     first.to_bson().as_raw().get("$match").and_then(RawValue::as_document)
 }
 
-/// Plans a pipeline that is parsed already and has no source of its own.
+/// Plans a parsed pipeline that has no source stage.
 fn prepare_parsed(
     collection: Option<&Collection>,
     pipeline: Pipeline,
@@ -339,7 +343,8 @@ fn prepare_parsed(
     if front.only_filters()
         && let Some((order, sorted)) = rest.for_sorted()
     {
-        // The same way may lead to them in that order. Nothing is counted anew: which way is taken is known.
+        // The chosen index may also provide the order that the next stage wants. Replan with it as
+        // a hint, which skips cost estimation.
         let same = choice.only_index().filter(|index| index.spec.kind == IndexKind::Plain);
         let same = same.map(|index| Hint::Name(index.spec.name.clone()));
         let hint = same.as_ref().or(plan_request.hint);
@@ -349,7 +354,7 @@ fn prepare_parsed(
             (choice, rest) = (in_order, sorted);
         }
     }
-    // Without an index each ring would be a walk through all documents.
+    // Without a geospatial index, each ring of the nearest-first search would be a full scan.
     let is_nearest = filter.is_near()
         && sort.is_by_distance()
         && !choice.walks_all_rows()
@@ -374,17 +379,17 @@ fn prepare_parsed(
     Ok(prepared)
 }
 
-/// Whether somebody asks for the places of documents.
+/// Returns whether the query uses `recordId` or `indexKey` metadata.
 pub fn tells_places(constants: &Constants) -> bool {
     constants.details.has(RowDetail::RecordId) || constants.details.has(RowDetail::IndexKey)
 }
 
-/// Whether somebody asks for what is known of documents only when their rows are found.
+/// Returns whether the query uses any metadata that is available only from the scan.
 pub fn tells_of_rows(constants: &Constants) -> bool {
     tells_places(constants) || constants.details.has(RowDetail::FilterKnows)
 }
 
-/// A plan that reads one document for each value of a field, if there is one.
+/// Returns a `DISTINCT_SCAN` plan, which reads one entry per distinct value, if an index allows it.
 fn distinct_plan(
     collection: &Collection,
     filter: &Filter,
@@ -394,13 +399,13 @@ fn distinct_plan(
 ) -> Option<ChosenPlan> {
     let mut pattern = DocBuilder::new();
     pattern.append_i32(path, 1);
-    // What is no path for a sort may still be one for the command.
+    // A path that is invalid in a sort may still be a valid `distinct` key.
     let sort = SortPattern::parse_with(pattern.finish().as_raw(), constants).ok()?;
     let choice = choose_as_asked(collection, filter, &sort, plan_request).ok()?;
     choice.distinct(filter, path)
 }
 
-/// The `hint` of a command.
+/// Parses a command's `hint`.
 pub fn hint(value: Option<RawValue<'_>>) -> Result<Option<Hint>> {
     Ok(value.map(Hint::parse).transpose()?.flatten())
 }

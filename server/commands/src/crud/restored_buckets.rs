@@ -27,8 +27,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 const VERBATIM: InsertOptions =
     InsertOptions { ordered: true, keep_empty_timestamps: true, refuse: None };
 
-/// The `insert` command. A retry recognises a measurement by its position among all those of the command, because a
-/// bucket may take several log entries.
+/// Executes `insert` on a buckets collection. For retryable writes each measurement is a statement,
+/// numbered across the whole command, because a bucket may span several log entries.
 pub(super) async fn insert(
     context: &Context<'_>,
     authorized: WriteContext<'_>,
@@ -37,7 +37,7 @@ pub(super) async fn insert(
     options: InsertOptions,
 ) -> Result<Reply> {
     if context.body().get("stmtIds").is_some() {
-        let message = "the statements of an insert into buckets cannot be numbered one by one";
+        let message = "'stmtIds' is not supported when inserting into a time-series buckets collection";
         return Err(CommandError::new(Code::InvalidOptions, message));
     }
     if context.transaction.is_some() {
@@ -50,7 +50,7 @@ pub(super) async fn insert(
     let mut batch = StatementBatch::begin(context, buckets.len(), options.ordered).await?;
     let (mut n, mut measured, mut next) = (0_usize, 0, 0);
     while next < buckets.len() && !batch.is_over() {
-        // `owners` has the position of each measurement's bucket.
+        // `owners` holds the index of each measurement's bucket.
         let (mut measurements, mut owners, mut bytes) = (Vec::new(), Vec::new(), 0);
         let (mut accepted, mut malformed) = (Vec::new(), None);
         while let Some(bucket) =
@@ -136,8 +136,9 @@ pub(crate) async fn replay(
     records.replace(id, after.as_ref()).await
 }
 
-/// A diff that is older than the dumped bucket can leave its compressed columns inconsistent. Later operations of the
-/// same oplog repair them; until then the measurements stay as they are.
+/// Applies a diff to a bucket record. A diff that is older than the dumped bucket can leave its
+/// compressed columns inconsistent. Later operations of the same oplog repair them; until then the
+/// measurements stay unchanged.
 fn patch(series: &Collection, before: &BucketRecord, update: RawDoc<'_>) -> Result<BucketRecord> {
     let diff = update.get("diff").and_then(RawValue::as_document);
     let diff = diff.ok_or_else(|| {
@@ -150,7 +151,7 @@ fn patch(series: &Collection, before: &BucketRecord, update: RawDoc<'_>) -> Resu
     let count = control.and_then(|control| as_exact_i64(control.get("count")?));
     let is_consistent = measurements_of(series, patched.as_raw())
         .is_ok_and(|found| count.is_none_or(|count| usize::try_from(count) == Ok(found.len())));
-    // An interruption must not pass for an inconsistent bucket.
+    // Do not mistake an interruption for an inconsistent bucket.
     checkpoint()?;
     Ok(match is_consistent {
         true => BucketRecord { applied: patched, pending: None },
@@ -158,7 +159,8 @@ fn patch(series: &Collection, before: &BucketRecord, update: RawDoc<'_>) -> Resu
     })
 }
 
-/// The privilege on `system.buckets.…`, which `authorized` proves, covers the time series that stores them.
+/// Returns a writer for the time series. The privilege on `system.buckets.…`, which `authorized`
+/// proves, covers it.
 fn measurement_writer<'w>(
     authorized: WriteContext<'w>,
     series: &'w Collection,
@@ -172,16 +174,16 @@ fn measurement_writer<'w>(
 }
 
 fn fields_of(series: &Collection) -> Result<TimeSeries<'_>> {
-    series.time_series().ok_or_else(|| CommandError::internal("a time series has no time field"))
+    series.time_series().ok_or_else(|| CommandError::internal("the collection is not a time series: it has no time field"))
 }
 
-/// The measurements of a bucket, exactly as they are stored.
+/// Unpacks a bucket into measurements in their stored form.
 fn measurements_of(series: &Collection, bucket: RawDoc<'_>) -> Result<Vec<DocBuf>> {
     let sorted = |one: DocBuf| writes::with_sorted_meta(series, one.as_raw()).unwrap_or(one);
     Ok(unpacked(bucket, fields_of(series)?)?.into_iter().map(sorted).collect())
 }
 
-/// Writes the multiset difference.
+/// Deletes and inserts measurements to turn the multiset `before` into `after`.
 async fn replace_measurements(
     writer: WriteContext<'_>,
     series: &Collection,
@@ -199,7 +201,7 @@ async fn replace_measurements(
     inserted.errors.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
 }
 
-/// `all` without one occurrence of each of `others`.
+/// Returns the multiset difference of `all` and `others`.
 fn without<'a>(all: &'a [DocBuf], others: &'a [DocBuf]) -> Vec<RawDoc<'a>> {
     let mut counts: HashMap<&[u8], usize> = HashMap::new();
     for other in others {
@@ -215,7 +217,8 @@ fn without<'a>(all: &'a [DocBuf], others: &'a [DocBuf]) -> Vec<RawDoc<'a>> {
     rest
 }
 
-/// Matches the rows that equal a measurement. The conditions on time and meta field let the query use an index.
+/// Builds a filter for the rows that equal a measurement. The conditions on the time and meta
+/// fields let the query use an index.
 fn filter_for(series: TimeSeries<'_>, measurement: RawDoc<'_>) -> DocBuf {
     let mut filter = DocBuilder::new();
     for name in std::iter::once(series.time_field).chain(series.meta_field) {

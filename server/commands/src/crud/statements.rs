@@ -1,11 +1,12 @@
-//! The statements of a write command: in an array of the body, or in a sequence beside it.
+//! Reads the statements of a write command, from an array in the body or from an `OP_MSG` document
+//! sequence.
 
 use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue, fields};
 use quire_compat::facts::WRITE_BATCH_MAX;
 use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 
-/// All statements of the command, whose field and sequence have this name.
+/// Returns the statements in the field or document sequence `name`, checking their count.
 pub fn read<'a>(
     context: &Context<'a>,
     arguments: &mut FieldReader<'a>,
@@ -17,7 +18,7 @@ pub fn read<'a>(
     Ok(statements)
 }
 
-/// Refuses sequences that the command does not know.
+/// Rejects document sequences other than those in `known`.
 pub fn refuse_sequences_but(context: &Context<'_>, known: &[&str]) -> Result<()> {
     let mut sequences = context.request.sequences();
     if let Some(unknown) = sequences.find(|sequence| !known.contains(&sequence.name)) {
@@ -27,13 +28,13 @@ pub fn refuse_sequences_but(context: &Context<'_>, known: &[&str]) -> Result<()>
     Ok(())
 }
 
-/// The documents of a field or sequence of this name, however many there are.
+/// Returns the documents in the field or document sequence `name`, without checking their count.
 pub fn list<'a>(
     context: &Context<'a>,
     arguments: &mut FieldReader<'a>,
     name: &str,
 ) -> Result<Vec<RawDoc<'a>>> {
-    // The protocol refuses a sequence whose name is also a field of the body.
+    // The protocol layer rejects a sequence whose name is also a body field.
     match context.request.sequence(name) {
         Some(sequence) => Ok(sequence.collect()),
         None => documents(arguments.array(name)?, context.operation.command.name, name),
@@ -49,7 +50,7 @@ fn documents<'a>(array: RawDoc<'a>, command: &str, name: &str) -> Result<Vec<Raw
     array.iter().map(|element| element.value()).enumerate().map(document).collect()
 }
 
-/// Refuses a command with no statements, or with too many.
+/// Rejects a command with no statements or too many.
 pub fn check_count(statements: usize) -> Result<()> {
     let max = usize::try_from(WRITE_BATCH_MAX).unwrap_or(0);
     if (1..=max).contains(&statements) {
@@ -61,7 +62,7 @@ pub fn check_count(statements: usize) -> Result<()> {
     ))
 }
 
-/// Takes the index that a statement is to use: its name, or its key.
+/// Takes a statement's `hint`: an index name or key pattern.
 pub fn hint<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawValue<'a>>> {
     match arguments.take("hint") {
         None => Ok(None),
@@ -70,7 +71,7 @@ pub fn hint<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawValue<'a>>>
     }
 }
 
-/// Takes the filters that tell which elements of arrays an update means.
+/// Takes and type-checks an update's `arrayFilters`.
 pub fn array_filters<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawDoc<'a>>> {
     let filters = arguments.optional_array("arrayFilters")?;
     for filter in filters.into_iter().flatten() {
@@ -82,18 +83,18 @@ pub fn array_filters<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawDo
     Ok(filters)
 }
 
-/// What a statement may say besides what it looks for and what it does.
+/// The optional fields of a write statement.
 const OPTIONS: [&str; 6] = ["c", "constants", "sort", "collation", "arrayFilters", "hint"];
 
-/// Appends the options of a statement as its client wrote them.
+/// Appends a statement's options unchanged.
 pub fn append_options(b: &mut DocBuilder, statement: RawDoc<'_>) {
     for option in statement.iter().filter(|element| OPTIONS.contains(&element.key())) {
         b.append_element(option);
     }
 }
 
-/// Whether a statement names its document by `_id`. Then it need not see the applied state, and the
-/// one before it need not be committed first.
+/// Returns whether a filter selects by `_id`. Such a statement does not read the applied state, so
+/// it need not wait for the previous statement to commit.
 pub fn goes_by_id(filter: RawDoc<'_>) -> bool {
     filter.get("_id").is_some()
 }

@@ -1,4 +1,4 @@
-//! What all write commands have in common, and what they do to each other.
+//! Tests of behaviour common to all write commands, including concurrent writes.
 
 mod arguments;
 mod joins;
@@ -12,7 +12,7 @@ use quire_request::operations::Stop;
 use quire_rig::{Rig, first_batch};
 use std::sync::atomic::Ordering;
 
-/// Runs the same work on several connections at once and gives what each of them answered.
+/// Runs `work` concurrently on several connections and returns their results.
 fn at_once<T: Send>(rig: &Rig, threads: usize, work: impl Fn(&Rig, usize) -> T + Sync) -> Vec<T> {
     std::thread::scope(|scope| {
         let work = &work;
@@ -26,7 +26,8 @@ fn at_once<T: Send>(rig: &Rig, threads: usize, work: impl Fn(&Rig, usize) -> T +
     })
 }
 
-/// Nine documents whose fields are all their number, and an index on each field.
+/// Returns a test server with nine documents and an index on each field. All fields of document `n`
+/// have the value `n`.
 pub(super) fn indexed(fields: &[&str]) -> Rig {
     let rig = Rig::new();
     let numbered = |n: i32| -> Document {
@@ -56,7 +57,7 @@ fn increment(filter: Document) -> Document {
 }
 
 #[test]
-fn every_write_to_a_view_is_refused() {
+fn writes_to_views_are_rejected() {
     let rig = Rig::new();
     rig.create("db", "v", doc! {"viewOn": "c", "pipeline": []});
     let expected = (166, "Namespace db.v is a view, not a collection".to_owned());
@@ -72,7 +73,7 @@ fn every_write_to_a_view_is_refused() {
 }
 
 #[test]
-fn a_validator_refuses_with_details_unless_bypassed() {
+fn validator_rejects_with_details_unless_bypassed() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {"validator": {"n": {"$gt": 0}}});
     let insert = doc! {"insert": "c", "documents": [{"_id": 1, "n": -1}]};
@@ -102,7 +103,7 @@ fn a_validator_refuses_with_details_unless_bypassed() {
 }
 
 #[test]
-fn a_validator_that_only_warns_or_is_off_lets_everything_in() {
+fn warn_action_and_off_level_allow_writes() {
     for options in [
         doc! {"validator": {"n": 1}, "validationAction": "warn"},
         doc! {"validator": {"n": 1}, "validationLevel": "off"},
@@ -114,7 +115,7 @@ fn a_validator_that_only_warns_or_is_off_lets_everything_in() {
 }
 
 #[test]
-fn a_validator_may_refuse_and_log_since_8_1() {
+fn error_and_log_action_requires_8_1() {
     let create = |name: &str| {
         doc! {"create": name, "validator": {"n": 1}, "validationAction": "errorAndLog"}
     };
@@ -126,7 +127,7 @@ fn a_validator_may_refuse_and_log_since_8_1() {
 }
 
 #[test]
-fn a_capped_collection_gives_up_its_oldest_documents_and_refuses_giants() {
+fn capped_collection_evicts_oldest_and_rejects_oversized() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {"capped": true, "size": 4096, "max": 3});
     for n in 0..5 {
@@ -139,7 +140,7 @@ fn a_capped_collection_gives_up_its_oldest_documents_and_refuses_giants() {
 }
 
 #[test]
-fn an_id_of_a_capped_collection_is_unique() {
+fn capped_collection_enforces_unique_id() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {"capped": true, "size": 4096});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
@@ -147,7 +148,7 @@ fn an_id_of_a_capped_collection_is_unique() {
 }
 
 #[test]
-fn a_statement_sees_what_those_before_it_did() {
+fn statements_see_preceding_statements() {
     let rig = Rig::new();
     let updates = vec![
         doc! {"q": {"_id": 1}, "u": {"$set": {"a": 5, "n": 0}}, "upsert": true},
@@ -165,7 +166,7 @@ fn a_statement_sees_what_those_before_it_did() {
 }
 
 #[test]
-fn statements_by_id_go_through_the_queue_together() {
+fn statements_by_id_are_pipelined() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 0}]});
     let before = rig.server.groups().replicated().replica().stats();
@@ -173,12 +174,12 @@ fn statements_by_id_go_through_the_queue_together() {
     rig.run_with("db", doc! {"update": "c"}, &[("updates", &updates)]);
     let after = rig.server.groups().replicated().replica().stats();
     assert_eq!(after.committed_entries - before.committed_entries, 200);
-    assert!(after.inline_groups - before.inline_groups <= 1, "only the last waits alone");
+    assert!(after.inline_groups - before.inline_groups <= 1, "only the last statement waits for its own commit");
     assert!(rig.stored("db", "c").iter().all(|doc| doc.get_i32("n").unwrap() == 4));
 }
 
 #[test]
-fn errors_of_a_large_batch_fit_into_the_reply() {
+fn large_batch_errors_fit_in_reply() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
     let documents = vec![doc! {"_id": 1}; 20_000];
@@ -192,7 +193,7 @@ fn errors_of_a_large_batch_fit_into_the_reply() {
 }
 
 #[test]
-fn no_increment_of_a_hot_document_is_lost() {
+fn concurrent_increments_are_not_lost() {
     let rig = Rig::new();
     at_once(&rig, 8, |rig, _| {
         for _ in 0..40 {
@@ -204,7 +205,7 @@ fn no_increment_of_a_hot_document_is_lost() {
 }
 
 #[test]
-fn no_increment_of_many_documents_at_once_is_lost() {
+fn concurrent_multi_updates_are_not_lost() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..300).map(|n| doc! {"_id": n, "n": 0}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
@@ -217,7 +218,7 @@ fn no_increment_of_many_documents_at_once_is_lost() {
 }
 
 #[test]
-fn one_of_many_inserts_of_a_unique_value_wins() {
+fn concurrent_unique_inserts_have_one_winner() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {});
     rig.index("db", "c", doc! {"v": 2, "key": {"u": 1}, "name": "u_1", "unique": true});
@@ -232,7 +233,7 @@ fn one_of_many_inserts_of_a_unique_value_wins() {
 }
 
 #[test]
-fn upserts_that_race_leave_one_document() {
+fn concurrent_upserts_create_one_document() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {});
     rig.index("db", "c", doc! {"v": 2, "key": {"k": 1}, "name": "k_1", "unique": true});
@@ -248,7 +249,7 @@ fn upserts_that_race_leave_one_document() {
 }
 
 #[test]
-fn a_multi_update_visits_no_document_twice_though_its_index_moves() {
+fn multi_update_avoids_halloween_problem() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {});
     rig.index("db", "c", doc! {"v": 2, "key": {"n": 1}, "name": "n_1"});
@@ -269,7 +270,7 @@ fn a_multi_update_visits_no_document_twice_though_its_index_moves() {
 }
 
 #[test]
-fn every_job_of_a_queue_is_taken_once() {
+fn concurrent_find_and_modify_claims_once() {
     let rig = Rig::new();
     let jobs: Vec<_> = (0..60).map(|n| doc! {"_id": n, "taken": false}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &jobs)]);
@@ -293,7 +294,7 @@ fn every_job_of_a_queue_is_taken_once() {
 }
 
 #[test]
-fn writes_go_on_while_their_collection_is_changed() {
+fn inserts_continue_during_index_builds() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {});
     let inserted = at_once(&rig, 3, |rig, thread| {
@@ -317,7 +318,7 @@ fn writes_go_on_while_their_collection_is_changed() {
 }
 
 #[test]
-fn a_write_that_is_killed_fails_as_a_whole_and_keeps_what_it_did() {
+fn killed_write_fails_but_keeps_changes() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..3000).map(|n| doc! {"_id": n, "n": 0}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
@@ -339,7 +340,7 @@ fn a_write_that_is_killed_fails_as_a_whole_and_keeps_what_it_did() {
 }
 
 #[test]
-fn a_write_that_takes_too_long_fails_as_a_whole() {
+fn max_time_fails_whole_write_command() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..3000).map(|n| doc! {"_id": n, "n": 0}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
@@ -349,7 +350,7 @@ fn a_write_that_takes_too_long_fails_as_a_whole() {
 }
 
 #[test]
-fn a_multi_update_ends_when_its_collection_is_dropped() {
+fn drop_ends_running_multi_update() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..3000).map(|n| doc! {"_id": n, "n": 0}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);

@@ -1,4 +1,4 @@
-//! `update`: documents that change, and documents that are inserted because none was there to change.
+//! The `update` command, including upserts.
 
 use super::write_batch::{StatementBatch, WriteReport, is_ordered};
 use super::write_demands::{demand_bypass, demand_update, update_actions};
@@ -25,7 +25,7 @@ use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(
     "update",
-    "updates documents, or inserts them if there are none to update",
+    "Updates or upserts documents",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Update], takes),
     DataUse::Writes,
     Handler::Later(|context| Box::pin(run(context))),
@@ -41,14 +41,14 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     Ok(())
 }
 
-/// One statement as the client wrote it.
+/// A parsed update statement.
 pub(super) struct UpdateArguments<'a> {
-    /// The whole of it.
+    /// The original statement document.
     pub(super) source: RawDoc<'a>,
     pub(super) filter: RawDoc<'a>,
     pub(super) update: RawValue<'a>,
     pub(super) variables: Option<RawDoc<'a>>,
-    /// The order asked for.
+    /// The requested collation.
     pub(super) collation: Option<ValueOrder>,
     pub(super) sort: Option<RawDoc<'a>>,
     pub(super) hint: Option<RawValue<'a>>,
@@ -62,8 +62,8 @@ impl<'a> UpdateArguments<'a> {
         let mut arguments = FieldReader::arguments("update.updates", doc)?;
         let filter = arguments.doc("q")?;
         let update = take_modification(&mut arguments, "u")?;
-        // MongoDB tells of an unknown stage before any statement runs; of other faults, each
-        // statement tells when its turn comes.
+        // MongoDB reports an unknown stage before running any statement, but other errors only when
+        // their statement runs.
         if let RawValue::Array(stages) = update {
             check_stage_names(vocabulary, stages)?;
         }
@@ -101,7 +101,7 @@ impl<'a> UpdateArguments<'a> {
         })
     }
 
-    /// The statement as logs and the profiler show it.
+    /// Formats the statement for the log and the profiler.
     fn shown(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("q", self.filter).append("u", self.update);
@@ -110,7 +110,8 @@ impl<'a> UpdateArguments<'a> {
         b.finish()
     }
 
-    /// The command's constants with the statement's own, which are taken as they are.
+    /// Returns the command's constants plus the statement's `c` variables, which are literals and
+    /// not evaluated.
     fn with_variables(&self, constants: &Arc<Constants>) -> Result<Arc<Constants>> {
         let Some(variables) = self.variables else { return Ok(constants.clone()) };
         if !matches!(self.update, RawValue::Array(_)) {
@@ -127,7 +128,7 @@ impl<'a> UpdateArguments<'a> {
     }
 }
 
-/// Takes what an update does: operators or a replacement, or a pipeline.
+/// Takes the update modification: an operator document, a replacement or a pipeline.
 pub(super) fn take_modification<'a>(
     arguments: &mut FieldReader<'a>,
     name: &str,
@@ -141,7 +142,7 @@ pub(super) fn take_modification<'a>(
     Ok(update)
 }
 
-/// What the statements did together.
+/// Totals over all statements.
 #[derive(Default)]
 struct Done {
     matched: u64,
@@ -197,7 +198,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(reply(context, &done, batch.finish().await?))
 }
 
-/// Carries one statement out, and tells of it.
+/// Executes one statement and records it for the log and the profiler.
 pub(super) async fn carry_out(
     context: &Context<'_>,
     writer: &WriteContext<'_>,

@@ -1,8 +1,7 @@
-//! The statements of one write command on their way.
+//! Common handling for the statements of a write command.
 //!
-//! Owns what is the same around them, whatever they do: the session is held under the command's number,
-//! what an earlier attempt has done is not done again, waiting for commits is put off to the end, and a
-//! failure ends what is ordered.
+//! Checks out the session for a retryable write, skips statements that an earlier attempt executed,
+//! defers waiting for commits to the end, and stops an ordered batch at the first error.
 
 use super::write_reply::append_write_errors;
 use quire_bson::DocBuilder;
@@ -13,7 +12,7 @@ use quire_execution::writes::{CommitBacklog, Show, WriteContext, ends_command};
 use quire_transactions::labels::ends_transaction;
 use quire_transactions::retrying::{self, Retryable, SettledCommand};
 
-/// See the module.
+/// The execution state of one write command's statements.
 pub struct StatementBatch<'a, 'c> {
     context: &'a Context<'c>,
     retryable: Option<Retryable<'a>>,
@@ -21,18 +20,19 @@ pub struct StatementBatch<'a, 'c> {
     ordered: bool,
     errors: Vec<(usize, CommandError)>,
     details: ErrorDetailBudget,
-    /// The positions of statements that an earlier attempt has carried out.
+    /// The positions of statements that an earlier attempt executed.
     retried: Vec<usize>,
 }
 
-/// Whether a failure ends a command whose client has said this of the order. In a transaction it does anyway:
-/// whatever came behind it would be undone.
+/// Returns whether the batch stops at the first error, given the client's `ordered` option. In a
+/// transaction it always does, since later writes would be aborted anyway.
 pub fn is_ordered(context: &Context<'_>, asked: Option<bool>) -> bool {
     asked.unwrap_or(true) || context.transaction.is_some()
 }
 
 impl<'a, 'c> StatementBatch<'a, 'c> {
-    /// Begins a command of so many statements, once nobody else uses its session.
+    /// Starts a batch of `statements` statements, waiting for exclusive use of the session if the
+    /// write is retryable.
     pub async fn begin(
         context: &'a Context<'c>,
         statements: usize,
@@ -44,8 +44,9 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         Ok(StatementBatch { context, retryable, backlog, ordered, errors, details, retried })
     }
 
-    /// Comes to the statement at a position. Gives what an earlier attempt of the command did there, as
-    /// `read` understands its record: then it is not carried out again.
+    /// Checks for interruption, then returns the result that an earlier attempt recorded for the
+    /// statement at `position`, decoded by `read`. If there is one, the statement must not be
+    /// executed again.
     pub fn come_to<T>(
         &mut self,
         position: usize,
@@ -59,8 +60,8 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         Ok(Some(earlier))
     }
 
-    /// What the statement at a position may reach. `more_follows` says that the one behind it need not
-    /// see the applied state.
+    /// Returns the write context for the statement at `position`. `more_follows` means that the
+    /// next statement does not read the applied state.
     pub fn writer<'w>(
         &'w self,
         writer: WriteContext<'w>,
@@ -71,21 +72,23 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         WriteContext { backlog: Some(&self.backlog), more_follows, numbering, ..writer }
     }
 
-    /// The same for the only statement of a command that shows its document, as its record does.
+    /// Returns the write context for `findAndModify`. `show` builds the result that is recorded for
+    /// retries.
     pub fn showing<'w>(&'w self, writer: WriteContext<'w>, show: &'w Show<'w>) -> WriteContext<'w> {
         let numbering = self.retryable.as_ref().map(|retryable| retryable.showing(show));
         WriteContext { numbering, ..writer }
     }
 
-    /// Notes that a statement failed; fails itself when that is no statement's fault.
+    /// Records a statement's write error, or returns the error if it must fail the whole command.
     pub fn failed(&mut self, position: usize, error: CommandError) -> Result<()> {
         let error = self.own_failure(error)?;
         self.errors.push((position, self.details.limit(error)));
         Ok(())
     }
 
-    /// Gives an error back that is a statement's own, and fails with any other. A transaction is over in both
-    /// cases; whoever may begin it again has to find that at the head of the answer.
+    /// Returns `Ok(error)` for a per-statement write error and `Err(error)` for one that fails the
+    /// command. Either aborts a transaction; errors after which the client may retry the
+    /// transaction must be top-level.
     pub fn own_failure(&self, error: CommandError) -> Result<CommandError> {
         let Some(transaction) = self.context.transaction else {
             return if ends_command(&error) { Err(error) } else { Ok(error) };
@@ -97,17 +100,17 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         Ok(error)
     }
 
-    /// Notes statements that another one's carrying out has found done.
+    /// Records statements that execution found to be completed by an earlier attempt.
     pub fn found_done(&mut self, positions: impl IntoIterator<Item = usize>) {
         self.retried.extend(positions);
     }
 
-    /// Whether the statements that are left are not carried out.
+    /// Returns whether an error has stopped the ordered batch.
     pub fn is_over(&self) -> bool {
         self.ordered && !self.errors.is_empty()
     }
 
-    /// Waits until all that was written is committed, and lets go of the session.
+    /// Waits for all writes to commit, and releases the session.
     pub async fn finish(self) -> Result<WriteReport<'a>> {
         let deadline = self.context.concerns.deadline();
         self.backlog.settle_within(&self.context.group().sequencer, deadline).await?;
@@ -116,7 +119,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
     }
 }
 
-/// What is told of the statements of a command, beside what they did.
+/// The write errors and retried statements of a finished batch, for the reply.
 pub struct WriteReport<'a> {
     errors: Vec<(usize, CommandError)>,
     retried: Vec<usize>,
@@ -124,24 +127,24 @@ pub struct WriteReport<'a> {
 }
 
 impl WriteReport<'_> {
-    /// How many an earlier attempt has carried out.
+    /// Returns the number of statements that an earlier attempt executed.
     pub fn retried(&self) -> u64 {
         self.retried.len() as u64
     }
 
-    /// Appends `writeErrors`, unless there are none.
+    /// Appends `writeErrors` if there are any.
     pub fn append_errors(&mut self, reply: &mut DocBuilder) {
         append_write_errors(reply, std::mem::take(&mut self.errors));
     }
 
-    /// Appends the number of the only statement, when an earlier attempt has carried it out.
+    /// Appends `retriedStmtId` if an earlier attempt executed the command's only statement.
     pub fn append_retried_one(&self, reply: &mut DocBuilder) {
         if let Some(settled) = self.settled.as_ref().filter(|_| !self.retried.is_empty()) {
             settled.append_retried_one(reply);
         }
     }
 
-    /// Appends the numbers of what was carried out earlier, unless there are none.
+    /// Appends `retriedStmtIds` if an earlier attempt executed any statement.
     pub fn append_retried(&self, reply: &mut DocBuilder) {
         if let Some(settled) = &self.settled {
             settled.append_retried(reply, &self.retried);

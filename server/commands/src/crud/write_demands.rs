@@ -1,20 +1,20 @@
-//! What writes take besides the action of their name.
+//! Additional privileges that write commands require for upserts and `bypassDocumentValidation`.
 
 use quire_bson::RawDoc;
 use quire_request::arguments::is_true;
 use quire_request::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
 
-/// The option by which documents are written that a validator would refuse.
+/// The option that skips schema validation.
 pub const BYPASS: &str = "bypassDocumentValidation";
 
-/// Adds what it takes to pass by the validator of the command's collection.
+/// Adds the privilege for `bypassDocumentValidation` if the request sets it.
 pub fn demand_bypass(asked: &AccessRequest<'_>, demands: &mut Demands) {
     if asked.asks_for(BYPASS) {
         demands.add(asked.target(), &[PrivilegeAction::BypassDocumentValidation]);
     }
 }
 
-/// The privileges of an update statement.
+/// Returns the actions that an update statement requires.
 pub fn update_actions(upserts: bool) -> &'static [PrivilegeAction] {
     match upserts {
         true => &[PrivilegeAction::Update, PrivilegeAction::Insert],
@@ -22,7 +22,7 @@ pub fn update_actions(upserts: bool) -> &'static [PrivilegeAction] {
     }
 }
 
-/// Adds what updates take: those that insert when there is nothing to update take more.
+/// Adds the privileges for update statements. Upserts also require `insert`.
 pub fn demand_update(target: &AccessTarget, statements: &[RawDoc<'_>], demands: &mut Demands) {
     let upserts = statements.iter().any(|statement| statement.get("upsert").is_some_and(is_true));
     demands.add(target.clone(), update_actions(upserts));

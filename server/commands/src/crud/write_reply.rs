@@ -1,4 +1,4 @@
-//! What write commands answer: to whom, and about statements that failed.
+//! Replies of write commands: unacknowledged writes and `writeErrors`.
 
 use quire_bson::{DocBuilder, RawValue};
 use quire_context::Context;
@@ -6,11 +6,11 @@ use quire_errors::CommandError;
 use quire_request::arguments::number;
 use quire_request::reply::{Reply, append_write_error};
 
-/// Bytes of errors that are told in full. Of those behind it only the codes are, so that the reply to
-/// a large batch stays a legal document.
+/// Size limit for fully reported write errors. Later errors carry only their code, so that the
+/// reply stays within the BSON size limit.
 const FULL_BYTES_MAX: usize = 1 << 20;
 
-/// The reply of a command that has written. Who asked for no acknowledgement learns nothing from it.
+/// Builds the reply of a write command. An unacknowledged write gets only `n: 0`.
 pub fn answer(context: &Context<'_>, fill: impl FnOnce(&mut DocBuilder)) -> Reply {
     if !is_unacknowledged(context) {
         return Reply::with(fill);
@@ -20,7 +20,7 @@ pub fn answer(context: &Context<'_>, fill: impl FnOnce(&mut DocBuilder)) -> Repl
     })
 }
 
-/// Whether nobody wants to know what becomes of the write.
+/// Returns whether the write concern is `w: 0` without `j: true`.
 pub fn is_unacknowledged(context: &Context<'_>) -> bool {
     let concern = context.generic.write_concern.as_ref();
     concern.map(|concern| concern.as_raw()).is_some_and(|concern| {
@@ -29,7 +29,7 @@ pub fn is_unacknowledged(context: &Context<'_>) -> bool {
     })
 }
 
-/// Appends `writeErrors`, unless there are none.
+/// Appends `writeErrors` if there are any.
 pub fn append_write_errors(builder: &mut DocBuilder, errors: Vec<(usize, CommandError)>) {
     if errors.is_empty() {
         return;

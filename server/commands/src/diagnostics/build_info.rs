@@ -1,4 +1,4 @@
-//! `buildInfo`: which version this is.
+//! The `buildInfo` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "buildInfo",
-    "tells the version and how it was built",
+    "Returns the server version and build information",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(run),

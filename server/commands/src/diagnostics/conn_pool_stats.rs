@@ -1,7 +1,7 @@
-//! `connPoolStats`: the connections from here to other servers.
+//! The `connPoolStats` command: outgoing connections to other servers.
 //!
-//! There is one link to each other member of the set, made anew when it breaks, and none to anybody
-//! else.
+//! There is one connection to each other replica set member, re-established when it fails, and none
+//! to any other server.
 
 use quire_bson::{Bson, DocBuilder, Document};
 use quire_context::{Command, Context, Handler};
@@ -11,13 +11,13 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "connPoolStats",
-    "tells of connections to other servers",
+    "Returns statistics on outgoing connections to other members",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ConnPoolStats]),
     DataUse::None,
     Handler::Now(run),
 );
 
-/// Another member, and whether it is linked.
+/// Another member and whether the connection to it is up.
 struct Link {
     host: String,
     up: bool,
@@ -49,7 +49,8 @@ fn append(b: &mut DocBuilder, link: &Link) {
     b.append_i32("created", used).append_i32("refreshing", 0);
 }
 
-/// None on a standalone, and before there is a set.
+/// Returns the connections to other members. There are none on a standalone or before the replica
+/// set is initiated.
 fn links(context: &Context<'_>) -> Vec<Link> {
     let status = context.server.replica_set().and_then(|set| set.status().ok());
     let members = status.as_ref().and_then(|status| status.get_array("members").ok());
@@ -67,7 +68,7 @@ mod tests {
     use quire_rig::Rig;
 
     #[test]
-    fn who_is_alone_is_connected_to_nobody() {
+    fn single_server_has_no_connections() {
         for rig in [Rig::new(), Rig::primary()] {
             let reply = rig.ok("db", doc! {"connPoolStats": 1, "whatever": 1});
             assert_eq!(reply.get_i32("totalInUse").unwrap(), 0);

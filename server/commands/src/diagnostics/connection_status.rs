@@ -1,4 +1,4 @@
-//! `connectionStatus`: who this connection is.
+//! The `connectionStatus` command.
 
 use quire_access::{append_privileges, append_role_names};
 use quire_context::{Command, Context, Handler};
@@ -9,7 +9,7 @@ use quire_security::access::rights_of;
 
 pub const COMMAND: Command = Command::new(
     "connectionStatus",
-    "tells who is logged in on this connection",
+    "Returns the authenticated user and roles of this connection",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(run),
@@ -19,7 +19,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
     let privileges = args.flag("showPrivileges")?;
     args.finish()?;
-    // Looked up first: whoever was dropped is nobody by now.
+    // Look up the privileges first, since that logs out a user who has been dropped.
     let rights = rights_of(context.server.security(), context.client)?;
     let user = context.client.login.current();
     let rights = rights.filter(|_| user.is_some()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! `currentOp`: what runs right now.
+//! The `currentOp` command.
 
 use crate::current_op::{self, CurrentOpFilter};
 use quire_bson::{DocBuf, DocBuilder};
@@ -14,7 +14,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "currentOp",
-    "tells what runs right now",
+    "Returns the operations in progress",
     Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::Inprog], takes),
     DataUse::None,
     Handler::Now(run),
@@ -22,7 +22,7 @@ pub const COMMAND: Command = Command::new(
 .also_called(&["currentop"])
 .in_admin();
 
-/// Everybody may see what he does himself.
+/// The option that lists only the caller's own operations, which requires no privilege.
 const OWN: &str = "$ownOps";
 
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
@@ -62,7 +62,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// All fields but the command's own are conditions on the operations.
+/// Builds a filter on operations from all fields that are not command options.
 fn filter(context: &Context<'_>) -> Result<Filter> {
     let mut conditions = DocBuilder::new();
     for element in context.body().iter().skip(1) {

@@ -1,7 +1,7 @@
-//! `dbHash`: digests of the documents of a database, to compare members with.
+//! The `dbHash` command: MD5 hashes of a database's collections, for comparing members.
 //!
-//! All collections are read from one view, on a thread of its own because that can take minutes. The
-//! thread ends early when nobody waits for it any more.
+//! All collections are read from one view, on a dedicated thread because that can take minutes. The
+//! thread stops early if the command is cancelled.
 
 use crate::own_thread::on_a_thread;
 use md5::{Digest, Md5};
@@ -18,14 +18,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub const COMMAND: Command = Command::new(
     "dbHash",
-    "gives digests of collections, by which members are compared",
+    "Returns hashes of a database's collections, for comparing members",
     Authorization::On(Resource::Database, &[PrivilegeAction::DbHash]),
     DataUse::Inspects,
     Handler::Later(|context| Box::pin(run(context))),
 )
 .also_called(&["dbhash"]);
 
-/// Collections of the server that members share, so that they have to agree.
+/// Replicated system collections, which are included in the hash.
 const SHARED_SYSTEM: [&str; 7] = [
     "system.backup_users",
     "system.js",
@@ -47,12 +47,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let waits = Arc::clone(&caller.waits);
     let digests = on_a_thread("dbHash", move || digests(&view, &hashed, &waits)).await?;
     let digests = digests.map_err(local_failure)?;
-    // Nobody but a caller that is gone makes the thread stop early.
-    let digests = digests.ok_or_else(|| CommandError::internal("dbHash was stopped"))?;
+    // The thread stops early only if the caller has gone away.
+    let digests = digests.ok_or_else(|| CommandError::internal("dbHash was interrupted"))?;
     Ok(reply(context, &collections, &digests))
 }
 
-/// The names asked for; none asks for all. MongoDB looks at nothing else.
+/// Parses `collections`; an empty set means all. Like MongoDB, ignores other fields.
 fn wanted(mut arguments: FieldReader<'_>) -> Result<BTreeSet<String>> {
     let mut wanted = BTreeSet::new();
     let names = arguments.take("collections").and_then(RawValue::as_array);
@@ -74,7 +74,7 @@ fn is_hashed(collection: &Collection, wanted: &BTreeSet<String>) -> bool {
         && (wanted.is_empty() || wanted.contains(name))
 }
 
-/// Says that somebody waits for as long as it lives.
+/// A guard that cancels the hashing thread when dropped.
 struct Caller {
     waits: Arc<AtomicBool>,
 }
@@ -91,7 +91,7 @@ impl Drop for Caller {
     }
 }
 
-/// The digest of each collection, in words; nothing when nobody waits for them.
+/// Returns the hex digest of each collection, or `None` if cancelled.
 fn digests(
     view: &ReadView,
     collections: &[Arc<Collection>],
@@ -146,7 +146,8 @@ mod tests {
     use quire_bson::{Bson, Document, doc};
     use quire_rig::Rig;
 
-    /// Computed elsewhere, over the documents' bytes in `_id` order, and in insertion order if capped.
+    /// Expected digests, computed independently over the documents' bytes in `_id` order (insertion
+    /// order if capped).
     const OF_ONE_TO_THREE: &str = "a22bb8df9a87aaaee6399cf424b21c38";
     const OF_EIGHT_AND_SEVEN: &str = "ea87b6c8e2200d3f3d207a68eade8c08";
     const OF_NOTHING: &str = "d41d8cd98f00b204e9800998ecf8427e";
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn digests_follow_id_order_except_in_capped_collections() {
+    fn digest_uses_id_order_unless_capped() {
         let rig = rig();
         let names = ["a", "b", "capped"];
         let reply = rig.ok("db", doc! {"dbHash": 1, "collections": names.to_vec()});
@@ -184,21 +185,21 @@ mod tests {
     }
 
     #[test]
-    fn views_and_what_the_server_keeps_for_itself_are_left_out() {
+    fn views_and_internal_collections_are_excluded() {
         let reply = rig().ok("db", doc! {"dbHash": 1});
         let collections = reply.get_document("collections").unwrap();
         assert_eq!(collections.keys().collect::<Vec<_>>(), ["a", "b", "capped", "system.js"]);
     }
 
     #[test]
-    fn a_database_that_does_not_exist_has_the_digest_of_nothing() {
+    fn missing_database_has_empty_digest() {
         let reply = Rig::new().ok("nowhere", doc! {"dbHash": 1});
         assert_eq!(reply.get_str("md5").ok(), Some(OF_NOTHING));
         assert_eq!(reply.get_document("collections").unwrap(), &doc! {});
     }
 
     #[test]
-    fn a_change_of_one_document_changes_its_collection_and_the_whole() {
+    fn update_changes_collection_and_total_digest() {
         let rig = rig();
         let before = rig.ok("db", doc! {"dbHash": 1});
         let update = doc! {"q": {"_id": 2}, "u": {"$set": {"n": 21}}};
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn names_have_to_be_strings() {
+    fn collection_names_must_be_strings() {
         let refused = Rig::new().refused("db", doc! {"dbHash": 1, "collections": [1]});
         assert_eq!(refused, (2, "collections entries have to be strings".to_owned()));
     }

@@ -1,4 +1,4 @@
-//! `features`: what was built in.
+//! The `features` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "features",
-    "tells what was built in",
+    "Returns the features compiled into the server",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Now(run),
@@ -23,7 +23,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
                 js.append_bool("utf8", true);
             });
         }
-        // MongoDB makes object ids from it; clients and this server make theirs without.
+        // MongoDB derives ObjectIds from this machine id; Quire and current drivers do not.
         b.append_i64("oidMachine", 0);
     }))
 }

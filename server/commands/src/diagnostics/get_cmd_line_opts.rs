@@ -1,4 +1,4 @@
-//! `getCmdLineOpts`: how this process was started.
+//! The `getCmdLineOpts` command.
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getCmdLineOpts",
-    "tells with which options it was started",
+    "Returns the server's command line and parsed options",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetCmdLineOpts]),
     DataUse::None,
     Handler::Now(run),

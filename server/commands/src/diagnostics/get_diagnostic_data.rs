@@ -1,7 +1,7 @@
-//! `getDiagnosticData`: one sample of the figures by which a server is diagnosed.
+//! The `getDiagnosticData` command: one sample of diagnostic data (FTDC).
 //!
-//! Nothing collects samples here, so that each is taken when it is asked for. Collectors find each part
-//! under the name that it has in MongoDB.
+//! There is no background collector, so each sample is taken on request. Sections use MongoDB's
+//! names, so monitoring tools can find them.
 
 use super::server_status;
 use crate::catalog::append_oplog_stats;
@@ -13,7 +13,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getDiagnosticData",
-    "gives the figures for a diagnosis",
+    "Returns a sample of diagnostic data",
     Authorization::OnAll(&[
         (Resource::Cluster, &[PrivilegeAction::ReplSetGetStatus, PrivilegeAction::ServerStatus]),
         (Resource::Oplog, &[PrivilegeAction::CollStats]),
@@ -26,7 +26,7 @@ pub const COMMAND: Command = Command::new(
 fn run(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
     let set = server.replica_set();
-    // Who has no configuration yet has no status.
+    // A member with no replica set configuration has no status.
     let status = set.and_then(|set| set.status().ok());
     Ok(Reply::with(|b| {
         b.append_with("data", |b| {
@@ -58,7 +58,7 @@ fn append(b: &mut DocBuilder, context: &Context<'_>, name: &str, figures: &Docum
     });
 }
 
-/// Figures between the moments at which taking them began and ended.
+/// Appends metrics between `start` and `end` timestamps.
 fn part(b: &mut DocBuilder, context: &Context<'_>, figures: impl FnOnce(&mut DocBuilder)) {
     let now = || RawValue::DateTime(context.server.now_millis());
     b.append("start", now());

@@ -1,4 +1,4 @@
-//! `getLog`: the last lines of the log.
+//! The `getLog` command.
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
@@ -8,14 +8,14 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getLog",
-    "gives the last lines of the log",
+    "Returns recent log messages",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetLog]),
     DataUse::None,
     Handler::Now(run),
 )
 .in_admin();
 
-/// The logs there are.
+/// The available logs.
 const NAMES: &[&str] = &["global", "startupWarnings"];
 
 fn run(context: &Context<'_>) -> Result<Reply> {

@@ -1,4 +1,4 @@
-//! `getParameter`: server parameters by name, or all of them.
+//! The `getParameter` command.
 
 use quire_bson::fields::is_absent;
 use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
@@ -12,14 +12,14 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getParameter",
-    "gives server parameters by name, or all",
+    "Returns the values of server parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetParameter]),
     DataUse::None,
     Handler::Now(run),
 )
 .in_admin();
 
-/// Which of all parameters are shown.
+/// The options that select which parameters to return, and in how much detail.
 struct Selection {
     all: bool,
     details: bool,

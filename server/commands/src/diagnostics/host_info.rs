@@ -1,4 +1,4 @@
-//! `hostInfo`: the machine this runs on.
+//! The `hostInfo` command.
 
 use quire_bson::{Bson, DateTime, Document};
 use quire_context::{Command, Context, Handler};
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "hostInfo",
-    "tells about the machine it runs on",
+    "Returns information about the host system",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::HostInfo]),
     DataUse::None,
     Handler::Now(run),

@@ -1,4 +1,4 @@
-//! `listCommands`: what one can ask for.
+//! The `listCommands` command.
 
 use quire_bson::{DocBuilder, RawValue};
 use quire_compat::stable_api::ApiVersion;
@@ -9,7 +9,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "listCommands",
-    "gives all commands with a line about each",
+    "Lists all commands with their descriptions",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(run),

@@ -1,6 +1,7 @@
-//! `lockInfo`: who holds a lock on databases and collections, and who waits for one.
+//! The `lockInfo` command.
 //!
-//! Nobody does: readers work on a state of their own, and writers are put in order one by one.
+//! The list is always empty: readers use snapshots and the sequencer orders writers, so there are
+//! no database or collection locks.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -9,7 +10,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "lockInfo",
-    "tells who holds locks, which nobody does",
+    "Returns database and collection locks (always empty)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ServerStatus]),
     DataUse::None,
     Handler::Now(run),
@@ -22,7 +23,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.finish()?;
     if with_engine {
         let stats = context.group().documents.engine_stats();
-        tracing::info!(target: "STORAGE", ?stats, "what the storage engine tells of itself");
+        tracing::info!(target: "STORAGE", ?stats, "Storage engine statistics");
     }
     Ok(Reply::with(|reply| {
         reply.append_array("lockInfo", |_| ());
@@ -35,7 +36,7 @@ mod tests {
     use quire_rig::Rig;
 
     #[test]
-    fn nobody_holds_a_lock() {
+    fn lock_list_is_empty() {
         let rig = Rig::new();
         assert_eq!(rig.ok("admin", doc! {"lockInfo": 1}), doc! {"lockInfo": [], "ok": 1.0});
         rig.ok("admin", doc! {"lockInfo": 1, "includeStorageEngineDump": true});

@@ -1,8 +1,7 @@
-//! `serverStatus`: the figures that monitoring reads.
+//! The `serverStatus` command: metrics for monitoring.
 //!
-//! Owns which sections there are and which are asked for; the figures come from where they are kept.
-//! A section is added by its function and one line of [`SECTIONS`]. What this server has no figure
-//! for is absent: zeros that nobody counted would be believed.
+//! To add a section, write its function and list it in [`SECTIONS`]. Metrics that Quire does not
+//! track are omitted rather than reported as misleading zeros.
 
 mod encryption;
 mod figures;
@@ -20,19 +19,18 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "serverStatus",
-    "gives the figures that monitoring reads",
+    "Returns server status and metrics",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ServerStatus]),
     DataUse::None,
     Handler::Now(run),
 );
 
-/// One section of the reply.
 struct Section {
     name: &'static str,
     append: fn(&mut DocBuilder, &Context<'_>),
 }
 
-/// In the order in which they are shown.
+/// The sections, in reply order.
 const SECTIONS: &[Section] = &[
     Section { name: "asserts", append: figures::asserts },
     Section { name: "catalogStats", append: figures::catalog },
@@ -62,7 +60,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|b| append_wanted(b, context)))
 }
 
-/// All sections that the command's fields do not switch off.
+/// Appends all sections that the request does not exclude.
 pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
     append_process(b, context);
     for section in SECTIONS.iter().filter(|section| is_shown(context, section.name)) {
@@ -70,8 +68,8 @@ pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
     }
 }
 
-/// What a standalone or a server without TLS has nothing to tell about is not even asked for; nor is what a
-/// member does not count, and of which only a server without others knows that it is nothing.
+/// Returns whether a section applies and is requested. Replication and TLS sections need those
+/// features; `opcountersRepl` is not tracked, so it appears only where it is known to be zero.
 fn is_shown(context: &Context<'_>, name: &str) -> bool {
     let set = context.server.replica_set();
     let is_there = match name {
@@ -83,7 +81,7 @@ fn is_shown(context: &Context<'_>, name: &str) -> bool {
     is_there && is_wanted(context, name)
 }
 
-/// Sections are shown unless they are switched off, or all of them by `none`.
+/// Returns whether a section is requested. All are by default, unless `none` is set.
 fn is_wanted(context: &Context<'_>, name: &str) -> bool {
     let asked = |name: &str| {
         let value = context.body().iter().skip(1).find(|element| element.key() == name)?;
@@ -113,7 +111,7 @@ fn append_process(b: &mut DocBuilder, context: &Context<'_>) {
     b.append("localTime", RawValue::DateTime(context.server.now_millis()));
 }
 
-/// A counter as it is shown.
+/// Converts a counter to `i64`, saturating.
 fn shown(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

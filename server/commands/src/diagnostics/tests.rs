@@ -2,14 +2,14 @@ use quire_bson::{Bson, Document, doc};
 use quire_rig::{Rig, first_batch};
 
 #[test]
-fn the_version_is_the_one_drivers_gate_on() {
+fn build_info_reports_emulated_version() {
     let info = Rig::new().ok("test", doc! {"buildinfo": 1});
     assert_eq!(info.get_str("version").ok(), Some("8.0.4"));
     assert_eq!(info.get_array("versionArray").unwrap().len(), 4);
 }
 
 #[test]
-fn all_parameters_are_listed_with_the_test_commands_among_them() {
+fn get_parameter_lists_all_parameters() {
     let rig = Rig::new();
     for target in [Bson::from("*"), Bson::from(doc! {"allParameters": true})] {
         let all = rig.ok("admin", doc! {"getParameter": target});
@@ -21,7 +21,7 @@ fn all_parameters_are_listed_with_the_test_commands_among_them() {
 }
 
 #[test]
-fn a_parameter_is_given_by_name() {
+fn get_parameter_by_name() {
     let rig = Rig::new();
     let shell = doc! {"getParameter": 1, "featureCompatibilityVersion": 1};
     let expected = doc! {"featureCompatibilityVersion": {"version": "8.0"}, "ok": 1.0};
@@ -35,13 +35,13 @@ fn a_parameter_is_given_by_name() {
 }
 
 #[test]
-fn a_parameter_nobody_knows_is_refused_with_the_text_the_shell_expects() {
+fn unknown_parameter_error_matches_shell() {
     let refused = Rig::new().refused("admin", doc! {"getParameter": "foo"});
     assert_eq!(refused, (72, "no option found to get".to_owned()));
 }
 
 #[test]
-fn what_may_be_a_flag_or_a_number_is_told_with_all_its_types() {
+fn type_error_lists_accepted_types() {
     let rig = Rig::new();
     for option in ["showDetails", "allParameters"] {
         let refused = rig.refused("admin", doc! {"getParameter": {option: "1"}, "quiet": 1});
@@ -54,7 +54,7 @@ fn what_may_be_a_flag_or_a_number_is_told_with_all_its_types() {
 }
 
 #[test]
-fn the_status_has_what_monitors_read() {
+fn server_status_has_monitoring_fields() {
     let rig = Rig::new();
     let status = rig.ok("admin", doc! {"serverStatus": 1});
     for path in ["connections.totalCreated", "opcounters.insert", "network.bytesIn", "mem.resident"]
@@ -65,14 +65,14 @@ fn the_status_has_what_monitors_read() {
     let engine = status.get_document("storageEngine").unwrap();
     assert_eq!(engine.get_str("name").ok(), Some("inMemory"));
     assert_eq!(engine.get_bool("persistent").ok(), Some(false));
-    // Before anybody has called it.
+    // Counters are present before the first call.
     let commands = status.get_document("metrics").unwrap().get_document("commands").unwrap();
     let never = doc! {"failed": 0_i64, "total": 0_i64};
     assert_eq!(commands.get_document("compact").unwrap(), &never);
 }
 
 #[test]
-fn sections_of_the_status_can_be_switched_off() {
+fn server_status_sections_can_be_excluded() {
     let rig = Rig::new();
     let status = rig.ok("admin", doc! {"serverStatus": 1, "metrics": 0, "repl": 0});
     assert!(!status.contains_key("metrics") && status.contains_key("opcounters"));
@@ -81,7 +81,7 @@ fn sections_of_the_status_can_be_switched_off() {
 }
 
 #[test]
-fn the_command_line_is_shown_to_administrators_only() {
+fn get_cmd_line_opts_requires_admin_database() {
     let rig = Rig::new();
     let shown = rig.ok("admin", doc! {"getCmdLineOpts": 1});
     assert_eq!(shown, doc! {"argv": ["quired"], "parsed": {}, "ok": 1.0});
@@ -91,7 +91,7 @@ fn the_command_line_is_shown_to_administrators_only() {
 }
 
 #[test]
-fn nobody_is_logged_in_on_a_connection() {
+fn connection_status_without_authentication() {
     let rig = Rig::new();
     let status = rig.ok("admin", doc! {"connectionStatus": 1, "showPrivileges": true});
     let info = status.get_document("authInfo").unwrap();
@@ -100,7 +100,7 @@ fn nobody_is_logged_in_on_a_connection() {
 }
 
 #[test]
-fn logs_are_given_by_name() {
+fn get_log_by_name() {
     let rig = Rig::new();
     let names = rig.ok("admin", doc! {"getLog": "*"});
     assert_eq!(names, doc! {"names": ["global", "startupWarnings"], "ok": 1.0});
@@ -112,14 +112,14 @@ fn logs_are_given_by_name() {
 }
 
 #[test]
-fn every_command_is_listed_by_its_name() {
+fn list_commands_includes_commands() {
     let listed = Rig::new().ok("admin", doc! {"listCommands": 1});
     let commands = listed.get_document("commands").unwrap();
     assert!(commands.contains_key("ping") && commands.contains_key("listCommands"));
 }
 
 #[test]
-fn the_stage_shows_running_operations_and_idle_cursors() {
+fn current_op_stage_lists_operations_and_cursors() {
     let rig = Rig::new();
     rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]});
     rig.ok("test", doc! {"find": "c", "batchSize": 1});

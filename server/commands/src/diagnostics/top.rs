@@ -1,4 +1,4 @@
-//! `top`: how busy each collection is.
+//! The `top` command.
 
 use quire_bson::DocBuilder;
 use quire_context::{Command, Context, Handler};
@@ -9,7 +9,7 @@ use quire_telemetry::top::{CollectionUsage, OperationUsage};
 
 pub const COMMAND: Command = Command::new(
     "top",
-    "tells how busy each collection is",
+    "Returns usage statistics for each collection",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Top]),
     DataUse::None,
     Handler::Now(run),

@@ -1,4 +1,4 @@
-//! `whatsmyuri`: the client's own address as the server sees it.
+//! The `whatsmyuri` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "whatsmyuri",
-    "tells the client's own address",
+    "Returns the client's address as seen by the server",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Now(run),

@@ -1,7 +1,7 @@
-//! `hello` and its older spelling `isMaster`: what this server is.
+//! The `hello` command and its legacy name `isMaster`.
 //!
-//! Owns the shape of the reply, which drivers monitor, and the waiting form in which a monitor is told
-//! of a change at the moment it happens.
+//! Drivers use it for the handshake and for server monitoring. The awaitable (streaming) form
+//! replies as soon as the topology changes.
 
 use crate::access_control::speculate;
 use quire_access::UserName;
@@ -25,7 +25,7 @@ use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
     "hello",
-    "tells what this server is and can do",
+    "Returns the server's role and capabilities",
     Authorization::Anyone,
     DataUse::None,
     Handler::Later(run),
@@ -36,7 +36,7 @@ pub const COMMAND: Command = Command::new(
 
 pub const LEGACY: Command = Command::new(
     "isMaster",
-    "the older spelling of hello",
+    "Returns the server's role and capabilities (legacy form of hello)",
     Authorization::Anyone,
     DataUse::None,
     Handler::Later(run),
@@ -44,20 +44,20 @@ pub const LEGACY: Command = Command::new(
 .also_called(&["ismaster"])
 .always_admitted();
 
-/// What a handshake may say.
+/// A parsed `hello` request.
 struct Hello<'a> {
     known: Option<RawDoc<'a>>,
     wait: Option<Duration>,
     compression: Option<RawDoc<'a>>,
     client: Option<RawValue<'a>>,
     hello_ok: bool,
-    /// Whose mechanisms are asked for.
+    /// The user named by `saslSupportedMechs`.
     mechanisms_of: Option<UserName>,
-    /// The first step of a login.
+    /// The `speculativeAuthenticate` request.
     login: Option<RawDoc<'a>>,
 }
 
-/// What a handshake tells of logging in.
+/// The authentication fields of the reply.
 struct LoginAnswers {
     mechanisms: Option<Vec<&'static str>>,
     begun: Option<DocBuf>,
@@ -136,7 +136,7 @@ fn parse<'a>(context: &Context<'a>) -> Result<Hello<'a>> {
     Ok(Hello { known, wait, compression, client, hello_ok, mechanisms_of, login })
 }
 
-/// Reads a user: `database.user`, or a document with both.
+/// Parses a user name given as `database.user` or as `{user, db}`.
 fn user_name(value: RawValue<'_>) -> Result<UserName> {
     let (database, user, wanted) = match value {
         RawValue::String(name) => {
@@ -153,7 +153,7 @@ fn user_name(value: RawValue<'_>) -> Result<UserName> {
     named.ok_or_else(|| CommandError::bad_value(format!("UserName {wanted}")))
 }
 
-/// Spares a client the messages in which it would ask the same by itself.
+/// Handles `saslSupportedMechs` and speculative authentication, which save the client round trips.
 fn answer_login(context: &Context<'_>, hello: &Hello<'_>) -> Result<LoginAnswers> {
     let mechanisms = hello
         .mechanisms_of
@@ -178,14 +178,15 @@ impl LoginAnswers {
     }
 }
 
-/// The compressors both sides know, in the client's order of preference.
+/// Returns the compressors that both sides support, in the client's order of preference.
 fn negotiate(context: &Context<'_>, offered: Option<RawDoc<'_>>) -> Vec<&'static str> {
     let own = &context.server.facts().compressors;
     let offered = offered.into_iter().flat_map(RawDoc::iter).filter_map(|e| e.value().as_str());
     offered.filter_map(|name| own.iter().find(|known| **known == name).copied()).collect()
 }
 
-/// Waits while the client already knows what it would be told.
+/// Waits for a topology change, up to `maxAwaitTimeMS`, if the client's `topologyVersion` is
+/// current.
 async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
     if !context.server.facts().persona.has(Behaviour::TopologyVersion) {
         return;
@@ -197,7 +198,8 @@ async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
         known.get("processId"),
         Some(RawValue::ObjectId(process)) if process == topology.process()
     );
-    // A stream goes on from what it told last; the request knows only what was before it.
+    // In streaming mode, compare with the last version sent; the request holds only the initial
+    // one.
     let counter = context.client.streamed().or_else(|| known.get("counter").and_then(integer));
     if !same_process || counter != Some(topology.counter()) {
         return;
@@ -206,11 +208,12 @@ async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
     context.operation.figures.wait(news).await;
 }
 
-/// How this member stands, and the version under which it may be told.
+/// Returns this member's status and a topology version that is consistent with it.
 fn look(server: &Server) -> (i64, Option<LocalStatus>) {
     let topology = server.topology();
     loop {
-        // Read first: a client that is told of an old state under a new version would not ask again.
+        // Read the version first: a client that got an old state with a new version would miss the
+        // change.
         let version = topology.counter();
         let Some(set) = server.replica_set() else {
             topology.note_writable(version);
@@ -221,14 +224,15 @@ fn look(server: &Server) -> (i64, Option<LocalStatus>) {
             return (version, Some(local_status));
         }
         topology.note_writable(version);
-        // Whoever is refused from now on hears of a newer version.
+        // Recheck: from here on, any rejected write reports a newer topology version.
         if set.local_status().is_writable {
             return (version, Some(local_status));
         }
     }
 }
 
-/// Who monitors a member that goes down must turn to another: what it hears is an error that says so.
+/// Returns `ShutdownInProgress` in quiesce mode, so that monitoring clients switch to another
+/// member.
 fn check_not_leaving(server: &Server) -> Result<()> {
     let left =
         server.topology().time_left().filter(|_| server.facts().persona.has(Behaviour::Quiesce));
@@ -263,7 +267,7 @@ fn append_standalone(b: &mut DocBuilder, server: &Server, spelling: HelloSpellin
     b.append_bool(name, !server.topology().is_shutting_down());
 }
 
-/// What a member of a set shows of the set and of itself to a client.
+/// Appends the replica set fields of the `hello` reply.
 pub(crate) fn append_set(
     b: &mut DocBuilder,
     set: &ReplicaSet,

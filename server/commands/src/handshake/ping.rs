@@ -1,4 +1,4 @@
-//! `ping`: is anybody there?
+//! The `ping` command.
 
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler};
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "ping",
-    "answers, to show that the server does",
+    "Checks that the server is responding",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(run),

@@ -1,4 +1,4 @@
-//! What a handshake may say, and monitors that wait for a change.
+//! Tests of `hello` argument validation and streaming monitoring.
 
 use quire_bson::{Bson, doc};
 use quire_execution::wait::{Either, race};
@@ -7,7 +7,7 @@ use quire_rig::{Rig, answer, block_on, flagged_request};
 use std::pin::pin;
 
 #[test]
-fn a_stream_tells_each_change_once_and_waits_in_between() {
+fn streaming_hello_reports_each_change_once() {
     let rig = Rig::primary();
     let hello = rig.ok("admin", doc! {"hello": 1});
     let version = hello.get_document("topologyVersion").unwrap().clone();
@@ -19,16 +19,16 @@ fn a_stream_tells_each_change_once_and_waits_in_between() {
     );
     rig.server.topology().change();
     let first = rig.respond(&request);
-    assert!(first.more, "the stream goes on");
+    assert!(first.more, "the stream continues");
     let mut next = pin!(quire_dispatch::run(&rig.server, &rig.client, &request));
     let waited = block_on(race(&mut next, std::future::ready(())));
-    assert!(matches!(waited, Either::Second(())), "nothing has changed since");
+    assert!(matches!(waited, Either::Second(())), "the stream waits while nothing changes");
     rig.server.topology().change();
     assert!(answer(block_on(next)).more);
 }
 
 #[test]
-fn what_is_no_handshake_is_refused() {
+fn invalid_hello_arguments_are_rejected() {
     let rig = Rig::new();
     for (name, value, code) in [
         ("saslSupportedMechs", Bson::from(doc! {"user": "u", "db": "admin"}), 0),

@@ -1,6 +1,5 @@
-//! `getLastError` and `resetError`: what became of the last command on a connection.
-//!
-//! Clients that read the replies to their writes need neither.
+//! The legacy `getLastError` and `resetError` commands: the outcome of the previous command on a
+//! connection.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_compat::persona::Behaviour;
@@ -14,7 +13,7 @@ use quire_request::reply::Reply;
 
 pub const GET: Command = Command::new(
     "getLastError",
-    "tells what became of the last command",
+    "Returns the outcome of the previous command on this connection",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(get),
@@ -24,7 +23,7 @@ pub const GET: Command = Command::new(
 
 pub const RESET: Command = Command::new(
     "resetError",
-    "forgets what became of the last command",
+    "Clears the outcome that getLastError reports",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(reset),
@@ -32,7 +31,7 @@ pub const RESET: Command = Command::new(
 .also_called(&["reseterror"])
 .known_with(Behaviour::LastError);
 
-/// Keeps what `getLastError` will be asked about.
+/// Records a command's outcome for `getLastError`.
 pub fn note(server: &Server, client: &Client, command: &CommandProperties, reply: RawDoc<'_>) {
     let is_asking = [GET.properties.name, "hello", "isMaster"].contains(&command.name);
     if !is_asking && server.facts().persona.has(Behaviour::LastError) {
@@ -43,7 +42,7 @@ pub fn note(server: &Server, client: &Client, command: &CommandProperties, reply
 fn get(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let wanted = arguments.take("w");
-    // Whatever was answered is on the disks of a majority, and there is nothing to wait for.
+    // Every acknowledged write is already durable on a majority, so there is nothing to wait for.
     for met in ["j", "fsync", "wtimeout", "wOpTime", "wElectionId"] {
         arguments.ignore(met);
     }
@@ -55,7 +54,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Refuses to wait for members that the write itself has not waited for.
+/// Rejects a `w` that the write's own majority commit does not guarantee.
 fn check_members(wanted: Option<RawValue<'_>>) -> Result<()> {
     let is_met = match wanted {
         None | Some(RawValue::Null | RawValue::String("majority" | "")) => true,
@@ -66,7 +65,7 @@ fn check_members(wanted: Option<RawValue<'_>>) -> Result<()> {
     }
     Err(CommandError::new(
         Code::CommandNotSupported,
-        "getLastError waits for no more than a majority here; use a write concern instead",
+        "getLastError supports only w: 1 or w: \"majority\"; use a write concern instead",
     ))
 }
 

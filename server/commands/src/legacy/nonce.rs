@@ -1,4 +1,4 @@
-//! `getnonce`: the first step of an authentication that nobody uses any more.
+//! The legacy `getnonce` command, the first step of the obsolete MONGODB-CR authentication.
 
 use quire_compat::persona::Behaviour;
 use quire_context::{Command, Handler};
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "getnonce",
-    "gives a number that is used once",
+    "Returns a random nonce for legacy authentication",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(|context| {

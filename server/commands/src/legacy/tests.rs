@@ -11,12 +11,12 @@ fn last(rig: &Rig) -> Document {
 }
 
 #[test]
-fn the_last_error_is_that_of_the_last_command_until_it_is_reset() {
+fn get_last_error_reports_previous_command() {
     let rig = Rig::primary_as("4.4");
     assert_eq!(last(&rig), doc! {"n": 0, "err": null});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]});
     assert_eq!(last(&rig), doc! {"n": 2, "err": null});
-    // Asking changes nothing, and neither does a monitor.
+    // Neither `getLastError` nor `isMaster` changes the recorded outcome.
     rig.ok("db", doc! {"isMaster": 1});
     assert_eq!(last(&rig), doc! {"n": 2, "err": null});
     let update = |id: i32| {
@@ -32,7 +32,7 @@ fn the_last_error_is_that_of_the_last_command_until_it_is_reset() {
     assert_eq!(failed.get_i32("code").unwrap(), 11000);
     assert!(failed.get_str("err").unwrap().contains("E11000"), "{failed}");
     assert_eq!(failed.get_str("codeName").unwrap(), "DuplicateKey");
-    // It is the connection's own.
+    // The outcome is per connection.
     let other = rig.connect().ok("db", doc! {"getLastError": 1});
     assert_eq!(other.get("err"), Some(&Bson::Null));
     rig.ok("db", doc! {"resetError": 1});
@@ -42,7 +42,7 @@ fn the_last_error_is_that_of_the_last_command_until_it_is_reset() {
 }
 
 #[test]
-fn what_was_written_has_been_waited_for_already_up_to_a_majority() {
+fn get_last_error_supports_up_to_majority() {
     let rig = Rig::primary_as("4.4");
     let ask = |w: Bson| rig.run("db", doc! {"getLastError": 1, "w": w, "j": true, "wtimeout": 5});
     for met in [Bson::Int32(1), Bson::from("majority"), Bson::Null] {

@@ -1,4 +1,4 @@
-//! `replSetAbortPrimaryCatchUp`: a new primary goes on without what it has not yet fetched.
+//! The `replSetAbortPrimaryCatchUp` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -7,14 +7,14 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetAbortPrimaryCatchUp",
-    "ends a new primary's catching up",
+    "Aborts a new primary's catch-up phase (always fails: there is no such phase)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
     Handler::Now(run),
 )
 .in_admin();
 
-/// Whoever is elected has everything that was ever acknowledged, so nobody is ever catching up.
+/// Always fails: a Raft leader already has every acknowledged write, so there is no catch-up phase.
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.replica_set()?;
     context.arguments()?.finish()?;

@@ -1,4 +1,5 @@
-//! `setDefaultRWConcern` and `getDefaultRWConcern`: the concerns of those who name none.
+//! The `getDefaultRWConcern` and `setDefaultRWConcern` commands: the default read concern and write
+//! concern.
 
 use quire_bson::{DateTime, Document, RawDoc, doc};
 use quire_compat::persona::Behaviour;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 
 pub const GET: Command = Command::new(
     "getDefaultRWConcern",
-    "gives the read and write concern of commands that name none",
+    "Returns the default read concern and write concern",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetDefaultRWConcern]),
     DataUse::None,
     Handler::Now(get),
@@ -23,7 +24,7 @@ pub const GET: Command = Command::new(
 
 pub const SET: Command = Command::new(
     "setDefaultRWConcern",
-    "sets the read and write concern of commands that name none",
+    "Sets the default read concern and write concern",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetDefaultRWConcern]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(set(context))),
@@ -31,7 +32,7 @@ pub const SET: Command = Command::new(
 .in_admin()
 .known_with(Behaviour::DefaultConcerns);
 
-/// The set; a standalone has a refusal of its own for these two.
+/// Returns the replica set, or the error specific to these commands on a standalone.
 fn set_of<'a>(context: &Context<'a>) -> Result<&'a ReplicaSet> {
     let name = context.operation.command.name;
     context.server.replica_set().map(Arc::as_ref).ok_or_else(|| {
@@ -52,7 +53,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::of(&shown))
 }
 
-/// The defaults in force, with where each comes from.
+/// Builds the reply: the effective defaults and the source of each.
 fn shown(context: &Context<'_>, set: &ReplicaSet, defaults: &Defaults) -> Result<Document> {
     let detail = set.local_status().detail.ok_or_else(status::not_initialized)?;
     let write = match &defaults.write {
@@ -105,7 +106,8 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
     shown(context, set, &defaults).map(|shown| Reply::of(&shown))
 }
 
-/// An empty one takes a default back, as long as there is none yet to be taken back.
+/// Parses a new default write concern. An empty document means none, and is allowed only if no
+/// default has been set.
 fn write_concern(concern: RawDoc<'_>, before: &Defaults) -> Result<Option<WriteConcern>> {
     if concern.is_empty() {
         if before.write.is_none() {
@@ -121,7 +123,7 @@ fn write_concern(concern: RawDoc<'_>, before: &Defaults) -> Result<Option<WriteC
         Some(W::Count(0)) => Err(CommandError::bad_value(
             "Unacknowledged write concern is not allowed as the default write concern",
         )),
-        None => Err(CommandError::bad_value("The default write concern must say how many copies")),
+        None => Err(CommandError::bad_value("The default write concern must specify 'w'")),
         Some(_) => Ok(Some(concern)),
     }
 }

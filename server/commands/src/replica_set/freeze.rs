@@ -1,4 +1,4 @@
-//! `replSetFreeze`: a member does not stand for election for a while.
+//! The `replSetFreeze` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetFreeze",
-    "keeps a member from standing for election",
+    "Prevents this member from seeking election for a number of seconds",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
     Handler::Now(run),
@@ -18,7 +18,7 @@ pub const COMMAND: Command = Command::new(
 fn run(context: &Context<'_>) -> Result<Reply> {
     let set = context.replica_set()?;
     context.arguments()?.finish()?;
-    // What is no number asks for nothing to be frozen, and so does less than nothing.
+    // A non-numeric or negative value unfreezes the member.
     let seconds = integer(context.target()).unwrap_or(0).max(0);
     let seconds = u32::try_from(seconds).unwrap_or(u32::MAX);
     set.freeze(seconds)?;

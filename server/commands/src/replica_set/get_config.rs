@@ -1,4 +1,4 @@
-//! `replSetGetConfig`: the configuration in force.
+//! The `replSetGetConfig` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -9,7 +9,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetGetConfig",
-    "gives the replica set's configuration",
+    "Returns the replica set configuration",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetGetConfig]),
     DataUse::None,
     Handler::Now(run),
@@ -37,7 +37,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|b| {
         b.append_bson("config", &config.into());
         if commitment {
-            // What is in force was committed before.
+            // A configuration takes effect only after it is committed.
             b.append_bool("commitmentStatus", true);
         }
     }))

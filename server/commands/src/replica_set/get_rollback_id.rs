@@ -1,4 +1,4 @@
-//! `replSetGetRBID`: how often this member has undone what it had.
+//! The `replSetGetRBID` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -7,15 +7,14 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetGetRBID",
-    "tells how often a member has rolled back",
+    "Returns the rollback id of this member",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Internal]),
     DataUse::None,
     Handler::Now(run),
 )
 .in_admin();
 
-/// Nothing committed is ever undone, so the number by which members notice that they have to read
-/// again what they read stays the first.
+/// The rollback id. It never changes, because committed writes are never rolled back.
 pub const ROLLBACK_ID: i32 = 1;
 
 fn run(context: &Context<'_>) -> Result<Reply> {

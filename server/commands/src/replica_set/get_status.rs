@@ -1,4 +1,4 @@
-//! `replSetGetStatus`: how the set is, as this member sees it.
+//! The `replSetGetStatus` command: the replica set's status as this member sees it.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetGetStatus",
-    "tells how the replica set is",
+    "Returns the replica set status",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetGetStatus]),
     DataUse::None,
     Handler::Now(run),
@@ -17,7 +17,8 @@ pub const COMMAND: Command = Command::new(
 fn run(context: &Context<'_>) -> Result<Reply> {
     let set = context.replica_set()?;
     let mut args = context.arguments()?;
-    // The first copy of the data is told of while it arrives, and not kept in detail afterwards.
+    // Initial sync progress is always reported while it runs, and no details are retained
+    // afterwards.
     args.ignore("initialSync");
     args.finish()?;
     set.status().map(|status| Reply::of(&status))

@@ -1,4 +1,4 @@
-//! `replSetInitiate`: a set comes into being.
+//! The `replSetInitiate` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetInitiate",
-    "makes a replica set",
+    "Initiates a new replica set",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetConfigure]),
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),

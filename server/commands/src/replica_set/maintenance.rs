@@ -1,4 +1,4 @@
-//! `replSetMaintenance`: a member is taken out of service, or put back.
+//! The `replSetMaintenance` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetMaintenance",
-    "takes a member out of service",
+    "Enables or disables maintenance mode on a secondary",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
     Handler::Now(run),

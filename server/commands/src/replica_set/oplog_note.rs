@@ -1,6 +1,6 @@
-//! `appendOplogNote`: an entry that changes nothing.
+//! The `appendOplogNote` command: writes a no-op oplog entry.
 //!
-//! Tools mark points in the history with it; test suites push the set's time forward.
+//! Tools use it to mark points in the history, and test suites to advance the cluster time.
 
 use quire_bson::{RawValue, Timestamp};
 use quire_context::{Command, Context, Handler};
@@ -10,7 +10,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "appendOplogNote",
-    "writes a note to the oplog",
+    "Writes a no-op entry to the oplog",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::AppendOplogNote]),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(run(context))),

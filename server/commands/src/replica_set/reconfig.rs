@@ -1,4 +1,4 @@
-//! `replSetReconfig`: another configuration takes the place of the one in force.
+//! The `replSetReconfig` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
@@ -8,7 +8,7 @@ use quire_transactions::concerns::Defaults;
 
 pub const COMMAND: Command = Command::new(
     "replSetReconfig",
-    "changes the replica set's configuration",
+    "Changes the replica set configuration",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetConfigure]),
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),
@@ -23,7 +23,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let Some(config) = context.target().as_document() else {
         return Err(CommandError::bad_value("no configuration specified"));
     };
-    // What an unadorned write waits for may change only if an operator has said what it is.
+    // A reconfiguration may change the implicit default write concern only if an explicit default
+    // is set.
     let has_default = Defaults::stored(context.server.groups())?.write.is_some();
     set.note_default_write_concern(has_default);
     set.reconfigure(config, force).await?;

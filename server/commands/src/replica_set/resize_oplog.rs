@@ -1,4 +1,4 @@
-//! `replSetResizeOplog`: how much of the past is kept.
+//! The `replSetResizeOplog` command.
 
 use parking_lot::Mutex;
 use quire_bson::{FieldReader, RawValue};
@@ -11,18 +11,18 @@ use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "replSetResizeOplog",
-    "changes how much of the oplog is kept",
+    "Changes the size or minimum retention period of the oplog",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetResizeOplog]),
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),
 )
 .in_admin();
 
-/// Bounds of the size, in megabytes.
+/// Bounds of the oplog size, in megabytes.
 const LEAST: f64 = 990.0;
 const MOST: f64 = 1_073_741_824.0;
 
-/// Longer than any log lasts.
+/// Cap on `minRetentionHours`; effectively forever.
 const HOURS_MAX: f64 = 1e9;
 
 const MEGABYTE: f64 = 1_048_576.0;
@@ -43,7 +43,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let resize = move || {
         let resized = replica.change_retention(|before| {
             let now = changed(before, megabytes, hours);
-            // On disk first: what was promised holds after a crash too.
+            // Persist first, so that the acknowledged setting survives a crash.
             host.keep_retention(now)?;
             tracing::info!(
                 target: "REPL",
@@ -57,9 +57,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         *told.lock() = Some(resized);
     };
     context.server.host().beside(Box::new(resize)).await;
-    let resized = outcome.lock().take().unwrap_or_else(|| Err("it broke off".to_owned()));
+    let resized = outcome.lock().take().unwrap_or_else(|| Err("the resize task was interrupted".to_owned()));
     resized.map_err(|reason| {
-        let message = format!("the size of the oplog could not be kept: {reason}");
+        let message = format!("Failed to persist the oplog size: {reason}");
         CommandError::new(Code::InternalError, message)
     })?;
     Ok(Reply::ok())
@@ -76,7 +76,7 @@ fn changed(before: Retention, megabytes: Option<f64>, hours: Option<f64>) -> Ret
     }
 }
 
-/// A field that must be a double, whole or not.
+/// Parses an optional field of BSON type double and checks its range.
 fn double(
     arguments: &mut FieldReader<'_>,
     name: &str,
@@ -102,7 +102,7 @@ fn double(
     }
 }
 
-/// A number that is neither negative nor too large.
+/// Converts a number that is known to be non-negative and in range.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
 fn whole(number: f64) -> u64 {
     number as u64

@@ -1,4 +1,4 @@
-//! `replSetStepDown`: the primary makes place for another member.
+//! The `replSetStepDown` command.
 
 use quire_compat::persona::Behaviour;
 use quire_context::{Command, Context, Handler};
@@ -10,14 +10,14 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetStepDown",
-    "makes another member primary",
+    "Steps down the primary so that another member can be elected",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),
 )
 .in_admin();
 
-/// How long it does not stand again, and how long another may take to catch up, unless told.
+/// Defaults for the step-down period and `secondaryCatchUpPeriodSecs`.
 const SECONDS: u32 = 60;
 const CATCH_UP_SECONDS: u32 = 10;
 
@@ -31,8 +31,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Lets the fail point hold up the end of a step-down. Gives whether it did; clients lose their
-/// connections then.
+/// Blocks the end of a step-down while the fail point is enabled. Returns whether it did, in which
+/// case client connections are closed.
 async fn hang(context: &Context<'_>) -> bool {
     let point = &context.server.failpoints().stepdown_hang;
     if point.enter().is_none() {
@@ -42,7 +42,7 @@ async fn hang(context: &Context<'_>) -> bool {
         target: "REPL",
         id = 7_100_071,
         ctx = context.client.name(),
-        "A step-down hangs until its fail point is off"
+        "Step-down is blocked until its fail point is disabled"
     );
     point.until_off().await;
     true
@@ -65,7 +65,7 @@ fn parse(context: &Context<'_>) -> Result<StepDownOptions> {
             ));
         }
         Some(seconds) => u32::try_from(seconds).unwrap_or(u32::MAX),
-        // Who forces it does not want to wait.
+        // A forced step-down does not wait for secondaries to catch up.
         None if force => 0,
         None => CATCH_UP_SECONDS,
     };

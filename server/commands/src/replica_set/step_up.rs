@@ -1,4 +1,4 @@
-//! `replSetStepUp`: a member stands for election at once.
+//! The `replSetStepUp` command.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetStepUp",
-    "makes this member stand for election",
+    "Starts an election on this member immediately",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),
@@ -17,7 +17,7 @@ pub const COMMAND: Command = Command::new(
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let set = context.replica_set()?;
     let mut args = context.arguments()?;
-    // An ordered election never has a rehearsal here.
+    // A requested election always skips the dry run (pre-vote).
     args.flag("skipDryRun")?;
     args.finish()?;
     set.step_up().await?;

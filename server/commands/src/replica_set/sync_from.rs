@@ -1,7 +1,7 @@
-//! `replSetSyncFrom`: which member to copy from.
+//! The `replSetSyncFrom` command.
 //!
-//! Here the primary sends to everybody, so there is nothing to choose: what makes no sense is
-//! refused as ever, and what makes sense is answered and changes nothing.
+//! The Raft leader replicates to all members directly, so there is no sync source to choose. The
+//! request is validated as in MongoDB and otherwise has no effect.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -12,7 +12,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "replSetSyncFrom",
-    "tells a member whom to copy from",
+    "Validates a requested sync source (no effect: members always sync from the primary)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
     Handler::Now(run),

@@ -1,4 +1,4 @@
-//! `replSetTest`: waiting for a state, for test suites.
+//! The `replSetTest` command, with which test suites wait for a member state.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
     "replSetTest",
-    "waits for a state of this member, for tests",
+    "Waits for this member to reach a state (for tests)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Internal]),
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),

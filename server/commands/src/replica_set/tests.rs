@@ -8,7 +8,7 @@ fn admin(rig: &Rig, command: Document) -> Document {
 }
 
 #[test]
-fn a_standalone_knows_the_commands_and_refuses_them() {
+fn standalone_rejects_replica_set_commands() {
     let rig = Rig::new();
     let of = |name: &str| {
         let mut command = Document::new();
@@ -37,7 +37,7 @@ fn a_standalone_knows_the_commands_and_refuses_them() {
 }
 
 #[test]
-fn a_set_begins_with_a_configuration_made_for_it() {
+fn initiate_uses_default_configuration() {
     let rig = Rig::without_configuration();
     assert_eq!(rig.refused("admin", doc! {"replSetGetStatus": 1}).0, 94);
     assert_eq!(rig.refused("admin", doc! {"replSetGetConfig": 1}).0, 94);
@@ -56,7 +56,7 @@ fn a_set_begins_with_a_configuration_made_for_it() {
 }
 
 #[test]
-fn a_given_configuration_is_checked() {
+fn initiate_validates_configuration() {
     let rig = Rig::without_configuration();
     let config = |set: &str, host: &str| {
         let members = vec![doc! {"_id": 0, "host": host}];
@@ -69,7 +69,7 @@ fn a_given_configuration_is_checked() {
 }
 
 #[test]
-fn hello_tells_of_the_set_at_each_stage() {
+fn hello_reflects_replica_set_state() {
     let rig = Rig::without_configuration();
     let hello = rig.ok("db", doc! {"hello": 1});
     assert!(hello.get_bool("isreplicaset").unwrap());
@@ -95,7 +95,7 @@ fn hello_tells_of_the_set_at_each_stage() {
 }
 
 #[test]
-fn a_waiting_monitor_hears_of_a_step_down_at_once() {
+fn awaitable_hello_returns_on_step_down() {
     let rig = Rig::primary();
     let known = rig.ok("db", doc! {"hello": 1}).get_document("topologyVersion").unwrap().clone();
     let monitor = rig.connect();
@@ -105,7 +105,7 @@ fn a_waiting_monitor_hears_of_a_step_down_at_once() {
             let wait = doc! {"hello": 1, "topologyVersion": &known, "maxAwaitTimeMS": 60_000};
             let told = monitor.ok("db", wait);
             let version = told.get_document("topologyVersion").unwrap().clone();
-            assert_ne!(version, known, "the time was over before anything changed");
+            assert_ne!(version, known, "the wait timed out without a topology change");
             if !told.get_bool("isWritablePrimary").unwrap() {
                 return;
             }
@@ -118,7 +118,7 @@ fn a_waiting_monitor_hears_of_a_step_down_at_once() {
 }
 
 #[test]
-fn a_member_that_leaves_tells_its_monitors_so() {
+fn hello_reports_quiesce_mode() {
     let rig = Rig::primary();
     rig.server.topology().shut_down(std::time::Duration::from_secs(3));
     let reply = rig.run("db", doc! {"hello": 1});
@@ -129,7 +129,7 @@ fn a_member_that_leaves_tells_its_monitors_so() {
 }
 
 #[test]
-fn the_order_of_a_step_down_is_checked_before_anything_else() {
+fn step_down_validates_arguments_first() {
     let rig = Rig::secondary();
     let table = [
         (doc! {"replSetStepDown": -1}, 2),
@@ -146,7 +146,7 @@ fn the_order_of_a_step_down_is_checked_before_anything_else() {
 }
 
 #[test]
-fn without_a_successor_only_force_makes_a_primary_step_down() {
+fn step_down_without_successor_requires_force() {
     let rig = Rig::primary();
     let polite = doc! {"replSetStepDown": 10, "secondaryCatchUpPeriodSecs": 0};
     let (code, message) = rig.refused("admin", polite);
@@ -156,7 +156,7 @@ fn without_a_successor_only_force_makes_a_primary_step_down() {
     assert_eq!(code, 262);
     rig.ok("db", doc! {"insert": "c", "documents": [{}]});
     rig.step_down();
-    // Whoever is alone in its set and no more frozen is primary again.
+    // The only member becomes primary again once it is unfrozen.
     let reply = admin(&rig, doc! {"replSetFreeze": 0});
     assert_eq!(reply.get_str("info").unwrap(), "unfreezing");
     let wait = doc! {"replSetTest": 1, "waitForMemberState": 1, "timeoutMillis": 10_000};
@@ -166,7 +166,7 @@ fn without_a_successor_only_force_makes_a_primary_step_down() {
 }
 
 #[test]
-fn only_who_is_no_primary_can_be_frozen_or_taken_out_of_service() {
+fn freeze_and_maintenance_require_non_primary() {
     let rig = Rig::primary();
     assert_eq!(rig.refused("admin", doc! {"replSetFreeze": 1}).0, 95);
     assert_eq!(rig.refused("admin", doc! {"replSetMaintenance": 1}).0, 95);
@@ -181,7 +181,7 @@ fn only_who_is_no_primary_can_be_frozen_or_taken_out_of_service() {
 }
 
 #[test]
-fn the_source_of_a_member_is_checked_and_stays() {
+fn sync_from_validates_source() {
     let rig = Rig::primary();
     assert_eq!(rig.refused("admin", doc! {"replSetSyncFrom": "localhost:27017"}).0, 95);
     rig.step_down();
@@ -193,7 +193,7 @@ fn the_source_of_a_member_is_checked_and_stays() {
 }
 
 #[test]
-fn a_reconfiguration_changes_what_is_in_force() {
+fn reconfig_changes_configuration() {
     let rig = Rig::primary();
     assert_eq!(rig.refused("admin", doc! {"replSetReconfig": 1}).0, 2);
     let config = admin(&rig, doc! {"replSetGetConfig": 1, "commitmentStatus": true});
@@ -211,7 +211,7 @@ fn a_reconfiguration_changes_what_is_in_force() {
 }
 
 #[test]
-fn a_note_moves_the_time_of_the_set() {
+fn oplog_note_advances_cluster_time() {
     let rig = Rig::primary();
     let before = rig.ok("db", doc! {"ping": 1}).get_timestamp("operationTime").unwrap();
     let reply = admin(&rig, doc! {"appendOplogNote": 1, "data": {"why": "a mark"}});
@@ -226,7 +226,7 @@ fn a_note_moves_the_time_of_the_set() {
 }
 
 #[test]
-fn the_default_concerns_are_kept_by_the_set() {
+fn default_concerns_are_stored() {
     let rig = Rig::primary();
     let get = || admin(&rig, doc! {"getDefaultRWConcern": 1});
     let implicit = get();
@@ -253,7 +253,7 @@ fn the_default_concerns_are_kept_by_the_set() {
 }
 
 #[test]
-fn server_status_has_the_set_s_section_on_a_set_only() {
+fn repl_section_requires_replica_set() {
     let status = Rig::new().ok("admin", doc! {"serverStatus": 1});
     assert!(!status.contains_key("repl"));
     let status = Rig::primary().ok("admin", doc! {"serverStatus": 1});
@@ -264,14 +264,14 @@ fn server_status_has_the_set_s_section_on_a_set_only() {
 }
 
 #[test]
-fn what_has_no_meaning_here_is_said_to_have_none() {
+fn rollback_id_and_catch_up_are_fixed() {
     let rig = Rig::primary();
     assert_eq!(admin(&rig, doc! {"replSetGetRBID": 1}).get_i32("rbid").unwrap(), 1);
     assert_eq!(rig.refused("admin", doc! {"replSetAbortPrimaryCatchUp": 1}).0, 20);
 }
 
 #[test]
-fn the_oplog_is_resized_and_stays_so() {
+fn oplog_resize_is_persisted() {
     let rig = Rig::primary();
     let max_size = || {
         let stats = rig.ok("local", doc! {"collStats": "oplog.rs", "scale": 1 << 20});
@@ -280,7 +280,7 @@ fn the_oplog_is_resized_and_stays_so() {
     admin(&rig, doc! {"replSetResizeOplog": 1, "size": 16_000.5});
     assert_eq!(max_size(), 16_000);
     admin(&rig, doc! {"replSetResizeOplog": 1, "minRetentionHours": 1.5});
-    assert_eq!(max_size(), 16_000, "what is not named stays");
+    assert_eq!(max_size(), 16_000, "an omitted setting is unchanged");
     let bytes = 16_000 * (1 << 20) + (1 << 19);
     let expected = quire_consensus::Retention::Size { bytes, seconds: 5_400 };
     assert_eq!(*rig.host.retention.lock(), Some(expected));
@@ -291,7 +291,7 @@ fn the_oplog_is_resized_and_stays_so() {
 }
 
 #[test]
-fn sizes_of_the_oplog_that_mean_nothing_are_refused() {
+fn invalid_oplog_sizes_are_rejected() {
     let rig = Rig::primary();
     let small = "BSON field 'size' value must be >= 990, actual value '989.5'";
     let integer = "BSON field 'replSetResizeOplog.size' is the wrong type 'int', expected type \

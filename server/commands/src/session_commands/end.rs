@@ -1,4 +1,4 @@
-//! `endSessions`: a client says that it is done with sessions.
+//! The `endSessions` command.
 
 use super::kill::end_rest;
 use super::patterns::sessions;
@@ -11,7 +11,7 @@ use std::collections::HashSet;
 
 pub const COMMAND: Command = Command::new(
     "endSessions",
-    "forgets sessions with their cursors and transactions",
+    "Ends sessions, closing their cursors and aborting their transactions",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Now(run),

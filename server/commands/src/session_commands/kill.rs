@@ -1,6 +1,8 @@
-//! `killSessions` and its kin: what sessions have running and open ends.
+//! The `killSessions`, `killAllSessions` and `killAllSessionsByPattern` commands, which end
+//! sessions' operations, cursors and transactions.
 //!
-//! All of it is over before the reply goes out, so that what the client sends next does not meet it.
+//! All of these have ended before the reply is sent, so the client's next request cannot conflict
+//! with them.
 
 use super::patterns::{SessionPattern, patterns, sessions, users};
 use quire_bson::{DocBuf, RawDoc};
@@ -19,7 +21,7 @@ use std::collections::HashSet;
 
 pub const KILL_SESSIONS: Command = Command::new(
     "killSessions",
-    "ends what sessions have running, by their ids",
+    "Kills the operations, cursors and transactions of the specified sessions",
     Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::KillAnySession], own_things),
     DataUse::None,
     Handler::Later(|context| Box::pin(kill_sessions(context))),
@@ -27,7 +29,7 @@ pub const KILL_SESSIONS: Command = Command::new(
 
 pub const KILL_ALL_SESSIONS: Command = Command::new(
     "killAllSessions",
-    "ends what all sessions have running, or those of some users",
+    "Kills all sessions, or those of the specified users",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::KillAnySession]),
     DataUse::None,
     Handler::Later(|context| Box::pin(kill_all_sessions(context))),
@@ -35,13 +37,13 @@ pub const KILL_ALL_SESSIONS: Command = Command::new(
 
 pub const KILL_BY_PATTERN: Command = Command::new(
     "killAllSessionsByPattern",
-    "ends what sessions have running, by patterns",
+    "Kills the sessions that match the specified patterns",
     Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::KillAnySession], takes),
     DataUse::None,
     Handler::Later(|context| Box::pin(kill_by_pattern(context))),
 );
 
-/// Patterns by users and roles speak for others.
+/// Patterns that name users or roles also require `impersonate`.
 fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
     demands.add(AccessTarget::Cluster, &[PrivilegeAction::KillAnySession]);
     let patterns = asked.named().as_array().unwrap_or(RawDoc::EMPTY);
@@ -58,7 +60,8 @@ async fn kill_sessions(context: &Context<'_>) -> Result<Reply> {
     let killed = sessions(context)?;
     context.arguments()?.finish()?;
     let killed: HashSet<_> = killed.into_iter().collect();
-    // An empty list means all sessions of this user; where nobody logs in, that is everybody's.
+    // An empty list means all of this user's sessions, or all sessions if authentication is
+    // disabled.
     let own = owner(context.server.security(), context.client);
     let is_own = |session: &SessionKey| own.is_none_or(|own| session.user == own);
     kill(context, &|session| match killed.is_empty() {
@@ -87,7 +90,7 @@ async fn kill_matching(context: &Context<'_>, patterns: &[SessionPattern]) {
     kill(context, &|session| patterns.iter().any(|pattern| pattern.matches(session))).await;
 }
 
-/// Which sessions are meant.
+/// A predicate that selects sessions.
 type Matches<'m> = dyn Fn(&SessionKey) -> bool + Sync + 'm;
 
 async fn kill(context: &Context<'_>, matches: &Matches<'_>) {
@@ -103,11 +106,11 @@ async fn kill(context: &Context<'_>, matches: &Matches<'_>) {
     for operation in &killed {
         operations.end_of(operation.id).await;
     }
-    // What ran may have opened cursors until it stopped.
+    // Close cursors last, since a killed operation may open one before it stops.
     end_rest(context, matches);
 }
 
-/// Closes the cursors of the sessions that `matches` picks, and ends their transactions.
+/// Closes the cursors and aborts the transactions of the matching sessions.
 pub(super) fn end_rest(context: &Context<'_>, matches: &Matches<'_>) {
     context.server.transactions().end_transactions(|session, _| matches(session));
     context.server.cursors().kill_where(|_, lsid| is_in(lsid, matches));

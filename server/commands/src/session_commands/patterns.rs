@@ -1,6 +1,4 @@
-//! Which sessions a command means.
-//!
-//! Owns reading the arrays of sessions, users and patterns that the session commands take.
+//! Parses the arrays of session ids, users and patterns that the session commands accept.
 
 use quire_access::digest_of;
 use quire_bson::{RawDoc, RawValue, fields};
@@ -10,14 +8,14 @@ use quire_errors::{Code, CommandError, Result};
 use quire_request::lsid::session_key;
 use quire_security::access::session_of;
 
-/// Sessions picked by one pattern.
+/// A pattern that selects sessions.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SessionPattern {
     Everything,
     Session(SessionKey),
-    /// The sessions of the user with this digest.
+    /// The sessions of the user with this digest (`uid`).
     User([u8; 32]),
-    /// Those of any of these.
+    /// The sessions that match any of these patterns.
     AnyOf(Vec<SessionPattern>),
 }
 
@@ -34,7 +32,7 @@ impl SessionPattern {
     }
 }
 
-/// The documents in the array that is the command's first field.
+/// Returns the documents of the array in the command's first field.
 fn documents<'a>(context: &Context<'a>) -> Result<Vec<RawDoc<'a>>> {
     let name = context.operation.command.name;
     let target = context.target();
@@ -50,7 +48,7 @@ fn documents<'a>(context: &Context<'a>) -> Result<Vec<RawDoc<'a>>> {
     Ok(documents)
 }
 
-/// The sessions of `endSessions`, `refreshSessions` and `killSessions`.
+/// Parses the session ids of `endSessions`, `refreshSessions` and `killSessions`.
 pub(super) fn sessions(context: &Context<'_>) -> Result<Vec<SessionKey>> {
     documents(context)?
         .into_iter()
@@ -58,14 +56,14 @@ pub(super) fn sessions(context: &Context<'_>) -> Result<Vec<SessionKey>> {
         .collect()
 }
 
-/// The users of `killAllSessions`; an empty list means everybody.
+/// Parses the users of `killAllSessions`. An empty list matches all sessions.
 pub(super) fn users(context: &Context<'_>) -> Result<Vec<SessionPattern>> {
     let named = documents(context)?.into_iter();
     let patterns = named.map(|named| user(named, "KillAllSessionsUser"));
     Ok(or_everything(patterns.collect::<Result<_>>()?))
 }
 
-/// The patterns of `killAllSessionsByPattern`; an empty list means everything.
+/// Parses the patterns of `killAllSessionsByPattern`. An empty list matches all sessions.
 pub(super) fn patterns(context: &Context<'_>) -> Result<Vec<SessionPattern>> {
     let patterns = documents(context)?.into_iter().map(pattern).collect::<Result<Vec<_>>>()?;
     Ok(or_everything(patterns))
@@ -113,7 +111,7 @@ fn pattern(doc: RawDoc<'_>) -> Result<SessionPattern> {
     Ok(session.map_or(owner, SessionPattern::Session))
 }
 
-/// The sessions of a user who is named by `{user: …, db: …}`.
+/// Parses `{user, db}` into a pattern for that user's sessions.
 fn user(doc: RawDoc<'_>, path: &str) -> Result<SessionPattern> {
     Ok(SessionPattern::User(digest_of(name(doc, path, "user")?, name(doc, path, "db")?)))
 }

@@ -1,4 +1,4 @@
-//! `startSession` and `refreshSessions`: sessions begin and stay.
+//! The `startSession` and `refreshSessions` commands.
 
 use super::patterns::sessions;
 use quire_compat::stable_api::Api;
@@ -12,7 +12,7 @@ use quire_security::access::own_digest;
 
 pub const START: Command = Command::new(
     "startSession",
-    "begins a logical session",
+    "Starts a logical session",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Now(start),
@@ -20,14 +20,14 @@ pub const START: Command = Command::new(
 
 pub const REFRESH: Command = Command::new(
     "refreshSessions",
-    "keeps sessions from being forgotten",
+    "Refreshes sessions so that they do not expire",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Now(refresh),
 )
 .in_api(Api::V1);
 
-/// Takes no arguments, and as in MongoDB looks at none.
+/// Starts a session. Like MongoDB, ignores all arguments.
 fn start(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
     let key =
@@ -39,7 +39,7 @@ fn start(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// A random UUID.
+/// Returns a random (version 4) UUID.
 fn new_id(context: &Context<'_>) -> [u8; 16] {
     let (high, low) = (context.server.host().random(), context.server.host().random());
     let mut id = (u128::from(high) << 64 | u128::from(low)).to_be_bytes();

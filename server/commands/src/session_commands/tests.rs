@@ -10,7 +10,7 @@ fn digest(bytes: usize) -> Binary {
 }
 
 #[test]
-fn a_session_lives_from_its_first_use_to_its_end() {
+fn session_exists_from_first_use_until_ended() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"ping": 1, "lsid": lsid(1)});
     rig.ok("admin", doc! {"refreshSessions": [lsid(2)]});
@@ -20,7 +20,7 @@ fn a_session_lives_from_its_first_use_to_its_end() {
 }
 
 #[test]
-fn a_session_that_is_started_here_has_an_id_and_a_time_to_live() {
+fn start_session_returns_id_and_timeout() {
     let rig = Rig::new();
     let started = rig.ok("admin", doc! {"startSession": 1});
     assert_eq!(started.get_i32("timeoutMinutes").ok(), Some(30));
@@ -34,7 +34,7 @@ fn a_session_that_is_started_here_has_an_id_and_a_time_to_live() {
 }
 
 #[test]
-fn killing_answers_whatever_there_is_to_kill() {
+fn kill_commands_succeed_without_sessions() {
     let rig = Rig::new();
     for command in [
         doc! {"killAllSessions": []},
@@ -47,7 +47,7 @@ fn killing_answers_whatever_there_is_to_kill() {
 }
 
 #[test]
-fn malformed_lists_are_refused() {
+fn malformed_lists_are_rejected() {
     let rig = Rig::new();
     let cases = [
         (doc! {"endSessions": 1}, 14),
@@ -64,7 +64,7 @@ fn malformed_lists_are_refused() {
 }
 
 #[test]
-fn the_stages_that_list_sessions_show_those_in_use() {
+fn list_local_sessions_shows_active_sessions() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"ping": 1, "lsid": lsid(7)});
     let list = |options: Document| {
@@ -82,7 +82,7 @@ fn the_stages_that_list_sessions_show_those_in_use() {
 }
 
 #[test]
-fn ending_a_session_closes_its_cursors() {
+fn ending_session_closes_its_cursors() {
     let rig = Rig::new();
     rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}, {"_id": 3}]});
     let find = |n: u8| doc! {"find": "c", "batchSize": 1, "lsid": lsid(n)};
@@ -101,7 +101,7 @@ fn ending_a_session_closes_its_cursors() {
 }
 
 #[test]
-fn a_malformed_session_id_refuses_the_command_it_comes_with() {
+fn malformed_lsid_rejects_command() {
     let rig = Rig::new();
     let short = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 15] };
     let general = Binary { subtype: BinarySubtype::Generic, bytes: vec![1; 16] };
@@ -119,7 +119,7 @@ fn a_malformed_session_id_refuses_the_command_it_comes_with() {
 }
 
 #[test]
-fn what_runs_in_a_session_is_over_when_it_was_killed() {
+fn kill_waits_for_session_operations() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "capped": true, "size": 1_000_000});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
@@ -156,7 +156,7 @@ fn what_runs_in_a_session_is_over_when_it_was_killed() {
 }
 
 #[test]
-fn killing_spares_whoever_is_not_meant() {
+fn kill_spares_unmatched_sessions() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]});
     let open = || {
@@ -178,7 +178,7 @@ fn killing_spares_whoever_is_not_meant() {
 }
 
 #[test]
-fn a_cursor_is_read_in_the_session_that_opened_it() {
+fn get_more_requires_original_session() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]});
     let run = |mut command: Document, session: Option<u8>| {

@@ -1,4 +1,4 @@
-//! `commitTransaction` and `abortTransaction`: a transaction ends.
+//! The `commitTransaction` and `abortTransaction` commands.
 
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler, write_block};
@@ -9,7 +9,7 @@ use quire_transactions::transactions;
 
 pub const COMMIT: Command = Command::new(
     "commitTransaction",
-    "lets everything that a transaction has written take effect",
+    "Commits a multi-document transaction",
     Authorization::OfParts(own_things),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(commit(context))),
@@ -20,7 +20,7 @@ pub const COMMIT: Command = Command::new(
 
 pub const ABORT: Command = Command::new(
     "abortTransaction",
-    "forgets everything that a transaction has written",
+    "Aborts a multi-document transaction",
     Authorization::OfParts(own_things),
     DataUse::Alters,
     Handler::Later(|context| Box::pin(abort(context))),
@@ -43,7 +43,7 @@ async fn abort(context: &Context<'_>) -> Result<Reply> {
 
 fn check_arguments(context: &Context<'_>) -> Result<()> {
     let mut arguments = context.arguments()?;
-    // Clients of a sharded cluster tell by it where the transaction is.
+    // `recoveryToken` applies only to sharded clusters.
     arguments.ignore("recoveryToken");
     arguments.finish()
 }

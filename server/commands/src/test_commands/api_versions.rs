@@ -1,5 +1,4 @@
-//! Commands that do nothing and stand each in other versions of the Stable API, so that a driver's
-//! tests can see what a client is told that declares one.
+//! No-op commands in various versions of the Stable API, for drivers' API version tests.
 
 use quire_compat::persona::Behaviour;
 use quire_compat::stable_api::{Api, ApiVersion};
@@ -14,7 +13,7 @@ const NOTHING: Handler = Handler::Now(|context| {
 
 pub const TEST_DEPRECATION: Command = Command::new(
     "testDeprecation",
-    "is in version 1 of the Stable API, deprecated",
+    "Does nothing; deprecated in Stable API version 1 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
     NOTHING,
@@ -25,7 +24,7 @@ pub const TEST_DEPRECATION: Command = Command::new(
 
 pub const TEST_DEPRECATION_IN_VERSION_2: Command = Command::new(
     "testDeprecationInVersion2",
-    "is in version 2 of the Stable API, deprecated",
+    "Does nothing; deprecated in Stable API version 2 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
     NOTHING,
@@ -36,7 +35,7 @@ pub const TEST_DEPRECATION_IN_VERSION_2: Command = Command::new(
 
 pub const TEST_REMOVAL: Command = Command::new(
     "testRemoval",
-    "is in version 1 of the Stable API, but not in 2",
+    "Does nothing; in Stable API version 1 but not version 2 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
     NOTHING,
@@ -47,7 +46,7 @@ pub const TEST_REMOVAL: Command = Command::new(
 
 pub const TEST_VERSION_2: Command = Command::new(
     "testVersion2",
-    "is in version 2 of the Stable API alone",
+    "Does nothing; only in Stable API version 2 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
     NOTHING,
@@ -58,7 +57,7 @@ pub const TEST_VERSION_2: Command = Command::new(
 
 pub const TEST_VERSIONS_1_AND_2: Command = Command::new(
     "testVersions1And2",
-    "is in versions 1 and 2 of the Stable API",
+    "Does nothing; in Stable API versions 1 and 2 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
     NOTHING,

@@ -1,4 +1,4 @@
-//! `captrunc`: takes the newest documents out of a capped collection.
+//! The `captrunc` test command.
 
 use quire_bson::{DocBuf, doc};
 use quire_context::{Command, Context, Handler};
@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 
 pub const COMMAND: Command = Command::new(
     "captrunc",
-    "takes the newest documents out of a capped collection",
+    "Removes the newest documents from a capped collection",
     Authorization::AnyUser,
     DataUse::AltersWithoutConcern,
     Handler::Later(|context| Box::pin(run(context))),
@@ -52,7 +52,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Filters for the newest documents, the newest first.
+/// Returns `_id` filters for the `count` newest documents, newest first.
 fn newest(context: &Context<'_>, collection: &Collection, count: u64) -> Result<Vec<DocBuf>> {
     let view = context.group().documents.view();
     let mut filters = Vec::new();

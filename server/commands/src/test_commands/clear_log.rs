@@ -1,4 +1,4 @@
-//! `clearLog`: forgets the lines that `getLog` shows.
+//! The `clearLog` test command.
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "clearLog",
-    "forgets the lines that getLog shows",
+    "Clears the log messages that getLog returns",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Now(run),

@@ -1,4 +1,4 @@
-//! `configureFailPoint`: switching a fault on and off.
+//! The `configureFailPoint` test command, for fault injection.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_compat::json;
@@ -9,11 +9,11 @@ use quire_failpoints::FailPointMode;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
 
-/// As in MongoDB it is for everybody, also where clients log in: who starts a server for tests wants its faults, and
-/// drivers' own suites switch them by connections that nobody has logged in on.
+/// As in MongoDB, this command requires no authentication: it exists only on servers started for
+/// tests, and drivers' test suites send it on unauthenticated connections.
 pub const COMMAND: Command = Command::new(
     "configureFailPoint",
-    "switches a fail point on or off",
+    "Enables or disables a fail point",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(run),
@@ -21,8 +21,8 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// Fields beside `mode` and `data` are let be, as MongoDB lets them: suites put filters there that
-/// belong into `data`, when they switch a point off.
+/// Configures the fail point. Like MongoDB, ignores fields other than `mode` and `data`, since test
+/// suites put filters there when disabling a point.
 fn run(context: &Context<'_>) -> Result<Reply> {
     let name = name(context)?;
     let body = context.body();
@@ -46,7 +46,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// The point that the first field names.
+/// Returns the fail point name from the command's first field.
 pub(super) fn name<'a>(context: &Context<'a>) -> Result<&'a str> {
     let target = context.target();
     let wrong = || {

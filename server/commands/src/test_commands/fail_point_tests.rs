@@ -1,4 +1,4 @@
-//! Fail points from the command that switches them to what a client sees.
+//! End-to-end tests of fail points.
 
 use quire_bson::{Binary, BinarySubtype, Document, bson, doc};
 use quire_execution::wait::{Either, race};
@@ -10,7 +10,7 @@ fn rig() -> Rig {
     Rig::primary().for_tests()
 }
 
-/// Switches `failCommand` on for one command.
+/// Enables `failCommand` for one execution of `command`.
 fn once(rig: &Rig, command: &str, mut data: Document) {
     data.insert("failCommands", [command]);
     rig.ok(
@@ -44,7 +44,7 @@ fn count(rig: &Rig) -> i32 {
 }
 
 #[test]
-fn a_point_is_switched_by_its_name_alone_and_counts() {
+fn configure_fail_point_validates_and_counts() {
     let rig = rig();
     let switch = |body: Document| rig.run("admin", body);
     let code = |body: Document| switch(body).get_i32("code").unwrap();
@@ -62,12 +62,12 @@ fn a_point_is_switched_by_its_name_alone_and_counts() {
     assert_eq!(rig.refused("db", doc! { "ping": 1 }).0, 8);
     rig.ok("db", doc! { "ping": 1 });
     assert_eq!(off(&rig), 1);
-    // Suites leave filters beside the data when they switch a point off.
+    // Test suites send filters outside `data` when disabling a point.
     rig.ok("admin", doc! { "configureFailPoint": "failCommand", "mode": "off", "appName": "a" });
 }
 
 #[test]
-fn an_error_stands_in_for_the_command_with_everything_an_error_has() {
+fn injected_error_replaces_command() {
     let rig = rig();
     once(&rig, "insert", doc! { "errorCode": 1234, "errorExtraInfo": {"keyValue": {"a": 1}} });
     let reply = rig.run("db", insert());
@@ -77,13 +77,13 @@ fn an_error_stands_in_for_the_command_with_everything_an_error_has() {
     assert_eq!(reply.get_str("errmsg").unwrap(), "Failing command via 'failCommand' failpoint");
     assert_eq!(reply.get_document("keyValue").unwrap(), &doc! { "a": 1 });
     assert!(reply.contains_key("operationTime") && !reply.contains_key("topologyVersion"));
-    assert_eq!(count(&rig), 0, "nothing ran");
+    assert_eq!(count(&rig), 0, "the insert was not executed");
     once(&rig, "insert", doc! { "errorCode": 50, "closeConnection": false });
     assert_eq!(rig.run("db", insert()).get_str("codeName").unwrap(), "MaxTimeMSExpired");
 }
 
 #[test]
-fn an_error_comes_before_anything_the_server_would_have_refused() {
+fn injected_error_precedes_real_errors() {
     let rig = Rig::secondary().for_tests();
     once(&rig, "insert", doc! { "errorCode": 8 });
     assert_eq!(rig.refused("db", insert()).0, 8);
@@ -91,7 +91,7 @@ fn an_error_comes_before_anything_the_server_would_have_refused() {
 }
 
 #[test]
-fn a_state_change_that_is_only_said_carries_the_version_the_client_knows() {
+fn injected_state_change_has_current_topology_version() {
     let rig = rig();
     let known =
         rig.ok("admin", doc! { "hello": 1 }).get_document("topologyVersion").unwrap().clone();
@@ -106,7 +106,7 @@ fn a_state_change_that_is_only_said_carries_the_version_the_client_knows() {
 }
 
 #[test]
-fn labels_follow_the_codes_or_what_the_test_says() {
+fn error_labels_follow_code_or_override() {
     let rig = rig();
     let retryable = vec!["RetryableWriteError"];
     let table = [
@@ -122,16 +122,16 @@ fn labels_follow_the_codes_or_what_the_test_says() {
     ];
     for (number, (data, wanted)) in (1..).zip(table) {
         once(&rig, "insert", data.clone());
-        // A connection that has not written yet, so that nothing is said of what it wrote.
+        // Use a new connection, so that `NoWritesPerformed` is not added.
         let reply = rig.connect().run("db", numbered(insert(), number));
-        assert_eq!(labels(&reply), wanted, "{data} gave {reply}");
+        assert_eq!(labels(&reply), wanted, "{data} returned {reply}");
     }
     once(&rig, "insert", doc! { "errorCode": 91 });
-    assert!(labels(&rig.run("db", insert())).is_empty(), "it had no number");
+    assert!(labels(&rig.run("db", insert())).is_empty(), "a write without txnNumber gets no labels");
 }
 
 #[test]
-fn a_client_that_has_written_hears_that_this_time_nothing_was() {
+fn no_writes_performed_label_after_earlier_write() {
     let rig = rig();
     rig.ok("db", insert());
     once(&rig, "insert", doc! { "errorCode": 91 });
@@ -142,7 +142,7 @@ fn a_client_that_has_written_hears_that_this_time_nothing_was() {
 }
 
 #[test]
-fn a_request_of_a_transaction_is_told_when_to_begin_again() {
+fn transaction_error_gets_transient_label() {
     let rig = rig();
     for (code, wanted) in [(112, vec!["TransientTransactionError"]), (11000, vec![])] {
         once(&rig, "insert", doc! { "errorCode": code });
@@ -153,7 +153,7 @@ fn a_request_of_a_transaction_is_told_when_to_begin_again() {
 }
 
 #[test]
-fn a_closed_connection_wins_over_everything_and_nothing_runs() {
+fn close_connection_takes_precedence() {
     let rig = rig();
     once(
         &rig,
@@ -169,7 +169,7 @@ fn a_closed_connection_wins_over_everything_and_nothing_runs() {
 }
 
 #[test]
-fn a_write_concern_error_stands_word_for_word_beside_a_write_that_was_done() {
+fn injected_write_concern_error_is_verbatim() {
     for rig in [rig(), Rig::new().for_tests()] {
         let error = doc! { "code": 100, "errmsg": "x", "errInfo": {"a": [1]}, "b": 1.5 };
         once(&rig, "insert", doc! { "writeConcernError": &error });
@@ -180,11 +180,11 @@ fn a_write_concern_error_stands_word_for_word_beside_a_write_that_was_done() {
         assert_eq!(count(&rig), 1);
         assert!(!rig.ok("db", insert()).contains_key("writeConcernError"));
 
-        // A command that takes no write concern does not use it up.
+        // A command without write concern support does not report the error.
         once(&rig, "find", doc! { "writeConcernError": &error });
         assert!(!rig.ok("db", doc! { "find": "c" }).contains_key("writeConcernError"));
         assert_eq!(off(&rig), 1);
-        // One that fails by itself carries both.
+        // A command that fails on its own reports both errors.
         once(&rig, "insert", doc! { "writeConcernError": &error });
         let reply = rig.run("db", doc! { "insert": "c", "documents": 1 });
         assert_eq!(reply.get_i32("code").unwrap(), 14);
@@ -193,7 +193,7 @@ fn a_write_concern_error_stands_word_for_word_beside_a_write_that_was_done() {
 }
 
 #[test]
-fn a_blocked_command_waits_and_then_does_what_else_is_asked() {
+fn block_connection_delays_other_actions() {
     let rig = rig();
     let block = doc! { "blockConnection": true, "blockTimeMS": 30 };
     let table = [
@@ -216,7 +216,7 @@ fn a_blocked_command_waits_and_then_does_what_else_is_asked() {
 }
 
 #[test]
-fn a_blocked_command_can_be_killed_and_its_time_limit_runs_on() {
+fn blocked_command_is_interruptible() {
     let rig = rig();
     once(&rig, "ping", doc! { "blockConnection": true, "blockTimeMS": 60_000 });
     let waiting = std::thread::scope(|scope| {
@@ -240,7 +240,7 @@ fn a_blocked_command_can_be_killed_and_its_time_limit_runs_on() {
 }
 
 #[test]
-fn an_application_is_known_by_its_handshake_and_in_it() {
+fn app_name_filter_applies_to_handshake() {
     let rig = rig();
     let hello = |name: &str, app: &str| {
         let os = doc! { "type": "t" };
@@ -266,7 +266,7 @@ fn an_application_is_known_by_its_handshake_and_in_it() {
 }
 
 #[test]
-fn a_namespace_and_a_thread_narrow_the_requests() {
+fn namespace_and_thread_name_filters() {
     let rig = rig();
     once(&rig, "find", doc! { "errorCode": 8, "namespace": "db.c" });
     rig.ok("db", doc! { "find": "d" });
@@ -278,7 +278,7 @@ fn a_namespace_and_a_thread_narrow_the_requests() {
 }
 
 #[test]
-fn requests_of_other_servers_are_spared_unless_asked_for() {
+fn internal_clients_are_exempt_by_default() {
     let rig = rig();
     let server = rig.connect();
     server.ok("admin", doc! { "hello": 1, "internalClient": {"minWireVersion": 25} });
@@ -291,7 +291,7 @@ fn requests_of_other_servers_are_spared_unless_asked_for() {
 }
 
 #[test]
-fn all_commands_fail_but_the_one_that_ends_it() {
+fn fail_all_commands_exempts_configure_fail_point() {
     let rig = rig();
     let data = doc! { "failAllCommands": true, "errorCode": 8 };
     rig.ok("admin", doc! { "configureFailPoint": "failCommand", "mode": "alwaysOn", "data": data });
@@ -305,7 +305,7 @@ fn all_commands_fail_but_the_one_that_ends_it() {
 }
 
 #[test]
-fn skipping_and_waiting_for_entries_count_only_what_matches() {
+fn skip_and_wait_count_matching_commands() {
     let rig = rig();
     let data = doc! { "failCommands": ["ping"], "errorCode": 8 };
     let mode = doc! { "skip": 2 };
@@ -326,7 +326,7 @@ fn skipping_and_waiting_for_entries_count_only_what_matches() {
     assert_eq!(rig.refused("admin", doc! { "waitForFailPoint": "failCommand" }).0, 40414);
 }
 
-/// A cursor with more than its first batch.
+/// Opens a cursor that has results beyond its first batch.
 fn cursor(rig: &Rig, more: Document) -> i64 {
     let documents: Vec<_> = (0..4).map(|n| bson!({ "_id": n })).collect();
     rig.run("db", doc! { "insert": "c", "documents": documents });
@@ -336,7 +336,7 @@ fn cursor(rig: &Rig, more: Document) -> i64 {
 }
 
 #[test]
-fn a_get_more_fails_when_it_holds_its_cursor_which_is_lost() {
+fn get_more_fail_point_kills_cursor() {
     let rig = rig();
     let point = "failGetMoreAfterCursorCheckout";
     let set = |data: Document| {
@@ -360,12 +360,12 @@ fn a_get_more_fails_when_it_holds_its_cursor_which_is_lost() {
     rig.ok("db", more(id));
     set(doc! { "closeConnection": true });
     let id = cursor(&rig, doc! {});
-    assert_eq!(rig.refused("db", more(77)).0, 43, "it has to find its cursor");
+    assert_eq!(rig.refused("db", more(77)).0, 43, "the fail point fires only after the cursor is found");
     assert_eq!(rig.try_run("db", more(id)), None);
 }
 
 #[test]
-fn a_time_limit_is_over_at_once_or_never() {
+fn max_time_fail_points_override_limit() {
     let rig = rig();
     let set = |point: &str, mode: &str| {
         rig.ok("admin", doc! { "configureFailPoint": point, "mode": mode });
@@ -387,7 +387,7 @@ fn a_time_limit_is_over_at_once_or_never() {
 }
 
 #[test]
-fn a_fault_may_be_for_one_application_of_several() {
+fn fail_points_filter_by_app_name() {
     let rig = rig();
     let [shop, other] = ["shop", "other"].map(|name| {
         let rig = rig.connect();
@@ -417,7 +417,7 @@ fn a_fault_may_be_for_one_application_of_several() {
 }
 
 #[test]
-fn a_stream_of_hellos_ends_with_the_round_that_fails() {
+fn failed_hello_ends_stream() {
     let rig = rig();
     let hello = rig.ok("admin", doc! { "hello": 1 });
     let known = hello.get_document("topologyVersion").unwrap();
@@ -431,7 +431,7 @@ fn a_stream_of_hellos_ends_with_the_round_that_fails() {
 }
 
 #[test]
-fn a_blocked_hello_does_not_keep_the_thread() {
+fn blocked_hello_yields_thread() {
     let rig = rig();
     once(&rig, "hello", doc! { "blockConnection": true, "blockTimeMS": 30 });
     let request = request("admin", doc! { "hello": 1 }, &[]);
@@ -443,7 +443,7 @@ fn a_blocked_hello_does_not_keep_the_thread() {
 }
 
 #[test]
-fn a_step_down_hangs_until_its_point_is_off_and_clients_lose_their_connections_then() {
+fn step_down_hang_then_closes_connections() {
     let rig = rig();
     let name = "stepdownHangBeforePerformingPostMemberStateUpdateActions";
     let set = |mode: &str| rig.ok("admin", doc! { "configureFailPoint": name, "mode": mode });
@@ -465,7 +465,7 @@ fn a_step_down_hangs_until_its_point_is_off_and_clients_lose_their_connections_t
 }
 
 #[test]
-fn a_failure_may_count_as_one_of_the_servers_own_rules() {
+fn tassert_option_counts_tripwire() {
     let rig = Rig::new().for_tests();
     let tripwires = || {
         let status = rig.ok("admin", doc! {"serverStatus": 1});

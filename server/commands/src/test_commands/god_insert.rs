@@ -1,6 +1,6 @@
-//! `godinsert`: one document past the collection's validator.
+//! The `godinsert` test command: inserts one document, bypassing schema validation.
 //!
-//! MongoDB's writes it past the oplog as well; here every write is in the log.
+//! MongoDB's version also bypasses the oplog; in Quire every write goes through the log.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -11,7 +11,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "godinsert",
-    "inserts a document past the validator",
+    "Inserts a document, bypassing validation",
     Authorization::AnyUser,
     DataUse::AltersWithoutConcern,
     Handler::Later(|context| Box::pin(run(context))),

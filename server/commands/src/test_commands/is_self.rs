@@ -1,4 +1,4 @@
-//! `_isSelf`: by which a process finds out that an address is its own.
+//! The `_isSelf` command, with which a process detects that an address is its own.
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "_isSelf",
-    "names this process",
+    "Returns the unique id of this server process",
     Authorization::Anyone,
     DataUse::None,
     Handler::Now(run),

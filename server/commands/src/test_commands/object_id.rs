@@ -1,4 +1,4 @@
-//! `driverOIDTest`: an ObjectId as it came, and in words.
+//! The `driverOIDTest` test command.
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "driverOIDTest",
-    "gives an ObjectId back, and its text",
+    "Echoes an ObjectId and its hex string",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Now(run),

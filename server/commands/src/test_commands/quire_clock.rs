@@ -1,8 +1,8 @@
-//! `quireClock`: the wall clock in the hand of a test.
+//! The `quireClock` test command: controls the server's wall clock.
 //!
-//! What the new time brings has happened when the command answers: documents, sessions, cursors and transactions whose
-//! time is up are gone. Each member has a clock of its own, and is told by itself. The log's time follows and never
-//! goes back, as everywhere.
+//! Before the command replies, all documents, sessions, cursors and transactions that the new time
+//! expires are removed. Each member's clock is set separately. Log timestamps follow the clock but
+//! never go backwards.
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
     "quireClock",
-    "tells the wall clock, and sets, moves or stops it",
+    "Returns, sets, advances or freezes the server's wall clock",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),
@@ -23,8 +23,8 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// From 1970 to 2100, in milliseconds since the epoch: the log's seconds end in 2106, and whatever was written then,
-/// nothing is written earlier.
+/// The allowed times, 1970 to 2100, in milliseconds since the epoch. Log timestamps overflow in
+/// 2106 and can never go backwards.
 const TIMES: RangeInclusive<i64> = 0..=4_102_444_800_000;
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
@@ -44,7 +44,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// How the clock is to be set; `None` where it is only read.
+/// Parses the requested clock setting. Returns `None` if the command only reads the clock.
 fn asked(context: &Context<'_>, now: i64) -> Result<Option<ClockSetting>> {
     let mut args = context.arguments()?;
     let is_reset = args.flag("reset")?;
@@ -61,13 +61,13 @@ fn asked(context: &Context<'_>, now: i64) -> Result<Option<ClockSetting>> {
         (false, false) => return Ok(None),
         (true, false) => return Ok(Some(ClockSetting::Real)),
         (true, true) => {
-            return Err(CommandError::bad_value("'reset' goes with no other field"));
+            return Err(CommandError::bad_value("'reset' cannot be combined with 'now', 'advanceMS' or 'stands'"));
         }
         (false, true) => {}
     }
     let then = to.unwrap_or(now).saturating_add(by.unwrap_or(0));
     if !TIMES.contains(&then) {
-        let message = format!("The clock can be set from 1970 to 2100, not to {then} ms");
+        let message = format!("The clock must be between the years 1970 and 2100, but got {then} ms since the epoch");
         return Err(CommandError::bad_value(message));
     }
     let stood = matches!(context.server.host().clock(), ClockSetting::Stands(_));

@@ -1,4 +1,4 @@
-//! `quireExpire`: at once what the server does about expired documents now and then.
+//! The `quireExpire` test command: runs a TTL pass immediately.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -7,7 +7,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "quireExpire",
-    "deletes the documents whose time is up",
+    "Deletes expired TTL documents immediately",
     Authorization::AnyUser,
     DataUse::AltersWithoutConcern,
     Handler::Later(|context| Box::pin(run(context))),
@@ -18,7 +18,7 @@ pub const COMMAND: Command = Command::new(
 async fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     let deleted = context.server.delete_expired().await?;
-    // The server's own pass may be on its way with others.
+    // The background TTL pass may have deletes in flight too.
     context.group().sequencer.caught_up().await;
     Ok(Reply::with(|b| {
         b.append_i64("deleted", i64::try_from(deleted).unwrap_or(i64::MAX));

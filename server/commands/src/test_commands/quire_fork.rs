@@ -1,4 +1,5 @@
-//! `quireFork`: a database that begins as another one is, or was when a snapshot was made.
+//! The `quireFork` test command: creates a copy-on-write clone of a database, from its current
+//! state or a named snapshot.
 
 use super::quire_snapshot::OVER_ALL_DATABASES;
 use quire_context::{Command, Context, Handler};
@@ -10,7 +11,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "quireFork",
-    "makes a database that begins as another one",
+    "Creates a copy-on-write clone of a database",
     OVER_ALL_DATABASES,
     DataUse::AltersWithoutConcern,
     Handler::Later(|context| Box::pin(run(context))),
@@ -30,7 +31,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         .map_err(|error| CommandError::new(Code::InvalidNamespace, error.to_string()))?;
     let server = context.server;
     if server.groups().keeps_for_itself(to) {
-        let message = format!("each member has '{to}' for itself");
+        let message = format!("Cannot fork into '{to}': the database is not replicated");
         return Err(CommandError::new(Code::IllegalOperation, message));
     }
     quire_context::write_block::admit_user_write(context)?;

@@ -1,4 +1,5 @@
-//! `quireRestore`: all databases as they were when a snapshot was made, or those that are named.
+//! The `quireRestore` test command: restores all databases, or the listed ones, from a named
+//! snapshot.
 
 use super::quire_snapshot::{OVER_ALL_DATABASES, name, sized};
 use quire_context::{Command, Context, Handler};
@@ -9,7 +10,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "quireRestore",
-    "gives databases back what they had when a snapshot was made",
+    "Restores databases from a named snapshot",
     OVER_ALL_DATABASES,
     DataUse::AltersWithoutConcern,
     Handler::Later(|context| Box::pin(run(context))),
@@ -35,7 +36,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     args.finish()?;
     let server = context.server;
     quire_context::write_block::admit_user_write(context)?;
-    // A transaction that a test has left open would keep all others waiting for its time to be up.
+    // Abort transactions that a test left open, which would otherwise block the restore until they
+    // time out.
     server.transactions().end_transactions(|_, transaction| match &databases {
         None => transaction.open.has_written(),
         Some(named) => named.iter().any(|database| transaction.open.writes_in(database)),

@@ -1,4 +1,4 @@
-//! `quireSeed`: chance in the hand of a test.
+//! The `quireSeed` test command: makes the server's randomness reproducible.
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
@@ -9,7 +9,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "quireSeed",
-    "has $sample, $rand, $sampleRate and elections choose the same again from here on; null ends that",
+    "Seeds the randomness of $sample, $rand, $sampleRate and elections; null removes the seed",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Now(run),

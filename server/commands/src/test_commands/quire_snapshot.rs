@@ -1,4 +1,5 @@
-//! `quireSnapshot` and `quireDropSnapshot`: saving all databases as they are, however large.
+//! The `quireSnapshot` and `quireDropSnapshot` test commands: copy-on-write named snapshots of all
+//! databases.
 
 use quire_context::{Command, Context, Handler};
 use quire_documents::check_database;
@@ -11,7 +12,7 @@ use quire_request::reply::Reply;
 
 pub const SAVE: Command = Command::new(
     "quireSnapshot",
-    "saves all databases as they are, for quireRestore and quireFork",
+    "Saves a named snapshot of all databases, for quireRestore and quireFork",
     OVER_ALL_DATABASES,
     DataUse::AltersWithoutConcern,
     Handler::Later(|context| Box::pin(save(context))),
@@ -21,7 +22,7 @@ pub const SAVE: Command = Command::new(
 
 pub const DROP: Command = Command::new(
     "quireDropSnapshot",
-    "forgets what quireSnapshot has saved",
+    "Drops a named snapshot",
     OVER_ALL_DATABASES,
     DataUse::AltersWithoutConcern,
     Handler::Later(|context| Box::pin(drop_saved(context))),
@@ -29,7 +30,8 @@ pub const DROP: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// What whoever saves, restores or forks could do to the documents of others without that.
+/// The actions required on all databases, since snapshots, restores and forks give equivalent
+/// access to other users' data.
 const ACTIONS: &[PrivilegeAction] = &[
     PrivilegeAction::CreateCollection,
     PrivilegeAction::DropCollection,
@@ -59,18 +61,18 @@ async fn drop_saved(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// The name of a snapshot, which the first field has. It may be what a database may be called.
+/// Returns the snapshot name from the command's first field. It must be a valid database name.
 pub(super) fn name<'a>(context: &Context<'a>) -> Result<&'a str> {
     let target = context.target();
     let Some(name) = target.as_str() else {
         return Err(context.arguments()?.wrong_target(target, "string"));
     };
-    let wrong = |_| CommandError::bad_value(format!("'{name}' is no name for a snapshot"));
+    let wrong = |_| CommandError::bad_value(format!("Invalid snapshot name '{name}': it must be a valid database name"));
     check_database(name).map_err(wrong)?;
     Ok(name)
 }
 
-/// A reply that tells what a snapshot has.
+/// Builds a reply with a snapshot's collection and document counts.
 pub(super) fn sized(StateSize { collections, documents }: StateSize) -> Reply {
     Reply::with(|b| {
         b.append_i64("collections", i64::try_from(collections).unwrap_or(i64::MAX));

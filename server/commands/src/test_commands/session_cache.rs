@@ -1,5 +1,5 @@
-//! `refreshLogicalSessionCacheNow` and `reapLogicalSessionCacheNow`: at once what is done about
-//! sessions now and then.
+//! The `refreshLogicalSessionCacheNow` and `reapLogicalSessionCacheNow` test commands, which run
+//! the periodic session jobs immediately.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -8,7 +8,7 @@ use quire_request::reply::Reply;
 
 pub const REFRESH: Command = Command::new(
     "refreshLogicalSessionCacheNow",
-    "stores which sessions are in use",
+    "Persists the active logical sessions immediately",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Later(|context| Box::pin(refresh(context))),
@@ -17,7 +17,7 @@ pub const REFRESH: Command = Command::new(
 
 pub const REAP: Command = Command::new(
     "reapLogicalSessionCacheNow",
-    "forgets what is remembered of sessions that are over",
+    "Removes expired logical sessions and their transaction records immediately",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Later(|context| Box::pin(reap(context))),

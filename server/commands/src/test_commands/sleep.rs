@@ -1,7 +1,7 @@
-//! `sleep`: takes its time, and holds all writes meanwhile when it is told to.
+//! The `sleep` test command: waits, optionally blocking all writes.
 //!
-//! There is no lock of a server here. Both of MongoDB's, the one that readers share and the one that
-//! they do not, keep writes from happening, and so does this; reads go on.
+//! Quire has no global lock. Both of MongoDB's lock modes (`r` and `w`) block writes here, and
+//! neither blocks reads.
 
 use crate::administration::Hold;
 use quire_context::{Command, Context, Handler};
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(
     "sleep",
-    "waits for a while",
+    "Sleeps for a specified time, optionally blocking writes",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),
@@ -20,7 +20,7 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// When nothing says how long.
+/// The duration if none is specified.
 const DEFAULT: Duration = Duration::from_secs(10);
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
@@ -33,14 +33,14 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// How long it takes, and whether writes wait for it.
+/// Parses the duration and whether to block writes.
 fn read(context: &Context<'_>) -> Result<(Duration, bool)> {
     let mut args = context.arguments()?;
     let (secs, seconds) = (args.optional_count("secs")?, args.optional_count("seconds")?);
     let millis = args.optional_count("millis")?;
     let exclusive = args.optional_flag("w")?;
     let lock = args.optional_str("lock")?;
-    // Where MongoDB would lock one database or collection, all of them wait.
+    // `lockTarget` is ignored: writes to all databases are blocked.
     args.optional_str("lockTarget")?;
     args.finish()?;
     if secs.is_some() && seconds.is_some() {

@@ -1,9 +1,9 @@
-//! States of all databases in the hand of a test.
+//! Tests of named snapshots, restores and database forks.
 
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// Two databases, one of them with an index and a view.
+/// Creates two databases, one of them with an index and a view.
 fn filled(rig: Rig) -> Rig {
     let documents: Vec<Document> = (0..50).map(|n| doc! { "_id": n, "a": 100 - n }).collect();
     rig.ok("shop", doc! { "insert": "users", "documents": documents });
@@ -19,7 +19,8 @@ fn rig() -> Rig {
     filled(Rig::new().for_tests())
 }
 
-/// The `_id`s of the users with the lowest `a`, which the index finds, and of the old ones how many there are.
+/// Returns the `_id`s of the three users with the lowest `a`, read through the index, and the count
+/// of the `old` view.
 fn users(rig: &Rig, database: &str) -> (Vec<i32>, i32) {
     let find = doc! { "find": "users", "sort": { "a": 1 }, "limit": 3, "hint": "a" };
     let found = first_batch(&rig.ok(database, find));
@@ -35,7 +36,7 @@ fn databases(rig: &Rig) -> Vec<String> {
 }
 
 #[test]
-fn all_databases_become_what_they_were() {
+fn restore_resets_all_databases() {
     let rig = rig();
     let saved = rig.ok("admin", doc! { "quireSnapshot": "clean" });
     assert_eq!(saved, doc! { "collections": 3_i64, "documents": 51_i64, "ok": 1.0 });
@@ -52,7 +53,7 @@ fn all_databases_become_what_they_were() {
         assert_eq!(users(&rig, "shop"), before);
         assert_eq!(databases(&rig), ["blog", "shop"]);
         let twice = doc! { "insert": "users", "documents": [{ "_id": 70, "a": 100 }] };
-        assert_eq!(rig.refused("shop", twice).0, 11_000, "the index is unique as it was");
+        assert_eq!(rig.refused("shop", twice).0, 11_000, "the unique index is restored");
     }
     rig.ok("admin", doc! { "quireDropSnapshot": "clean" });
     assert_eq!(users(&rig, "shop"), before);
@@ -60,7 +61,7 @@ fn all_databases_become_what_they_were() {
 }
 
 #[test]
-fn a_server_without_data_has_a_state_too() {
+fn empty_server_can_be_snapshotted() {
     let rig = Rig::new().for_tests();
     rig.ok("admin", doc! { "quireSnapshot": "empty" });
     filled(rig.connect());
@@ -69,7 +70,7 @@ fn a_server_without_data_has_a_state_too() {
 }
 
 #[test]
-fn only_the_databases_that_are_named_are_restored() {
+fn restore_is_limited_to_listed_databases() {
     let rig = rig();
     rig.ok("admin", doc! { "quireSnapshot": "clean" });
     for database in ["shop", "blog", "other"] {
@@ -81,7 +82,7 @@ fn only_the_databases_that_are_named_are_restored() {
 }
 
 #[test]
-fn no_database_is_restored_beside_one_of_nearly_the_same_name() {
+fn restore_rejects_database_name_case_conflict() {
     let rig = rig();
     rig.ok("admin", doc! { "quireSnapshot": "clean" });
     rig.ok("shop", doc! { "dropDatabase": 1 });
@@ -94,7 +95,7 @@ fn no_database_is_restored_beside_one_of_nearly_the_same_name() {
 }
 
 #[test]
-fn a_hundred_databases_begin_as_one_and_go_their_own_ways() {
+fn many_forks_diverge_independently() {
     let rig = rig();
     let before = users(&rig, "shop");
     for n in 0..100 {
@@ -111,11 +112,11 @@ fn a_hundred_databases_begin_as_one_and_go_their_own_ways() {
     assert_eq!(users(&rig, "shop"), before);
     let catalog = rig.server.groups().replicated().documents.catalog();
     let users = catalog.find_by_name("shop", "users").unwrap();
-    assert_eq!(users.depth(), 2, "nobody has written to it, so one layer is enough for all");
+    assert_eq!(users.depth(), 2, "forks of an unmodified source share one layer");
 }
 
 #[test]
-fn a_fork_begins_as_a_snapshot_and_takes_the_place_of_another_when_asked_to() {
+fn fork_from_snapshot_with_drop_target() {
     let rig = rig();
     let before = users(&rig, "shop");
     rig.ok("admin", doc! { "quireSnapshot": "clean" });
@@ -132,7 +133,7 @@ fn a_fork_begins_as_a_snapshot_and_takes_the_place_of_another_when_asked_to() {
 }
 
 #[test]
-fn a_transaction_that_a_test_has_left_open_holds_nothing_up() {
+fn open_transaction_does_not_block_restore() {
     let rig = filled(Rig::primary().for_tests());
     rig.ok("admin", doc! { "quireSnapshot": "clean" });
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
@@ -148,7 +149,7 @@ fn a_transaction_that_a_test_has_left_open_holds_nothing_up() {
 }
 
 #[test]
-fn time_passes_by_what_was_saved() {
+fn ttl_does_not_affect_snapshots() {
     let rig = Rig::new().for_tests();
     let index = doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 60 };
     rig.ok("db", doc! { "createIndexes": "c", "indexes": [index] });
@@ -163,7 +164,7 @@ fn time_passes_by_what_was_saved() {
 }
 
 #[test]
-fn what_cannot_be_saved_or_forked_is_told() {
+fn invalid_snapshot_and_fork_requests_fail() {
     let rig = rig();
     for (command, code) in [
         (doc! { "quireSnapshot": 1 }, 14),
@@ -184,7 +185,7 @@ fn what_cannot_be_saved_or_forked_is_told() {
 }
 
 #[test]
-fn nobody_gets_at_the_documents_of_others_by_a_fork() {
+fn fork_requires_privileges_on_all_databases() {
     let rig = Rig::guarded(&[]).for_tests();
     rig.ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     let root = filled(rig.connect_as("root", "secret"));
@@ -204,7 +205,7 @@ fn nobody_gets_at_the_documents_of_others_by_a_fork() {
 }
 
 #[test]
-fn snapshots_and_forks_can_be_repeated_with_writes_between() {
+fn repeated_snapshots_and_forks_with_writes() {
     let rig = Rig::new().for_tests();
     for n in 0..600 {
         rig.ok("db", doc! { "insert": "c", "documents": [{ "_id": n }] });

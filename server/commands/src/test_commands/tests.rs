@@ -4,7 +4,7 @@ use quire_rig::Rig;
 use std::time::{Duration, Instant};
 
 #[test]
-fn no_command_for_tests_exists_on_a_server_that_is_not_for_tests() {
+fn test_commands_are_disabled_by_default() {
     let rig = Rig::new();
     let all = rig.server.commands().all().into_iter();
     for command in all.filter(|command| command.audience == Audience::Tests) {
@@ -20,7 +20,7 @@ fn no_command_for_tests_exists_on_a_server_that_is_not_for_tests() {
     assert_eq!(shown.get_array("apiVersions").unwrap(), &vec!["2".into()]);
 }
 
-/// A server that was started for tests.
+/// Returns a test server with `enableTestCommands`.
 fn rig() -> Rig {
     let rig = Rig::new();
     rig.server.parameters().set("enableTestCommands", true.into());
@@ -28,14 +28,14 @@ fn rig() -> Rig {
 }
 
 #[test]
-fn a_sleep_takes_as_long_as_it_is_told() {
+fn sleep_waits_for_duration() {
     let began = Instant::now();
     rig().ok("admin", doc! { "sleep": 1, "millis": 30, "lock": "none" });
     assert!(began.elapsed() >= Duration::from_millis(30));
 }
 
 #[test]
-fn a_sleep_says_which_of_its_fields_contradict_each_other() {
+fn sleep_rejects_invalid_options() {
     let table = [
         (doc! { "sleep": 1, "secs": 1, "seconds": 1 }, 51_153),
         (doc! { "sleep": 1, "millis": 1, "w": true, "lock": "w" }, 34_346),
@@ -49,7 +49,7 @@ fn a_sleep_says_which_of_its_fields_contradict_each_other() {
 }
 
 #[test]
-fn a_sleep_ends_at_its_time_limit_and_lets_writes_go_on() {
+fn sleep_timeout_unblocks_writes() {
     let rig = rig();
     let asleep = doc! { "sleep": 1, "secs": 60, "w": true, "maxTimeMS": 20 };
     assert_eq!(rig.refused("admin", asleep).0, 50);
@@ -58,7 +58,7 @@ fn a_sleep_ends_at_its_time_limit_and_lets_writes_go_on() {
 }
 
 #[test]
-fn the_newest_documents_are_taken_out_of_a_capped_collection() {
+fn captrunc_removes_newest_documents() {
     let rig = rig();
     rig.ok("db", doc! { "create": "c", "capped": true, "size": 4096 });
     let documents: Vec<_> = (0..6).map(|n| doc! { "_id": n }).collect();
@@ -72,7 +72,7 @@ fn the_newest_documents_are_taken_out_of_a_capped_collection() {
 }
 
 #[test]
-fn a_document_goes_in_past_the_validator() {
+fn godinsert_bypasses_validator() {
     let rig = rig();
     rig.ok("db", doc! { "create": "c", "validator": { "a": 1 } });
     rig.ok("db", doc! { "godinsert": "c", "obj": { "_id": 1 } });
@@ -81,7 +81,7 @@ fn a_document_goes_in_past_the_validator() {
 }
 
 #[test]
-fn the_small_ones_answer() {
+fn minor_test_commands_respond() {
     let rig = rig();
     let id = ObjectId::from_bytes([7; 12]);
     let reply = rig.ok("db", doc! { "driverOIDTest": id });

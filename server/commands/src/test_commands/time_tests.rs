@@ -1,4 +1,4 @@
-//! Time and chance in the hand of a test.
+//! Tests of controlling the clock and randomness: `quireClock`, `quireExpire` and `quireSeed`.
 
 use quire_bson::{DateTime, Document, doc};
 use quire_consensus::Observer;
@@ -18,7 +18,7 @@ fn now(rig: &Rig) -> i64 {
     millis(&rig.ok("admin", doc! { "quireClock": 1 }))
 }
 
-/// A document that expires an hour from now.
+/// Inserts a document that expires in one hour.
 fn expiring(rig: &Rig) {
     let index = doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 3600 };
     rig.ok("db", doc! { "createIndexes": "c", "indexes": [index] });
@@ -27,7 +27,7 @@ fn expiring(rig: &Rig) {
 }
 
 #[test]
-fn what_the_new_time_brings_has_happened_when_the_command_answers() {
+fn advancing_clock_expires_before_replying() {
     let rig = rig();
     expiring(&rig);
     let documents = vec![doc! {}; 3];
@@ -40,11 +40,11 @@ fn what_the_new_time_brings_has_happened_when_the_command_answers() {
     rig.ok("admin", doc! { "quireClock": 1, "advanceMS": 2000 });
     assert_eq!(rig.stored("db", "c").len(), 0);
     let more = doc! { "getMore": cursor, "collection": "many" };
-    assert_eq!(rig.refused("db", more).0, 43, "nobody came back for the cursor in an hour");
+    assert_eq!(rig.refused("db", more).0, 43, "the idle cursor timed out");
 }
 
 #[test]
-fn documents_expire_at_once_when_asked_to() {
+fn quire_expire_deletes_immediately() {
     for options in [doc! {}, doc! { "capped": true, "size": 4096 }] {
         let rig = rig();
         let mut create = doc! { "create": "c" };
@@ -59,7 +59,7 @@ fn documents_expire_at_once_when_asked_to() {
 }
 
 #[test]
-fn queries_and_new_ids_tell_the_time_that_was_set() {
+fn now_and_object_ids_use_set_clock() {
     let rig = rig();
     let then = DateTime::from_millis(951_782_400_000);
     let reply = rig.ok("admin", doc! { "quireClock": 1, "now": then, "stands": true });
@@ -72,7 +72,7 @@ fn queries_and_new_ids_tell_the_time_that_was_set() {
     let shown = rig.ok("db", doc! { "aggregate": "c", "pipeline": shown, "cursor": {} });
     assert_eq!(first_batch(&shown), [doc! { "now": then }]);
 
-    // It stands until it is let go on, wherever it is moved to.
+    // A frozen clock stays frozen when advanced, until it is restarted.
     rig.host.advance(std::time::Duration::from_secs(5));
     rig.ok("admin", doc! { "quireClock": 1, "advanceMS": 1 });
     assert_eq!(now(&rig), then.timestamp_millis() + 1);
@@ -84,7 +84,7 @@ fn queries_and_new_ids_tell_the_time_that_was_set() {
 }
 
 #[test]
-fn delayed_members_and_the_log_go_by_the_time_that_was_set() {
+fn replica_set_uses_set_clock() {
     let rig = Rig::primary().for_tests();
     let then = DateTime::from_millis(951_782_400_000);
     rig.ok("admin", doc! { "quireClock": 1, "now": then, "stands": true });
@@ -93,7 +93,7 @@ fn delayed_members_and_the_log_go_by_the_time_that_was_set() {
 }
 
 #[test]
-fn a_clock_says_what_it_cannot_be_set_to() {
+fn invalid_clock_settings_are_rejected() {
     let past = DateTime::from_millis(-1);
     for (command, code) in [
         (doc! { "quireClock": 1, "now": 5 }, 14),
@@ -108,7 +108,7 @@ fn a_clock_says_what_it_cannot_be_set_to() {
 }
 
 #[test]
-fn a_seed_has_the_same_commands_choose_the_same_documents_again() {
+fn seed_makes_sampling_reproducible() {
     let rig = rig();
     let documents: Vec<Document> = (0..500).map(|n| doc! { "_id": n }).collect();
     rig.ok("db", doc! { "insert": "c", "documents": documents });
@@ -123,7 +123,7 @@ fn a_seed_has_the_same_commands_choose_the_same_documents_again() {
         choose()
     };
     let chosen = seeded(7);
-    assert_ne!(chosen[0], chosen[1], "chance goes on behind the seed");
+    assert_ne!(chosen[0], chosen[1], "successive samples differ after seeding");
     assert_ne!(seeded(8), chosen);
     assert_eq!(seeded(7), chosen);
     rig.ok("admin", doc! { "quireSeed": null });

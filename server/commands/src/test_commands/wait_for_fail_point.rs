@@ -1,4 +1,4 @@
-//! `waitForFailPoint`: waiting until a fault has struck so many times.
+//! The `waitForFailPoint` test command.
 
 use super::configure_fail_point::name;
 use quire_compat::persona::Behaviour;
@@ -9,7 +9,7 @@ use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "waitForFailPoint",
-    "waits until a fail point was entered so many times",
+    "Waits until a fail point has been entered a number of times",
     Authorization::AnyUser,
     DataUse::None,
     Handler::Later(|context| Box::pin(run(context))),
@@ -18,8 +18,8 @@ pub const COMMAND: Command = Command::new(
 .for_tests()
 .known_with(Behaviour::WaitForFailPoint);
 
-/// `timesEntered` counts from the start of the node, as `configureFailPoint` answers it. `maxTimeMS`
-/// bounds the wait as that of any command.
+/// Waits for the fail point. `timesEntered` counts from server startup, like the `count` that
+/// `configureFailPoint` returns. `maxTimeMS` limits the wait.
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let point = context.server.failpoints().find(name(context)?)?;
     let mut args = context.arguments()?;

@@ -1,7 +1,9 @@
-//! The page that names everything a client can use, made of the tables by which the server finds it.
+//! Generates and checks `REFERENCE.md`, the list of all supported commands, operators and index
+//! types.
 //!
-//! A table may also name what is only known to be refused, so a server is asked for each name of a pipeline,
-//! and makes each index. `QUIRE_UPDATE=1` writes the page.
+//! The lists come from the server's dispatch tables. Those also contain names that are recognised
+//! only to be rejected, so each pipeline name is tried on a server and each example index is
+//! created. `QUIRE_UPDATE=1` rewrites the page.
 
 use crate::{
     FAMILIES, access_control, administration, catalog, crud, diagnostics, handshake, legacy,
@@ -20,10 +22,10 @@ use std::path::PathBuf;
 const BEGIN: &str = "<!-- names: begin -->\n";
 const END: &str = "<!-- names: end -->";
 
-const FOR_TESTS: &str = "For tests, with `--setParameter enableTestCommands=1`";
-const OF_OLD_VERSIONS: &str = "Of older versions, with `--emulateVersion`";
+const FOR_TESTS: &str = "Test commands (require `--setParameter enableTestCommands=1`)";
+const OF_OLD_VERSIONS: &str = "Legacy commands (require `--emulateVersion`)";
 
-/// The families in the order in which a newcomer reads of them, each by what it is for.
+/// The command families with their headings, in page order.
 const SECTIONS: &[(&str, &[&Command])] = &[
     ("Reading and writing documents", crud::COMMANDS),
     ("Databases, collections and indexes", catalog::COMMANDS),
@@ -31,18 +33,18 @@ const SECTIONS: &[(&str, &[&Command])] = &[
     ("Connecting", handshake::COMMANDS),
     ("Users and roles", access_control::COMMANDS),
     ("Replica sets", replica_set::COMMANDS),
-    ("Running a server", administration::COMMANDS),
-    ("Running a server", &[&crate::apply_ops::COMMAND]),
-    ("Seeing how a server is", diagnostics::COMMANDS),
+    ("Administration", administration::COMMANDS),
+    ("Administration", &[&crate::apply_ops::COMMAND]),
+    ("Diagnostics and monitoring", diagnostics::COMMANDS),
     (FOR_TESTS, test_commands::COMMANDS),
     (OF_OLD_VERSIONS, legacy::COMMANDS),
-    ("Refused, as they need a search service", administration::SEARCH_COMMANDS),
+    ("Atlas Search commands (not supported)", administration::SEARCH_COMMANDS),
 ];
 
 type Names = BTreeSet<&'static str>;
 
 #[test]
-fn the_page_of_all_names_lists_what_there_is() {
+fn reference_page_is_up_to_date() {
     let path = directory().join("../../docs/src/reference/commands.md");
     let page = fs::read_to_string(&path).unwrap();
     let (before, rest) = page.split_once(BEGIN).unwrap();
@@ -60,8 +62,8 @@ fn the_page_of_all_names_lists_what_there_is() {
 }
 
 #[test]
-fn pages_written_by_hand_name_no_operator_that_is_not_there() {
-    /// What is no operator and has a dollar too.
+fn readmes_mention_only_existing_operators() {
+    /// Dollar-prefixed names that are not operators.
     const OTHERS: &[&str] = &["$clusterTime", "$natural"];
     let rig = Rig::new();
     let known: Names = lists(&rig).into_iter().flat_map(|(_, names)| names).collect();
@@ -71,21 +73,22 @@ fn pages_written_by_hand_name_no_operator_that_is_not_there() {
             name.strip_prefix('$').is_some_and(|rest| rest.chars().all(char::is_alphanumeric))
         };
         for name in text.split('`').filter(is_name) {
-            assert!(known.contains(name) || OTHERS.contains(&name), "{page} names {name}");
+            assert!(known.contains(name) || OTHERS.contains(&name), "{page} mentions unknown operator {name}");
         }
     }
 }
 
-/// That of this crate. Asked of cargo when the tests run, as what was compiled may be another checkout's.
+/// Returns this crate's directory. It is read at run time, since the binary may have been compiled
+/// in another checkout.
 fn directory() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").unwrap().into()
 }
 
-/// A table for each section, with every command in one of them.
+/// Renders one table per section, listing every command exactly once.
 fn commands(rig: &Rig) -> String {
     let sizes = SECTIONS.iter().map(|(_, family)| family.len());
     let all = FAMILIES.iter().map(|family| family.len());
-    assert_eq!(sizes.sum::<usize>(), all.sum::<usize>(), "a family has no section");
+    assert_eq!(sizes.sum::<usize>(), all.sum::<usize>(), "a command family is missing from SECTIONS");
     let mut text = String::from("## Commands\n");
     for (title, _) in SECTIONS.chunk_by(|a, b| a.0 == b.0).map(|same| &same[0]) {
         let mut listed: Vec<_> = SECTIONS
@@ -95,7 +98,7 @@ fn commands(rig: &Rig) -> String {
             .map(|(_, command)| command)
             .collect();
         listed.sort_by_key(|command| command.name);
-        text += &format!("\n### {title}\n\n| Command | What it does |\n|---|---|\n");
+        text += &format!("\n### {title}\n\n| Command | Description |\n|---|---|\n");
         for command in listed {
             let names = [command.name].into_iter().chain(command.aliases.iter().copied());
             text += &format!("| {} | {} |\n", in_a_row(names), command.help);
@@ -104,7 +107,7 @@ fn commands(rig: &Rig) -> String {
     text
 }
 
-/// Where a command stands: under what its family is for, unless a server has to be started for it.
+/// Returns a command's section: that of its family, unless the command needs a startup option.
 fn section<'a>(rig: &Rig, of_family: &'a str, command: &CommandProperties) -> &'a str {
     let is_offered = command.is_offered(rig.server.facts().persona, rig.server.parameters());
     match command.audience {
@@ -125,14 +128,14 @@ fn query_language(rig: &Rig) -> String {
     }
     let refused = pipeline::stage_names().filter(|name| answer(rig, stage(name)) == Known::Refused);
     let refused: Names = refused.collect();
-    text += &format!("\n### Refused stages ({})\n\n{}\n", refused.len(), in_a_row(refused));
+    text += &format!("\n### Unsupported stages ({})\n\n{}\n", refused.len(), in_a_row(refused));
     text
 }
 
-/// What works of the query language, by where it stands.
+/// Returns the supported query language names, by category.
 fn lists(rig: &Rig) -> Vec<(&'static str, Names)> {
     let stages: Names = pipeline::stage_names().collect();
-    // The server makes some for itself.
+    // Names that start with `$_` are internal.
     let accumulators = pipeline::accumulator_names().filter(|name| !name.starts_with("$_"));
     let accumulators: Names = accumulators.collect();
     let expressions: Names = expression::operator_names().collect();
@@ -140,30 +143,30 @@ fn lists(rig: &Rig) -> Vec<(&'static str, Names)> {
         names.iter().copied().filter(|name| answer(rig, place(name)) == known).collect()
     };
     vec![
-        ("Conditions on a field", filter::field_operator_names().collect()),
-        ("Conditions on a document", filter::tree_operator_names().collect()),
+        ("Query operators on a field", filter::field_operator_names().collect()),
+        ("Top-level query operators", filter::tree_operator_names().collect()),
         ("Update operators", update::operator_names().collect()),
-        ("Stages of a pipeline", that_are(Known::Now, &stages, stage)),
+        ("Aggregation stages", that_are(Known::Now, &stages, stage)),
         ("Expressions", that_are(Known::Now, &expressions, computed)),
-        ("Accumulators of `$group`", that_are(Known::Now, &accumulators, gathered)),
-        ("Functions of `$setWindowFields`", pipeline::window_function_names().collect()),
-        ("Stages of versions after 8.0", that_are(Known::Later, &stages, stage)),
-        ("Expressions of versions after 8.0", that_are(Known::Later, &expressions, computed)),
-        ("Accumulators of versions after 8.0", that_are(Known::Later, &accumulators, gathered)),
+        ("`$group` accumulators", that_are(Known::Now, &accumulators, gathered)),
+        ("`$setWindowFields` functions", pipeline::window_function_names().collect()),
+        ("Stages added after 8.0", that_are(Known::Later, &stages, stage)),
+        ("Expressions added after 8.0", that_are(Known::Later, &expressions, computed)),
+        ("Accumulators added after 8.0", that_are(Known::Later, &accumulators, gathered)),
     ]
 }
 
-/// Whether a server that shows the version it has by itself knows a name.
+/// Whether a server with the default emulated version supports a name.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Known {
     Now,
-    /// A later version does.
+    /// Supported only when emulating a later version.
     Later,
-    /// It knows it, and has nothing behind it.
+    /// Recognised but not implemented.
     Refused,
 }
 
-/// What a server says to a stage. Nothing but the name in it has to be right.
+/// Runs a stage and classifies the response. Only the name needs to be valid, not the arguments.
 fn answer(rig: &Rig, stage: Document) -> Known {
     const OF_NOBODY: [&str; 3] =
         ["Unrecognized pipeline stage name", "Unrecognized expression", "unknown group operator"];
@@ -194,10 +197,10 @@ fn gathered(name: &str) -> Document {
     doc! {"$group": {"_id": 1, "a": {name: 1}}}
 }
 
-/// A table of indexes that a server has made.
+/// Creates each example index and renders the table of index types.
 fn indexes(rig: &Rig) -> String {
     let mut text = String::from(
-        "\n## Indexes\n\n| Index | Example for `createIndexes` | Leads to |\n|---|---|---|\n",
+        "\n## Indexes\n\n| Index | Example for `createIndexes` | Indexed data |\n|---|---|---|\n",
     );
     for (title, example) in index_examples() {
         let mut index = example.clone();
@@ -230,14 +233,14 @@ fn index_examples() -> Vec<(&'static str, Document)> {
     ]
 }
 
-/// A new kind wants a word here, and an example above.
+/// Describes what an index type indexes. A new type also needs an entry in `index_examples`.
 fn leads_to(kind: &IndexKind) -> &'static str {
     match kind {
         IndexKind::Plain => "values",
-        IndexKind::Wildcard(_) => "values of fields that nobody has named before",
+        IndexKind::Wildcard(_) => "values of arbitrary fields",
         IndexKind::Text(_) => "words",
-        IndexKind::Sphere => "places on the earth",
-        IndexKind::Plane(_) => "places on a plane",
+        IndexKind::Sphere => "geometries on a sphere",
+        IndexKind::Plane(_) => "points on a plane",
         IndexKind::Unknown => "nothing",
     }
 }

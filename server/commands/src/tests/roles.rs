@@ -1,7 +1,8 @@
-//! Which built-in roles suffice for which command, in a table that one can hold against MongoDB's manual.
+//! Checks which built-in roles may run each command against `roles.txt`, which can be compared with
+//! MongoDB's manual.
 //!
-//! The roles are of the database `db` where a database has them, and else of `admin`; the requests are ordinary ones
-//! in `db`. What more a request takes that is none, the tests of its command say.
+//! Database roles are granted on `db` and all others on `admin`. Each request is a typical one on
+//! `db`; extra privileges for special options are tested with the command.
 
 use crate::FAMILIES;
 use quire_access::{AccessRights, Demands, RoleName, resolve};
@@ -27,7 +28,7 @@ const OF_ADMIN: [&str; 11] = [
     "root",
 ];
 
-/// An ordinary request: most need no more than a name.
+/// Returns a typical request for a command. Most need only a collection name.
 fn ordinary(name: &str) -> Document {
     let privileges = || {
         let resource = doc! {"db": "db", "collection": ""};
@@ -77,7 +78,7 @@ fn suffices(role: &RoleName, command: &CommandProperties) -> bool {
 }
 
 #[test]
-fn every_command_takes_the_roles_that_the_table_says() {
+fn command_roles_match_table() {
     let of_databases = OF_DATABASES.map(|role| RoleName::new(role, "db"));
     let of_admin = OF_ADMIN.map(|role| RoleName::new(role, "admin"));
     let roles: Vec<&RoleName> = of_databases.iter().chain(&of_admin).collect();
@@ -99,5 +100,5 @@ fn every_command_takes_the_roles_that_the_table_says() {
     let table: Vec<&str> = TABLE.lines().collect();
     let unsaid: Vec<_> = lines.iter().filter(|line| !table.contains(&line.as_str())).collect();
     let untrue: Vec<_> = table.iter().filter(|told| !lines.iter().any(|l| l == *told)).collect();
-    assert!(unsaid.is_empty() && untrue.is_empty(), "is: {unsaid:#?}\nthe table says: {untrue:#?}");
+    assert!(unsaid.is_empty() && untrue.is_empty(), "actual: {unsaid:#?}\nroles.txt: {untrue:#?}");
 }

@@ -1,13 +1,13 @@
-//! The compressed columns of MongoDB's buckets, as `mongodump` writes them.
+//! Decoder for BSON columns, the compressed format of MongoDB's time series buckets.
 //!
-//! Owns reading them. A column is a sequence of these, and gives a value, or none, for each measurement:
+//! A column yields one optional value per measurement, and is a sequence of these blocks:
 //!
-//! | first byte | what follows |
+//! | control byte | contents |
 //! |---|---|
-//! | 0 | nothing: it is the end |
-//! | type of a value | the value, behind an empty name |
-//! | 0x80 to 0xDF | words of small numbers ([`super::numbers`]): by how much each value is more than the one before ([`super::track`]) |
-//! | 0xF0 to 0xF2 | documents that are alike ([`super::objects`]) |
+//! | 0 | end of the column |
+//! | a BSON type | a literal value with an empty field name |
+//! | 0x80 to 0xDF | Simple-8b words holding deltas from the previous value |
+//! | 0xF0 to 0xF2 | interleaved documents with the same structure |
 
 use super::objects;
 use super::track::Track;
@@ -17,25 +17,26 @@ use quire_bson::{DocBuf, DocBuilder, DocumentLimits};
 use quire_errors::{CommandError, Result};
 use quire_query::interruption::checkpoint;
 
-/// More measurements are in no bucket. MongoDB puts a thousand into one.
+/// Maximum measurements per bucket. MongoDB writes at most 1000 by default.
 const VALUES_MAX: usize = 1 << 16;
 
-/// What a value takes besides: its type and its position. Some have nothing else, and a few bytes tell thousands of them.
+/// Per-value overhead charged for the type and index. Run-length encoding can produce thousands of
+/// empty values from a few bytes.
 const VALUE_BYTES: usize = 8;
 
 pub(super) const LIMITS: DocumentLimits =
     DocumentLimits { bytes_max: 64 << 20, depth_max: DEPTH_MAX };
 
-/// The values of a column, under their positions.
+/// The decoded values of a column, keyed by measurement index.
 pub(super) struct ColumnValues<'l> {
     values: DocBuilder,
-    /// How many measurements there were, with a value or without.
+    /// Number of measurements so far, including those without a value.
     count: usize,
     pub(super) allowance: &'l mut Allowance,
 }
 
 impl ColumnValues<'_> {
-    /// Adds what the next measurement has: type and bytes.
+    /// Appends the next measurement's value as BSON type and bytes; `None` if it is missing.
     pub(super) fn put(&mut self, value: Option<(u8, &[u8])>) -> Result<()> {
         checkpoint()?;
         if self.count >= VALUES_MAX {
@@ -51,7 +52,7 @@ impl ColumnValues<'_> {
     }
 }
 
-/// The values of a column as the first version of buckets has them: by their positions.
+/// Decompresses a column into the version 1 bucket format: a document keyed by measurement index.
 pub(super) fn expanded(column: &[u8], allowance: &mut Allowance) -> Result<DocBuf> {
     let mut values = ColumnValues { values: DocBuilder::new(), count: 0, allowance };
     let (mut rest, mut track) = (column, Track::default());
@@ -72,13 +73,13 @@ pub(super) fn expanded(column: &[u8], allowance: &mut Allowance) -> Result<DocBu
         }
     }
     let values = values.values.finish();
-    // Single values were taken as they came.
+    // Literal values were copied without validation.
     validate(values.as_bytes(), LIMITS).map_err(|_| damaged())?;
     Ok(values)
 }
 
 pub(super) fn damaged() -> CommandError {
-    CommandError::bad_value("a compressed column of a bucket cannot be read")
+    CommandError::bad_value("invalid compressed column in time series bucket")
 }
 
 #[cfg(test)]

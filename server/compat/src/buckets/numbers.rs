@@ -1,9 +1,8 @@
-//! Small numbers in words of 64 bits.
+//! Simple-8b decoder: small integers packed into 64-bit words.
 //!
-//! The lowest four bits of a word tell how many bits each of its numbers has; 15 says that the last number comes
-//! again, as many times 120 as the next four bits tell, and once more. With 7 and 8 the next four bits may tell of
-//! numbers that end with many zeros: those have their count in front. A number of nothing but ones stands for a
-//! value that is missing.
+//! The low four bits of a word select the slot width. Selector 15 is run-length encoding: the last
+//! value repeats 120 × (next four bits + 1) times. Selectors 7 and 8 have a second selector for
+//! values stored with a trailing-zero count. A slot of all ones marks a missing value.
 
 use super::column::damaged;
 use quire_errors::Result;
@@ -11,19 +10,19 @@ use quire_errors::Result;
 const REPEATED: u64 = 15;
 const REPEATED_TIMES: u32 = 120;
 
-/// The bits of each number by the selector, and by the second one behind 7 and 8.
+/// Slot widths in bits, by selector and by the extended selector of 7 and 8.
 const PLAIN: [u32; 15] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 20, 30, 60];
 const BEHIND_SEVEN: [u32; 10] = [0, 2, 3, 4, 5, 7, 10, 14, 24, 52];
 const BEHIND_EIGHT: [u32; 14] = [0, 4, 5, 7, 10, 14, 24, 52, 4, 6, 9, 13, 23, 51];
 
-/// See the module.
+/// A streaming Simple-8b decoder.
 pub(super) struct SmallNumbers<'a> {
     words: &'a [u8],
-    /// The numbers of the word that are left, the next one lowest, and how they lie there.
+    /// The unread slots of the current word, lowest first.
     word: u64,
     left: u32,
     bits: u32,
-    /// So many of the bits count zeros, by so many at once.
+    /// Width of a slot's trailing-zero count, which is multiplied by `zeros_at_once`.
     zero_bits: u32,
     zeros_at_once: u64,
     repeats: u32,
@@ -46,7 +45,7 @@ impl Default for SmallNumbers<'_> {
 }
 
 impl<'a> SmallNumbers<'a> {
-    /// Goes on with other words.
+    /// Continues decoding with the next block of words.
     pub(super) fn go_on(&mut self, words: &'a [u8]) {
         self.words = words;
     }
@@ -55,7 +54,7 @@ impl<'a> SmallNumbers<'a> {
         self.repeats == 0 && self.left == 0 && self.words.is_empty()
     }
 
-    /// Whether there is a number more, which [`SmallNumbers::last`] gives then.
+    /// Decodes the next value, available from `last`. Returns false at the end of the input.
     pub(super) fn advance(&mut self) -> Result<bool> {
         while self.repeats == 0 && self.left == 0 {
             let Some((word, rest)) = self.words.split_first_chunk::<8>() else { return Ok(false) };
@@ -76,7 +75,7 @@ impl<'a> SmallNumbers<'a> {
         Ok(true)
     }
 
-    /// The number that came last; `None` for a value that is missing.
+    /// Returns the last decoded value, or `None` if it was missing.
     pub(super) fn last(&self) -> Option<u128> {
         self.last
     }

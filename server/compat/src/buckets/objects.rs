@@ -1,8 +1,9 @@
-//! Documents in a column that are alike, field by field.
+//! Decoder for the interleaved mode of BSON columns, which compresses similar documents field by
+//! field.
 //!
-//! In front stands a document with all fields that any of them has, in their order. Each field that is no document
-//! itself has a track of its own, which begins with the value there. What they need stands behind it in the order in
-//! which they need it, until the first of them would need more and finds a 0.
+//! A reference document lists all fields in order. Each scalar field has its own delta stream,
+//! starting from its value in the reference. The streams' blocks follow in the order in which they
+//! are needed, until the first stream finds a 0.
 
 use super::column::{ColumnValues, LIMITS, damaged};
 use super::track::{Track, TrackedValue};
@@ -11,15 +12,16 @@ use quire_bson::validate::validate_first;
 use quire_bson::{DocBuilder, RawDoc};
 use quire_errors::Result;
 
-/// Arrays are values like others.
+/// Legacy interleaved mode: arrays are treated as scalar values.
 pub(super) const PLAIN_ARRAYS: u8 = 0xF0;
-/// Arrays have tracks for what is in them. So it is with 0xF1 too.
+/// Interleaved mode with an array at the root. As with 0xF1, array elements have their own streams.
 pub(super) const WHOLE_ARRAYS: u8 = 0xF2;
 
 const DOCUMENT: u8 = 0x03;
 const ARRAY: u8 = 0x04;
 
-/// Reads what stands behind this byte, adds it to the values of the column, and gives the last.
+/// Decodes the interleaved section after `control`, appends its documents to `values` and returns
+/// the last one.
 pub(super) fn read(
     control: u8,
     rest: &mut &[u8],
@@ -46,7 +48,7 @@ pub(super) fn read(
 
 struct Objects<'a> {
     takes_arrays_apart: bool,
-    /// In the order of the fields.
+    /// One delta stream per scalar field, in field order.
     tracks: Vec<Track<'a>>,
 }
 
@@ -67,7 +69,7 @@ impl<'a> Objects<'a> {
         }
     }
 
-    /// The next document, or what it has within a field. `track` is the place of the next track.
+    /// Decodes the next document or subdocument. `track` is the index of the next stream to read.
     fn next(
         &mut self,
         fields: RawDoc<'_>,

@@ -1,4 +1,5 @@
-//! How a time series and its measurements look in MongoDB's terms: a view, and one bucket per measurement.
+//! Presents a time series as MongoDB does: as a view over buckets, here with one bucket per
+//! measurement.
 
 use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawElement, RawValue, doc};
 use quire_documents::{Namespace, TimeSeries};
@@ -52,7 +53,7 @@ impl<'a> SingleBucket<'a> {
             }),
             _ => Err(CommandError::new(
                 Code::DataCorruptionDetected,
-                format!("the measurement with key {row_key:02x?} has no time or an invalid key"),
+                format!("time series measurement {row_key:02x?} has no time field or an invalid key"),
             )),
         }
     }
@@ -69,7 +70,7 @@ impl<'a> SingleBucket<'a> {
 
     pub fn document(&self) -> DocBuf {
         let TimeSeries { time_field, meta_field } = self.series;
-        // Of duplicate fields the first counts.
+        // If a field is duplicated, the first occurrence wins.
         let mut seen = HashSet::new();
         let is_column =
             |field: &RawElement<'a>| Some(field.key()) != meta_field && seen.insert(field.key());

@@ -1,8 +1,7 @@
-//! Values that follow each other, each told by what it is more than the one before.
+//! Delta decoding for the values of a BSON column.
 //!
-//! Owns how values are numbers for that. Times, timestamps and object ids mostly grow by the same, so of those it is
-//! told by how much the step is more than the one before. Doubles with few digits are whole numbers, by a power of
-//! ten that may change on the way.
+//! Each value is mapped to an integer. Dates, timestamps and ObjectIds use delta-of-delta encoding.
+//! Doubles are scaled to integers by a power of ten that can change between blocks.
 
 use super::column::damaged;
 use super::numbers::SmallNumbers;
@@ -21,40 +20,40 @@ const TIMESTAMP: u8 = 0x11;
 const INT64: u8 = 0x12;
 const DECIMAL: u8 = 0x13;
 
-/// Which bytes of an object id its number has, the lowest first: what changes most is low. The five that are left
-/// stay as they are.
+/// The ObjectId bytes that form its integer, least significant (fastest changing) first. The other
+/// five bytes are constant.
 const OBJECT_ID_BYTES: [usize; 7] = [11, 3, 10, 2, 9, 1, 0];
 
-/// Strings and binary values are numbers up to this length.
+/// Maximum length of a string or binary value that can be delta-encoded.
 const TEXT_MAX: usize = 16;
 
-/// A value: its type and its bytes.
+/// A BSON type and the value's bytes.
 pub(super) type TrackedValue = (u8, Vec<u8>);
 
-/// See the module.
+/// Decodes one stream of literal and delta-encoded values.
 #[derive(Default)]
 pub(super) struct Track<'a> {
-    /// The last value that was there.
+    /// The last value that was not missing.
     last: Option<TrackedValue>,
-    /// It was read as it is, and comes next.
+    /// Whether `last` is a literal that has not been returned yet.
     is_next: bool,
-    /// Whether there is a value where it has come to.
+    /// Whether the current measurement has a value.
     is_there: bool,
     number: i128,
     step: i128,
-    /// What a double was multiplied with; `None` if its bits are the number.
+    /// Scale factor for doubles; `None` if their raw bits are delta-encoded.
     power: Option<f64>,
     steps: SmallNumbers<'a>,
 }
 
 impl<'a> Track<'a> {
-    /// Goes on behind a value.
+    /// Creates a stream that continues after the value `last`.
     pub(super) fn behind(last: Option<TrackedValue>) -> Track<'a> {
         let number = last.as_ref().map_or(0, |(tag, value)| number_of(*tag, value));
         Track { last, number, ..Track::default() }
     }
 
-    /// Takes what stands next in a column for it: a value, or steps.
+    /// Loads the next block from the column: a literal or Simple-8b deltas.
     pub(super) fn load(&mut self, rest: &mut &'a [u8]) -> Result<()> {
         let (&control, behind) = rest.split_first().ok_or_else(damaged)?;
         let power = match control {
@@ -92,12 +91,12 @@ impl<'a> Track<'a> {
         Ok(())
     }
 
-    /// Whether nothing is left of what was loaded.
+    /// Returns whether the loaded block is exhausted.
     pub(super) fn is_over(&self) -> bool {
         !self.is_next && self.steps.is_over()
     }
 
-    /// Comes to what the next measurement has; false if that is not loaded yet.
+    /// Advances to the next measurement. Returns false if another block must be loaded first.
     pub(super) fn advance(&mut self) -> Result<bool> {
         if std::mem::take(&mut self.is_next) {
             self.is_there = true;
@@ -111,7 +110,7 @@ impl<'a> Track<'a> {
             return Ok(true);
         };
         self.is_there = true;
-        // The lowest bit is the sign.
+        // Zigzag decoding: the lowest bit is the sign.
         let step = ((step >> 1) as i128) ^ -((step & 1) as i128);
         if matches!(*tag, OBJECT_ID | DATE | TIMESTAMP) {
             self.step = self.step.wrapping_add(step);
@@ -125,15 +124,15 @@ impl<'a> Track<'a> {
         Ok(true)
     }
 
-    /// What the measurement has that it has come to.
+    /// Returns the current measurement's value, or `None` if it is missing.
     pub(super) fn value(&self) -> Option<(u8, &[u8])> {
         let (tag, value) = self.last.as_ref().filter(|_| self.is_there)?;
         Some((*tag, value))
     }
 }
 
-/// The number that a value is; 0 for those that are none, which only come again as they are. Doubles are no
-/// numbers before it is known by which power.
+/// Maps a value to its integer form. Returns 0 for types that can only repeat, and for doubles,
+/// whose scale is not known yet.
 fn number_of(tag: u8, value: &[u8]) -> i128 {
     let lowest_first = |bytes: &[u8]| bytes.iter().rev().fold(0, push_byte);
     match tag {
@@ -159,8 +158,8 @@ fn push_byte(number: i128, byte: &u8) -> i128 {
     number << 8 | i128::from(*byte)
 }
 
-/// Makes the value that a number is, in the place of one of the same type. Of numbers of 64 bits or less those
-/// above were never right.
+/// Overwrites `value` with the value of the same type that `number` encodes. Bits beyond the type's
+/// width are ignored.
 fn write_number(tag: u8, value: &mut Vec<u8>, number: i128, power: Option<f64>) -> Result<()> {
     let bytes = number.to_le_bytes();
     match tag {

@@ -1,4 +1,4 @@
-//! The measurements of a bucket that somebody inserts.
+//! Unpacks an inserted time series bucket into measurements.
 
 use super::column::expanded;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
@@ -6,17 +6,17 @@ use quire_documents::TimeSeries;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::update::check_id;
 
-/// What the measurements of one bucket take together at the most. Few bytes can stand for very many, and each of them
-/// has the names of its fields and what it is of once more.
+/// Maximum unpacked size of a bucket. Compression, and repeating the field names and metadata in
+/// each measurement, can expand a bucket enormously.
 const BYTES_MAX: usize = 64 << 20;
 
-/// What a measurement takes besides.
+/// Overhead charged per measurement.
 const MEASUREMENT_BYTES: usize = 128;
 
-/// The subtype of binary values that are columns.
+/// The binary subtype of compressed BSON columns.
 const COLUMN: u8 = 7;
 
-/// What is left of the memory that a bucket may take.
+/// The remaining memory budget for unpacking one bucket.
 pub(super) struct Allowance(usize);
 
 impl Default for Allowance {
@@ -29,27 +29,28 @@ impl Allowance {
     pub(super) fn spend(&mut self, bytes: usize) -> Result<()> {
         self.0 = self.0.checked_sub(bytes).ok_or_else(|| {
             let most = BYTES_MAX >> 20;
-            let message = format!("the measurements of a bucket take more than {most} MB together");
+            let message = format!("time series bucket exceeds {most} MB when unpacked");
             CommandError::new(Code::BSONObjectTooLarge, message)
         })?;
         Ok(())
     }
 
-    /// Takes what a field of a measurement takes.
+    /// Charges for one field of a measurement.
     fn spend_for(&mut self, name: &str, value: RawElement<'_>) -> Result<()> {
         self.spend(name.len().saturating_add(value.value_bytes().len()))
     }
 }
 
-/// The measurements of a bucket, with `_id` first, as they are stored. One that has no `_id` gets the bucket's.
+/// Unpacks a bucket into measurements with `_id` first. A measurement without an `_id` gets the
+/// bucket's.
 pub fn unpacked(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf>> {
     let part = |name: &str| bucket.get(name).and_then(RawValue::as_document);
     let version = part("control").and_then(|control| control.get("version"));
-    // The first has plain columns, the second and third compressed ones; the third is in no order.
+    // Version 1 is uncompressed; versions 2 and 3 are compressed, and version 3 is unsorted.
     if !matches!(version, Some(RawValue::Int32(1..=3))) {
         return Err(CommandError::new(
             Code::CommandNotSupported,
-            "buckets of time series are only taken in their versions 1 to 3",
+            "unsupported time series bucket: control.version must be 1, 2 or 3",
         ));
     }
     let mut allowance = Allowance::default();
@@ -58,7 +59,7 @@ pub fn unpacked(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf
         let values = match column.value() {
             RawValue::Binary { subtype: COLUMN, bytes } => expanded(bytes, &mut allowance)?,
             RawValue::Document(values) => values.into(),
-            _ => return Err(CommandError::bad_value("a column of a bucket has no values")),
+            _ => return Err(CommandError::bad_value("each data field of a time series bucket must be a document or a compressed column")),
         };
         columns.push((column.key(), values));
     }
@@ -86,7 +87,7 @@ pub fn unpacked(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf
         }
     }
     let bucket_id =
-        bucket.find("_id").ok_or_else(|| CommandError::bad_value("a bucket has no _id"))?;
+        bucket.find("_id").ok_or_else(|| CommandError::bad_value("time series bucket has no _id"))?;
     let mut complete = Vec::with_capacity(measurements.len());
     for (_, time, id, fields) in measurements {
         let mut measurement = DocBuilder::new();
@@ -94,7 +95,7 @@ pub fn unpacked(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf
         allowance.spend_for("_id", id)?;
         check_id(id.value())?;
         if !matches!(time.value(), RawValue::DateTime(_)) {
-            return Err(CommandError::bad_value("the time of a measurement is not a date"));
+            return Err(CommandError::bad_value("the time field of a time series measurement must be a date"));
         }
         if series.time_field != "_id" {
             measurement.append("_id", id.value());
@@ -112,6 +113,6 @@ pub fn unpacked(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf
 
 fn position(value: RawElement<'_>) -> Result<usize> {
     value.key().parse().map_err(|_| {
-        CommandError::bad_value(format!("'{}' is no position in a bucket", value.key()))
+        CommandError::bad_value(format!("invalid measurement index '{}' in time series bucket", value.key()))
     })
 }

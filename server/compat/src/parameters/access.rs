@@ -10,12 +10,12 @@ use quire_bson::{Bson, DocBuf, RawValue, doc};
 use quire_errors::{CommandError, Result};
 use std::time::Duration;
 
-/// Iterations with which new passwords are kept. Fewer are refused, as by MongoDB; more than that take so long
-/// that nobody would get in.
+/// Bounds on the SCRAM iteration count. The minimum is MongoDB's; higher counts would make logins
+/// too slow.
 const ITERATIONS_MIN: i32 = 5_000;
 const ITERATIONS_MAX: i32 = 10_000_000;
 
-/// The form in which users are kept, by the number that `mongorestore` compares.
+/// The auth schema version, which `mongorestore` checks.
 const SCHEMA: i32 = 5;
 
 pub(super) static SCHEMA_VERSION: Parameter = Parameter::new(
@@ -24,28 +24,28 @@ pub(super) static SCHEMA_VERSION: Parameter = Parameter::new(
     ParameterKind::Int { default: SCHEMA, min: SCHEMA, max: SCHEMA },
 );
 
-/// By what clients may prove who they are.
+/// The enabled authentication mechanisms.
 pub(super) static MECHANISMS: Parameter = Parameter::new(
     "authenticationMechanisms",
     Settable::AtStart,
     ParameterKind::Other { default: all_mechanisms, accept: accept_mechanisms },
 );
 
-/// Who vouches for users by tokens.
+/// The trusted OIDC identity providers.
 pub(super) static IDENTITY_PROVIDERS: Parameter = Parameter::new(
     "oidcIdentityProviders",
     Settable::AtStart,
     ParameterKind::Other { default: || Bson::Array(Vec::new()), accept: accept_providers },
 );
 
-/// How many seconds such a one has between two questions that strangers can cause.
+/// Minimum seconds between key set (JWKS) refreshes that unauthenticated clients can trigger.
 pub(super) static PROVIDER_REST: Parameter = Parameter::new(
     "JWKSMinimumQuiescePeriodSecs",
     Settable::Anytime,
     ParameterKind::Int { default: 60, min: 0, max: i32::MAX },
 );
 
-/// Whether the first user can be made from the machine itself.
+/// The localhost exception: whether the first user can be created from the server's machine.
 pub(super) static LOCALHOST: Parameter =
     Parameter::new("enableLocalhostAuthBypass", Settable::AtStart, ParameterKind::Bool(true));
 
@@ -61,7 +61,7 @@ pub(super) static ITERATIONS_SHA256: Parameter = Parameter::new(
     ParameterKind::Int { default: 15_000, min: ITERATIONS_MIN, max: ITERATIONS_MAX },
 );
 
-/// Those that need nothing more, in the order in which MongoDB shows them.
+/// Returns the mechanisms that need no further configuration, in MongoDB's order.
 fn usual_mechanisms() -> impl Iterator<Item = &'static str> {
     [X509].into_iter().chain(ScramMechanism::ALL.map(ScramMechanism::name))
 }
@@ -74,7 +74,7 @@ fn read_providers(value: &Bson) -> Result<IdentityProviders> {
     let holder = DocBuf::from(&doc! { "providers": value.clone() });
     match holder.as_raw().get("providers") {
         Some(RawValue::Array(list)) => IdentityProviders::read(list),
-        _ => Err(CommandError::type_mismatch("oidcIdentityProviders is a list of documents")),
+        _ => Err(CommandError::type_mismatch("oidcIdentityProviders must be an array of documents")),
     }
 }
 
@@ -90,29 +90,29 @@ fn accept_mechanisms(value: &Bson) -> Accepted {
         _ => None,
     };
     let names = names.filter(|names| !names.is_empty());
-    let names = names.ok_or_else(|| SettingRefused::new(format!("{value} names no mechanism")))?;
+    let names = names.ok_or_else(|| SettingRefused::new(format!("authenticationMechanisms must list at least one mechanism, got {value}")))?;
     let known: Vec<&str> = usual_mechanisms().chain([OIDC]).collect();
     if let Some(unknown) = names.iter().find(|name| !known.contains(name)) {
         let known = known.join(", ");
         return Err(SettingRefused::new(format!(
-            "Unknown authentication mechanism: {unknown}; this version knows {known}"
+            "Unknown authentication mechanism: {unknown}; supported mechanisms are {known}"
         )));
     }
     Ok(Bson::Array(names.into_iter().map(Bson::from).collect()))
 }
 
 impl Parameters {
-    /// Whether clients may prove who they are by this mechanism.
+    /// Returns whether an authentication mechanism is enabled.
     pub fn offers_mechanism(&self, name: &str) -> bool {
         let offered = self.get(MECHANISMS.name);
         let offered = offered.as_ref().and_then(Bson::as_array);
         offered.is_some_and(|offered| offered.iter().any(|one| one.as_str() == Some(name)))
     }
 
-    /// Who vouches for users by tokens.
+    /// Returns the trusted OIDC identity providers.
     pub fn identity_providers(&self) -> IdentityProviders {
         let value = self.get(IDENTITY_PROVIDERS.name).unwrap_or(Bson::Array(Vec::new()));
-        // What cannot be read was not accepted.
+        // The value was validated when it was set.
         read_providers(&value).unwrap_or_default()
     }
 
@@ -120,20 +120,21 @@ impl Parameters {
         Duration::from_secs(self.count(&PROVIDER_REST))
     }
 
-    /// Refuses tokens for which nobody could vouch, and providers for whom anybody on the way could speak.
+    /// Checks that OIDC and its identity providers are configured together, and that issuers use
+    /// HTTPS.
     pub(super) fn check_identity_providers(&self) -> Result<()> {
         let known = self.identity_providers();
         if self.offers_mechanism(OIDC) == known.providers.is_empty() {
             return Err(CommandError::bad_value(
-                "MONGODB-OIDC among authenticationMechanisms needs oidcIdentityProviders, and the other \
-                 way round",
+                "MONGODB-OIDC in authenticationMechanisms and oidcIdentityProviders must be \
+                 configured together",
             ));
         }
         let open = known.providers.iter().find(|provider| !provider.is_encrypted());
         match open.filter(|_| !self.test_commands_enabled()) {
             None => Ok(()),
             Some(open) => Err(CommandError::bad_value(format!(
-                "the issuer '{}' is no https:// URL, which only tests may do without",
+                "OIDC issuer '{}' must be an https:// URL unless enableTestCommands is set",
                 open.issuer
             ))),
         }
@@ -143,7 +144,7 @@ impl Parameters {
         self.flag(&LOCALHOST)
     }
 
-    /// With how many iterations a new password is kept.
+    /// Returns the SCRAM iteration count for new passwords.
     pub fn scram_iterations(&self, mechanism: ScramMechanism) -> u32 {
         let parameter = match mechanism {
             ScramMechanism::Sha1 => &ITERATIONS_SHA1,

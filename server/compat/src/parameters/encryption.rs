@@ -1,13 +1,11 @@
-//! The parameters of encryption.
-//!
-//! Owns their rows, and that who has to encrypt goes by two names, each with words of its own.
+//! Server parameters for TLS. `tlsMode` and the legacy `sslMode` are kept in sync.
 
 use super::Parameters;
 use super::table::{Accepted, Parameter, ParameterKind, Settable, SettingRefused};
 use quire_bson::Bson;
 use std::collections::BTreeMap;
 
-/// Where nobody encrypts.
+/// The mode of a server without TLS.
 const DISABLED: &str = "disabled";
 
 const fn mode(name: &'static str, accept: fn(&Bson) -> Accepted) -> Parameter {
@@ -15,26 +13,26 @@ const fn mode(name: &'static str, accept: fn(&Bson) -> Accepted) -> Parameter {
     Parameter::new(name, Settable::WhileRunning, kind)
 }
 
-/// Who has to encrypt; moves on by one step while the server runs.
+/// The TLS mode, which can be advanced one step at a time at runtime.
 pub(super) static TLS_MODE: Parameter =
     mode("tlsMode", |value| accept_mode(value, &["allowTLS", "preferTLS", "requireTLS"]));
 
-/// The same in older words.
+/// Legacy alias of `tlsMode`, with `SSL` in the mode names.
 pub(super) static SSL_MODE: Parameter =
     mode("sslMode", |value| accept_mode(value, &["allowSSL", "preferSSL", "requireSSL"]));
 
-/// Whether the authorities that the system trusts are trusted here.
+/// Whether the system's CA certificates are trusted.
 pub(super) static SYSTEM_AUTHORITIES: Parameter =
     Parameter::new("tlsUseSystemCA", Settable::AtStart, ParameterKind::Bool(false));
 
-/// Whether the server shows with its certificate what its authority says of it.
+/// Whether OCSP stapling is enabled.
 pub(super) static STAPLING: Parameter =
     Parameter::new("ocspEnabled", Settable::AtStart, ParameterKind::Bool(true));
 
-/// Cipher suites of TLS 1.2 in the words of OpenSSL, as hardened configurations have them.
+/// OpenSSL cipher list for TLS 1.2. Only the empty default is accepted.
 pub(super) static CIPHERS: Parameter = ciphers("opensslCipherConfig");
 
-/// The same of TLS 1.3.
+/// OpenSSL cipher suites for TLS 1.3. Only the empty default is accepted.
 pub(super) static CIPHER_SUITES: Parameter = ciphers("opensslCipherSuiteConfig");
 
 const fn ciphers(name: &'static str) -> Parameter {
@@ -46,8 +44,8 @@ fn accept_ciphers(value: &Bson) -> Accepted {
     match value.as_str() {
         Some("") => Ok(value.clone()),
         _ => Err(SettingRefused::new(format!(
-            "Cipher suites cannot be chosen, as {value} does: those of TLS 1.2 and 1.3 that are held \
-             to be safe are offered, and no others"
+            "Cannot set cipher suites to {value}: they are not configurable, and only secure TLS \
+             1.2 and 1.3 suites are offered"
         ))),
     }
 }
@@ -57,13 +55,13 @@ fn accept_mode(value: &Bson, words: &[&str]) -> Accepted {
     match value.as_str().filter(known) {
         Some(word) => Ok(Bson::from(word)),
         None => Err(SettingRefused::new(format!(
-            "Invalid value for a mode of encryption: {value} is not one of {}",
+            "Invalid TLS mode: {value} is not one of {}",
             words.join(", ")
         ))),
     }
 }
 
-/// The mode that a parameter gives; `None` for one that is about something else.
+/// Returns the TLS mode that a parameter value sets, or `None` for other parameters.
 pub fn tls_mode(name: &str, value: &Bson) -> Option<String> {
     let word = value.as_str()?;
     if name == TLS_MODE.name {
@@ -75,7 +73,7 @@ pub fn tls_mode(name: &str, value: &Bson) -> Option<String> {
     }
 }
 
-/// Writes a change of one name through to the other.
+/// Keeps `tlsMode` and `sslMode` in sync.
 pub(super) fn keep_in_step(values: &mut BTreeMap<String, Bson>, name: &str, value: &Bson) {
     let Some(mode) = tls_mode(name, value) else { return };
     values.insert(SSL_MODE.name.to_owned(), Bson::from(mode.replace("TLS", "SSL")));
@@ -83,7 +81,7 @@ pub(super) fn keep_in_step(values: &mut BTreeMap<String, Bson>, name: &str, valu
 }
 
 impl Parameters {
-    /// Shows the mode with which the server has started.
+    /// Records the TLS mode that the server started with.
     pub fn begin_with_tls(&self, mode: &str) {
         self.set(TLS_MODE.name, Bson::from(mode));
     }

@@ -1,7 +1,6 @@
-//! Fail points as parameters: `--setParameter failpoint.NAME={"mode": "alwaysOn"}`.
+//! Fail points as startup parameters: `--setParameter failpoint.NAME={"mode": "alwaysOn"}`.
 //!
-//! Owns this one spelling of them, in which harnesses switch points on as a server starts, and in
-//! which `getParameter` shows them. While a server runs, `configureFailPoint` is for that.
+//! `getParameter` reports them under the same names. At runtime, use `configureFailPoint`.
 
 use crate::persona::{Persona, fault_data};
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue};
@@ -14,7 +13,7 @@ pub(super) fn is_one(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
-/// The names of all fail points as parameters.
+/// Returns the parameter names of all fail points.
 pub(super) fn names() -> impl Iterator<Item = String> {
     known().map(|known| format!("{PREFIX}{}", known.name))
 }
@@ -24,7 +23,7 @@ pub(super) fn show(points: &FailPoints, name: &str) -> Option<Bson> {
     Some(Bson::Document(point.shown()))
 }
 
-/// Switches a point on or off as the value says.
+/// Configures a fail point from a startup parameter.
 pub(super) fn start_with(
     points: &FailPoints,
     persona: Persona,

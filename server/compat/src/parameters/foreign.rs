@@ -1,10 +1,9 @@
-//! Parameters of MongoDB that tune what is not here.
+//! MongoDB server parameters that have no effect in Quire.
 //!
-//! Owns the names that harnesses pass to every server they start, and hardened configurations to theirs. They
-//! are accepted, so that the start does not fail over them, and named in the log, so that nobody believes
-//! they work.
+//! Test harnesses and hardened configurations commonly set them. They are accepted so that startup
+//! succeeds, and logged with a warning.
 
-/// Whole families, by the beginning of their names.
+/// Name prefixes of ignored parameters.
 const FAMILIES: &[&str] = &[
     "diagnosticDataCollection",
     "flowControl",
@@ -55,7 +54,7 @@ mod tests {
     use super::{NAMES, is_known};
 
     #[test]
-    fn the_names_are_sorted_for_the_search() {
+    fn names_are_sorted() {
         assert!(NAMES.windows(2).all(|pair| pair[0] < pair[1]));
         assert!(is_known("internalQueryMaxBlockingSortMemoryUsageBytes"));
         assert!(!is_known("internal") && !is_known("noSuchParameter"));

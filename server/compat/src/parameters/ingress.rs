@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const INT_MAX: i32 = i32::MAX;
 
-/// A parameter of the limiters.
+/// Defines a rate limiter parameter.
 const fn limit(name: &'static str, kind: ParameterKind) -> Parameter {
     Parameter::new(name, Settable::Anytime, kind).with(Behaviour::IngressLimits)
 }
@@ -43,7 +43,7 @@ fn accept_ranges(value: &Bson) -> Accepted {
 pub(super) static CONNECTION_BURST: Parameter =
     burst("ingressConnectionEstablishmentBurstCapacitySecs");
 
-/// How long clients are told to wait first when they are refused for overload; 0 tells nothing.
+/// Initial backoff suggested to clients in overload errors; 0 omits it.
 pub(super) static CLIENT_BACKOFF: Parameter = Parameter::new(
     "externalClientBaseBackoffMS",
     Settable::Anytime,
@@ -72,28 +72,29 @@ pub(super) static REQUESTS_LIMITED: Parameter = flag("ingressRequestRateLimiterE
 
 pub(super) static REQUEST_EXEMPTIONS: Parameter = ranges("ingressRequestRateLimiterExemptions");
 
-/// Who may connect beyond `net.maxIncomingConnections`.
+/// Address ranges exempt from `net.maxIncomingConnections`.
 pub(super) static CONNECTIONS_OVERRIDE: Parameter = Parameter::new(
     "maxIncomingConnectionsOverride",
     Settable::Anytime,
     ParameterKind::Other { default: || Bson::Document(Document::new()), accept: accept_ranges },
 );
 
-/// Requests that may run at one time; 0 is no limit.
+/// Maximum concurrent requests; 0 means no limit.
 pub(super) static IN_FLIGHT_MAX: Parameter = Parameter::new(
     "quireRequestsInFlightMax",
     Settable::Anytime,
     ParameterKind::Int { default: 0, min: 0, max: INT_MAX },
 );
 
-/// The longest message of a client that has not said who it is, where that is asked. A login may have a multiple.
+/// Maximum message size for unauthenticated clients when access control is on. Authentication
+/// messages may be a multiple of it.
 pub(super) static STRANGER_MESSAGE_BYTES: Parameter = Parameter::new(
     "preAuthMaximumMessageSizeBytes",
     Settable::Anytime,
     ParameterKind::Int { default: 16 << 10, min: 1 << 10, max: 48_000_000 },
 );
 
-/// How long such a client may be silent.
+/// Idle timeout for unauthenticated clients.
 pub(super) static STRANGER_SILENCE: Parameter = Parameter::new(
     "quirePreAuthSilenceSecs",
     Settable::Anytime,
@@ -101,17 +102,17 @@ pub(super) static STRANGER_SILENCE: Parameter = Parameter::new(
 );
 
 impl Parameters {
-    /// The longest message of a client that has not said who it is.
+    /// Returns the maximum message size for unauthenticated clients.
     pub fn stranger_message_bytes_max(&self) -> usize {
         usize::try_from(self.count(&STRANGER_MESSAGE_BYTES)).unwrap_or(usize::MAX)
     }
 
-    /// How long such a client may be silent.
+    /// Returns the idle timeout for unauthenticated clients.
     pub fn stranger_silence_max(&self) -> Duration {
         Duration::from_secs(self.count(&STRANGER_SILENCE))
     }
 
-    /// How long clients are told to wait first; `None` when they are told nothing.
+    /// Returns the initial backoff to suggest in overload errors, if one is configured.
     pub fn client_backoff_millis(&self) -> Option<i64> {
         let millis = self.find(CLIENT_BACKOFF.name).map(|backoff| self.whole(backoff));
         millis.filter(|millis| *millis > 0)
@@ -125,7 +126,7 @@ impl Parameters {
         self.pace(&CONNECTION_RATE, &CONNECTION_BURST)
     }
 
-    /// How many connections may wait to be let in.
+    /// Returns how many connections may wait for admission.
     pub fn connection_queue_max(&self) -> u64 {
         self.count(&CONNECTION_QUEUE)
     }
@@ -134,7 +135,7 @@ impl Parameters {
         self.ranges(&CONNECTION_EXEMPTIONS)
     }
 
-    /// Who may connect beyond the limit on connections.
+    /// Returns the address ranges exempt from the connection limit.
     pub fn connections_override(&self) -> Ranges {
         self.ranges(&CONNECTIONS_OVERRIDE)
     }
@@ -151,7 +152,7 @@ impl Parameters {
         self.ranges(&REQUEST_EXEMPTIONS)
     }
 
-    /// Requests that may run at one time; 0 is no limit.
+    /// Returns the maximum number of concurrent requests; 0 means no limit.
     pub fn requests_in_flight_max(&self) -> u64 {
         self.asked_always.requests_in_flight_max.load(Ordering::Relaxed)
     }
@@ -168,16 +169,16 @@ impl Parameters {
     }
 }
 
-/// How much comes in.
+/// The refill rate and burst size of a token bucket.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct TokenRate {
     pub per_second: f64,
-    /// For how many seconds what is not used is kept.
+    /// The bucket's capacity, in seconds' worth of tokens.
     pub burst_seconds: f64,
 }
 
 impl TokenRate {
-    /// The most that comes in at once; never so little that nothing would.
+    /// Returns the bucket's capacity, which is at least one token.
     pub fn capacity(self) -> f64 {
         (self.per_second * self.burst_seconds).clamp(1.0, f64::MAX)
     }

@@ -1,7 +1,5 @@
-//! Values of parameters as the command line spells them.
-//!
-//! Owns reading one text as the value it most plainly is: a boolean, a number, a list or document in
-//! JSON, or else the text itself. What a value may be is the parameter's own affair.
+//! Parses `--setParameter` values: as JSON if possible, otherwise as a string. Each parameter
+//! validates its own value.
 
 use crate::json;
 use quire_bson::Bson;

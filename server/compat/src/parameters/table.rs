@@ -1,7 +1,6 @@
-//! The parameters that mean something here.
+//! The table of supported server parameters: names, defaults, bounds and when they can be set.
 //!
-//! Owns their names, defaults, bounds and when they may be set. A parameter is added by one constant
-//! and one line of [`ALL`]; whoever honours it asks a typed getter of [`super::Parameters`].
+//! To add one, define a static, list it in [`ALL`] and add a typed getter to [`super::Parameters`].
 
 use super::{access, encryption, ingress, verbosity};
 use crate::persona::{Behaviour, Persona};
@@ -28,7 +27,7 @@ impl Settable {
     }
 }
 
-/// Why a value was not accepted.
+/// The reason that a parameter value was rejected.
 #[derive(Debug)]
 pub struct SettingRefused(String);
 
@@ -44,7 +43,7 @@ impl SettingRefused {
 
 pub(super) type Accepted = Result<Bson, SettingRefused>;
 
-/// The kind of a parameter's values.
+/// The type, default and bounds of a parameter.
 pub(super) enum ParameterKind {
     Bool(bool),
     Int { default: i32, min: i32, max: i32 },
@@ -54,14 +53,14 @@ pub(super) enum ParameterKind {
     Other { default: fn() -> Bson, accept: fn(&Bson) -> Accepted },
 }
 
-/// One parameter.
+/// The definition of a server parameter.
 pub(super) struct Parameter {
     pub(super) name: &'static str,
     pub(super) settable: Settable,
     kind: ParameterKind,
-    /// Only versions that do this have it.
+    /// If set, the parameter exists only in emulated versions with this behaviour.
     known: Option<Behaviour>,
-    /// What the log says when it is set.
+    /// A warning to log when the parameter is set.
     pub(super) warning: Option<&'static str>,
 }
 
@@ -74,7 +73,7 @@ impl Parameter {
         Parameter { name, settable, kind, known: None, warning: None }
     }
 
-    /// The same for versions that do this.
+    /// Restricts the parameter to emulated versions with this behaviour.
     pub(super) const fn with(self, behaviour: Behaviour) -> Parameter {
         Parameter { known: Some(behaviour), ..self }
     }
@@ -94,7 +93,7 @@ impl Parameter {
         }
     }
 
-    /// The value as it is kept, when it is one this parameter may have.
+    /// Validates a value and converts it to the parameter's type.
     pub(super) fn accept(&self, value: &Bson) -> Accepted {
         match self.kind {
             ParameterKind::Bool(_) => self.accept_bool(value),
@@ -180,7 +179,7 @@ fn check_bounds<T: PartialOrd + fmt::Display>(
     )))
 }
 
-/// A number without a fraction.
+/// Converts a finite BSON number to an integer, truncating any fraction.
 pub(super) fn whole_number(value: &Bson) -> Option<i64> {
     match value {
         Bson::Int32(n) => Some(i64::from(*n)),
@@ -192,17 +191,18 @@ pub(super) fn whole_number(value: &Bson) -> Option<i64> {
 
 const INT_MAX: i32 = i32::MAX;
 
-/// Drivers' tests see commands being deprecated and removed in a second version of the Stable API.
+/// Enables Stable API version 2, which driver tests use to exercise deprecated and removed
+/// commands.
 pub(super) static ACCEPT_API_VERSION_2: Parameter =
     Parameter::new("acceptApiVersion2", Settable::AtStart, ParameterKind::Bool(false))
         .with(Behaviour::StableApi);
 
-/// Whether stages of queries that do not say so themselves may use the disk.
+/// The default for `allowDiskUse`.
 pub(super) static DISK_USE_BY_DEFAULT: Parameter =
     Parameter::new("allowDiskUseByDefault", Settable::Anytime, ParameterKind::Bool(true))
         .with(Behaviour::DiskUseByDefault);
 
-/// Whether the audit log tells of what clients may do as it does of what they may not.
+/// Whether successful authorisation checks are audited as well as failed ones.
 pub(super) static AUDIT_SUCCESSES: Parameter =
     Parameter::new("auditAuthorizationSuccess", Settable::Anytime, ParameterKind::Bool(false));
 
@@ -246,25 +246,25 @@ pub(super) static FEATURE_VERSION: Parameter = Parameter::new(
     },
 );
 
-/// Whether values that clients send stay out of the log.
+/// Whether client data is redacted from the log.
 pub(super) static HIDE_CLIENT_DATA: Parameter =
     Parameter::new("redactClientLogData", Settable::Anytime, ParameterKind::Bool(false));
 
-/// Whether new files get the permissions that the system's umask leaves, instead of their owner's alone.
+/// Whether new files use the system's umask instead of `processUmask`.
 pub(super) static HONOR_UMASK: Parameter =
     Parameter::new("honorSystemUmask", Settable::AtStart, ParameterKind::Bool(false));
 
-/// What group and others may not do with new files, where the system's umask is not honoured.
+/// The umask for new files, unless `honorSystemUmask` is set.
 pub(super) static PROCESS_UMASK: Parameter = Parameter::new(
     "processUmask",
     Settable::AtStart,
     ParameterKind::Other { default: || Bson::Int32(UMASK_BITS), accept: accept_umask },
 );
 
-/// The permissions of group and others, which alone can be masked.
+/// The group and other permission bits, the only ones that can be masked.
 const UMASK_BITS: i32 = 0o077;
 
-/// So many queries of each second are counted for `$queryStats`; -1 is all of them. MongoDB counts none unless told.
+/// Queries recorded per second for `$queryStats`; -1 means all. MongoDB's default is 0.
 pub(super) static QUERIES_RECORDED: Parameter = Parameter::new(
     "internalQueryStatsRateLimit",
     Settable::Anytime,
@@ -295,7 +295,7 @@ pub(super) static SESSION_REFRESH: Parameter = Parameter::new(
     ParameterKind::Int { default: 300_000, min: 1, max: INT_MAX },
 );
 
-/// Nesting is bounded where bytes come in, by a constant.
+/// The nesting limit is a compile-time constant of BSON validation, so only that value is accepted.
 static DEPTH_MAX: Parameter = Parameter::new(
     "maxBSONDepth",
     Settable::AtStart,
@@ -308,7 +308,7 @@ pub(super) static LOG_SIZE_MAX: Parameter = Parameter::new(
     ParameterKind::Int { default: 10, min: 0, max: INT_MAX },
 );
 
-/// For how long the state of one moment can be read.
+/// Seconds of history retained for snapshot reads.
 pub(super) static SNAPSHOT_WINDOW: Parameter = Parameter::new(
     "minSnapshotHistoryWindowInSeconds",
     Settable::Anytime,
@@ -316,7 +316,7 @@ pub(super) static SNAPSHOT_WINDOW: Parameter = Parameter::new(
 )
 .with(Behaviour::SnapshotReads);
 
-/// The longest that one call of a JavaScript function may run.
+/// Time limit for one JavaScript function call.
 pub(super) static SCRIPT_TIMEOUT: Parameter = Parameter::new(
     "internalQueryJavaScriptFnTimeoutMillis",
     Settable::Anytime,
@@ -329,9 +329,10 @@ pub(super) static SESSIONS_MAX: Parameter = Parameter::new(
     ParameterKind::Int { default: 1_000_000, min: 1, max: INT_MAX },
 );
 
-/// Of reads that are sent to electable members as well, to keep their caches warm.
+/// Mirrored reads, which MongoDB uses to warm the caches of electable members. Accepted without
+/// effect.
 static MIRROR_READS: Parameter = Parameter {
-    warning: Some("mirrorReads has no effect: no read is sent to other members"),
+    warning: Some("mirrorReads has no effect: this server does not mirror reads to other members"),
     ..Parameter::new(
         "mirrorReads",
         Settable::Anytime,
@@ -342,7 +343,7 @@ static MIRROR_READS: Parameter = Parameter {
     )
 };
 
-/// Reads may always look at every document.
+/// Only `false` is accepted: collection scans are always allowed.
 static NO_TABLE_SCAN: Parameter = Parameter::new(
     "notablescan",
     Settable::Anytime,
@@ -358,15 +359,15 @@ pub(super) static NOOP_INTERVAL: Parameter = Parameter::new(
 pub(super) static QUIET: Parameter =
     Parameter::new("quiet", Settable::Anytime, ParameterKind::Bool(false));
 
-/// How many entries of the log stay for members that were away, in place of the oplog's size: for
-/// tests, which want members to be too far behind soon. Zero leaves it to the size.
+/// Number of log entries to retain instead of using the oplog size, so that tests can make a member
+/// fall too far behind. 0 disables it.
 pub(super) static RETAINED_ENTRIES: Parameter = Parameter::new(
     "quireLogRetainEntries",
     Settable::AtStart,
     ParameterKind::Long { default: 0, min: 0, max: i64::MAX },
 );
 
-/// Clients have to declare a version of the Stable API.
+/// Whether clients must declare a Stable API version.
 pub(super) static REQUIRE_API_VERSION: Parameter =
     Parameter::new("requireApiVersion", Settable::Anytime, ParameterKind::Bool(false))
         .with(Behaviour::StableApi);
@@ -383,8 +384,8 @@ pub(super) static TRANSACTION_LIFETIME: Parameter = Parameter::new(
     ParameterKind::Int { default: 60, min: 1, max: INT_MAX },
 );
 
-/// How long a transaction waits for somebody who alters a collection that it begins to write to; -1 is for
-/// as long as it takes.
+/// How long a transaction's first write to a collection waits for a concurrent catalog change; -1
+/// means indefinitely.
 pub(super) static TRANSACTION_LOCK_TIMEOUT: Parameter = Parameter::new(
     "maxTransactionLockRequestTimeoutMillis",
     Settable::Anytime,
@@ -400,12 +401,12 @@ pub(super) static TTL_MONITOR_SLEEP: Parameter = Parameter::new(
     ParameterKind::Int { default: 60, min: 1, max: INT_MAX },
 );
 
-/// Whether a primary that is not written to writes an entry without effect now and then, so that its
-/// time goes on for those who measure how far others are behind it.
+/// Whether an idle primary writes periodic no-op entries, which keep replication lag measurements
+/// meaningful.
 pub(super) static WRITE_NOOPS: Parameter =
     Parameter::new("writePeriodicNoops", Settable::Anytime, ParameterKind::Bool(true));
 
-/// In the order of their names.
+/// All supported parameters, sorted by name for binary search.
 static ALL: &[&Parameter] = &[
     &access::PROVIDER_REST,
     &ACCEPT_API_VERSION_2,
@@ -470,7 +471,7 @@ static ALL: &[&Parameter] = &[
     &WRITE_NOOPS,
 ];
 
-/// All that a version has.
+/// Returns the parameters that an emulated version has.
 pub(super) fn all(persona: Persona) -> impl Iterator<Item = &'static Parameter> {
     ALL.iter().copied().filter(move |parameter| parameter.is_known_to(persona))
 }
@@ -480,7 +481,7 @@ pub(super) fn find(persona: Persona, name: &str) -> Option<&'static Parameter> {
     ALL.get(found).copied().filter(|parameter| parameter.is_known_to(persona))
 }
 
-/// An octal number, as everybody writes a umask; it is shown as the number that it is.
+/// Parses a umask, reading its digits as octal.
 fn accept_umask(value: &Bson) -> Accepted {
     let text = match value {
         Bson::String(text) => text.clone(),
@@ -501,7 +502,8 @@ fn accept_mirroring(value: &Bson) -> Accepted {
     let rate = value.as_document().and_then(rate).filter(|rate| (0.0..=1.0).contains(rate));
     rate.map(|rate| Bson::from(doc! { "samplingRate": rate })).ok_or_else(|| {
         SettingRefused::new(format!(
-            "Invalid value for parameter mirrorReads: {value} has no samplingRate from 0 to 1"
+            "Invalid value for parameter mirrorReads: samplingRate must be between 0 and 1, got \
+             {value}"
         ))
     })
 }
@@ -513,7 +515,7 @@ fn accept_table_scans(value: &Bson) -> Accepted {
     };
     if forbids {
         return Err(SettingRefused::new(
-            "notablescan cannot be set: this server does not refuse queries that no index serves",
+            "notablescan is not supported: this server always allows collection scans",
         ));
     }
     Ok(Bson::Boolean(false))
@@ -524,12 +526,12 @@ mod tests {
     use super::ALL;
 
     #[test]
-    fn the_table_is_sorted_for_the_search() {
+    fn table_is_sorted() {
         assert!(ALL.windows(2).all(|pair| pair[0].name < pair[1].name));
     }
 
     #[test]
-    fn every_default_is_a_value_that_may_be_set() {
+    fn all_defaults_are_valid() {
         for parameter in ALL {
             let value = parameter.default_value();
             assert!(parameter.accept(&value).is_ok(), "{}: {value}", parameter.name);

@@ -11,7 +11,7 @@ fn started(given: &[(&str, &str)]) -> Result<Parameters, String> {
 }
 
 #[test]
-fn values_are_read_in_every_spelling_a_command_line_has() {
+fn parses_command_line_spellings() {
     for spelling in ["1", "true", "\"true\""] {
         let parameters = started(&[("enableTestCommands", spelling)]).unwrap();
         assert!(parameters.test_commands_enabled(), "{spelling}");
@@ -22,13 +22,13 @@ fn values_are_read_in_every_spelling_a_command_line_has() {
 }
 
 #[test]
-fn an_unknown_name_ends_the_start() {
+fn unknown_parameter_fails_startup() {
     assert_eq!(started(&[("foo", "1")]).unwrap_err(), "Unknown --setParameter 'foo'");
     assert!(started(&[("failpoint.disableStapling", "{}")]).is_err());
 }
 
 #[test]
-fn what_has_no_effect_is_accepted_with_a_warning_and_shown_as_given() {
+fn ignored_parameter_is_stored_with_warning() {
     let parameters = started(&[("internalQueryExecYieldIterations", "7")]).unwrap();
     assert_eq!(parameters.warnings().len(), 1);
     assert_eq!(parameters.get("internalQueryExecYieldIterations"), Some(Bson::Int32(7)));
@@ -36,7 +36,7 @@ fn what_has_no_effect_is_accepted_with_a_warning_and_shown_as_given() {
 }
 
 #[test]
-fn a_value_out_of_bounds_names_the_bound() {
+fn out_of_range_error_names_bound() {
     assert_eq!(
         started(&[("ttlMonitorSleepSecs", "0")]).unwrap_err(),
         "Invalid value for parameter ttlMonitorSleepSecs: 0 is not greater than or equal to 1"
@@ -46,7 +46,7 @@ fn a_value_out_of_bounds_names_the_bound() {
 }
 
 #[test]
-fn the_log_level_and_the_root_of_the_components_are_one() {
+fn log_level_syncs_with_component_root() {
     let parameters = Parameters::default();
     let value = parameters.accept("logLevel", RawValue::Int32(2)).unwrap();
     assert_eq!(parameters.set("logLevel", value).0, Some(Bson::Int32(0)));
@@ -56,7 +56,7 @@ fn the_log_level_and_the_root_of_the_components_are_one() {
 }
 
 #[test]
-fn fail_points_are_parameters_only_with_test_commands() {
+fn fail_point_parameters_require_test_commands() {
     let name = "failpoint.disableStapling";
     let refused = started(&[(name, r#"{"mode": "alwaysOn"}"#)]).expect_err("no test commands");
     assert_eq!(refused, "Unknown --setParameter 'failpoint.disableStapling'");
@@ -71,11 +71,11 @@ fn fail_points_are_parameters_only_with_test_commands() {
     let names: Vec<String> = with.show_all().into_iter().map(|shown| shown.name).collect();
     assert!(names.is_sorted() && names.iter().any(|shown| shown == name));
     let refused = with.accept(name, RawValue::Boolean(true)).unwrap_err();
-    assert_eq!(refused.code().number(), 20, "at runtime there is a command for it");
+    assert_eq!(refused.code().number(), 20, "fail point parameters cannot be set at runtime");
 }
 
 #[test]
-fn a_fail_point_is_switched_at_the_start_by_mode_and_data() {
+fn fail_point_is_configured_at_startup() {
     let start = |name: &str, text: &str| started(&[("enableTestCommands", "1"), (name, text)]);
     let data = r#"{"mode": {"times": 1}, "data": {"failCommands": ["ping"], "errorCode": 1}}"#;
     let started = start("failpoint.failCommand", data).unwrap();
@@ -94,9 +94,9 @@ fn a_fail_point_is_switched_at_the_start_by_mode_and_data() {
 }
 
 #[test]
-fn what_cannot_be_honoured_is_refused_or_warned_of() {
+fn unsupported_values_are_rejected_or_warned() {
     let refused = started(&[("notablescan", "1")]).unwrap_err();
-    assert!(refused.contains("does not refuse queries"), "{refused}");
+    assert!(refused.contains("always allows collection scans"), "{refused}");
     assert!(started(&[("notablescan", "0")]).is_ok());
     for name in ["opensslCipherConfig", "opensslCipherSuiteConfig"] {
         let refused = started(&[(name, "HIGH:!aNULL")]).unwrap_err();
@@ -110,7 +110,7 @@ fn what_cannot_be_honoured_is_refused_or_warned_of() {
 }
 
 #[test]
-fn tokens_need_somebody_who_vouches_and_he_an_encrypted_way() {
+fn oidc_requires_https_identity_provider() {
     let provider = |issuer: &str| {
         format!(
             r#"[{{"issuer": "{issuer}", "audience": "a", "authNamePrefix": "p", "clientId": "c",
@@ -121,17 +121,17 @@ fn tokens_need_somebody_who_vouches_and_he_an_encrypted_way() {
     let mechanisms = ("authenticationMechanisms", "MONGODB-OIDC");
     let with = |provider| started(&[mechanisms, ("oidcIdentityProviders", provider)]);
     assert_eq!(with(&good).unwrap().identity_providers().providers.len(), 1);
-    assert!(with(&open).unwrap_err().contains("'http://localhost:1' is no https"));
+    assert!(with(&open).unwrap_err().contains("'http://localhost:1' must be an https"));
     let tests = ("enableTestCommands", "1");
     assert!(started(&[tests, mechanisms, ("oidcIdentityProviders", &open)]).is_ok());
     assert!(with("[1]").is_err() && with("x").is_err());
     for alone in [mechanisms, ("oidcIdentityProviders", &*good)] {
-        assert!(started(&[alone]).unwrap_err().contains("the other way round"), "{alone:?}");
+        assert!(started(&[alone]).unwrap_err().contains("must be configured together"), "{alone:?}");
     }
 }
 
 #[test]
-fn an_idle_primary_writes_unless_it_is_told_not_to() {
+fn periodic_noops_are_configurable() {
     let parameters = started(&[("periodicNoopIntervalSecs", "3")]).unwrap();
     assert_eq!(parameters.noop_interval(), Some(Duration::from_secs(3)));
     let parameters = started(&[("writePeriodicNoops", "false")]).unwrap();
@@ -140,7 +140,7 @@ fn an_idle_primary_writes_unless_it_is_told_not_to() {
 }
 
 #[test]
-fn new_files_are_closed_to_others_unless_somebody_says_how_open_they_are() {
+fn umask_defaults_to_owner_only() {
     let umask = |given: &[(&str, &str)]| started(given).map(|parameters| parameters.umask());
     assert_eq!(umask(&[]), Ok(Some(0o077)));
     assert_eq!(umask(&[("processUmask", "027")]), Ok(Some(0o027)));
@@ -153,12 +153,12 @@ fn new_files_are_closed_to_others_unless_somebody_says_how_open_they_are() {
 }
 
 #[test]
-fn transactions_go_by_what_was_set_last() {
+fn transaction_limits_follow_runtime_changes() {
     let parameters = started(&[("transactionLifetimeLimitSeconds", "7")]).unwrap();
     assert_eq!(parameters.transaction_lifetime(), Duration::from_secs(7));
     assert_eq!(parameters.transaction_lock_patience(), Some(Duration::from_millis(5)));
     parameters.set("maxTransactionLockRequestTimeoutMillis", Bson::Int32(-1));
     parameters.set("transactionLifetimeLimitSeconds", Bson::Int32(60));
-    assert_eq!(parameters.transaction_lock_patience(), None, "for as long as it takes");
+    assert_eq!(parameters.transaction_lock_patience(), None, "-1 means no timeout");
     assert_eq!(parameters.transaction_lifetime(), Duration::from_secs(60));
 }

@@ -1,7 +1,4 @@
-//! The two parameters that say how much is logged.
-//!
-//! Owns the tree of components in `logComponentVerbosity` and that its root and `logLevel` are one
-//! value with two names.
+//! The log verbosity parameters. `logLevel` is an alias of the root of `logComponentVerbosity`.
 
 use super::table::{SettingRefused, whole_number};
 use quire_bson::{Bson, Document, doc};
@@ -11,7 +8,8 @@ pub(super) const COMPONENTS: &str = "logComponentVerbosity";
 pub(super) const LEVEL: &str = "logLevel";
 pub(super) const LEVEL_MAX: i32 = 5;
 
-/// Every component below the root starts with its parent's verbosity, which -1 stands for.
+/// The log components and their children. Each defaults to -1, which inherits the parent's
+/// verbosity.
 const TREE: &[(&str, &[&str])] = &[
     ("accessControl", &[]),
     ("assert", &[]),
@@ -44,7 +42,7 @@ pub(super) fn defaults() -> Bson {
     Bson::Document(tree)
 }
 
-/// Checks a part of the tree and gives it with every level in the form `{verbosity: n}`.
+/// Validates a partial component tree and normalises each level to `{verbosity: n}`.
 pub(super) fn accept(value: &Bson) -> Result<Bson, SettingRefused> {
     let Bson::Document(given) = value else {
         return Err(SettingRefused::new(format!("{COMPONENTS} must be a document, not {value}")));
@@ -98,7 +96,7 @@ fn invalid_component(path: &str) -> SettingRefused {
     SettingRefused::new(format!("Invalid component name specified: {path}"))
 }
 
-/// The whole tree once `given` is laid over it.
+/// Returns the current component tree with the new levels merged in.
 pub(super) fn merged(current: Option<Bson>, given: Bson) -> Bson {
     let mut tree = match current.unwrap_or_else(defaults) {
         Bson::Document(tree) => tree,
@@ -110,7 +108,7 @@ pub(super) fn merged(current: Option<Bson>, given: Bson) -> Bson {
     Bson::Document(tree)
 }
 
-/// Goes as deep as the tree of components, which `accept` bounds.
+/// Merges recursively. The depth is bounded, because `accept` has validated the tree.
 fn lay_over(tree: &mut Document, given: Document) {
     for (name, value) in given {
         match (tree.get_mut(&name), value) {
@@ -122,7 +120,7 @@ fn lay_over(tree: &mut Document, given: Document) {
     }
 }
 
-/// Writes a change of one parameter through to the other.
+/// Keeps `logLevel` and the root of `logComponentVerbosity` in sync.
 pub(super) fn keep_in_step(values: &mut BTreeMap<String, Bson>, name: &str, value: &Bson) {
     match (name, value) {
         (LEVEL, level) => {
@@ -139,11 +137,11 @@ pub(super) fn keep_in_step(values: &mut BTreeMap<String, Bson>, name: &str, valu
     }
 }
 
-/// How talkative each component is to be.
+/// Log verbosity levels by component.
 pub struct Levels(Vec<(String, i32)>);
 
 impl Levels {
-    /// The levels that a new value of a parameter means; `None` for parameters about other things.
+    /// Returns the levels that a parameter value sets, or `None` for other parameters.
     pub fn of(name: &str, value: &Bson) -> Option<Levels> {
         let mut levels = Vec::new();
         match (name, value) {
@@ -154,7 +152,7 @@ impl Levels {
         Some(Levels(levels))
     }
 
-    /// Each component's path, empty for the whole log, and its level, `None` for that of its parent.
+    /// Yields each component's path (empty for the root) and its level (`None` to inherit).
     pub fn iter(&self) -> impl Iterator<Item = (&str, Option<u8>)> {
         self.0.iter().map(|(path, level)| (path.as_str(), u8::try_from(*level).ok()))
     }

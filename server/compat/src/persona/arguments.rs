@@ -1,25 +1,26 @@
-//! Arguments that a version does not know yet.
+//! Rejects command arguments that the emulated version does not support.
 //!
-//! Owns the table of them. A command reads its arguments as the newest version does; what the persona
-//! would not know is refused before, with the words that it had for unknown fields.
+//! Commands parse their arguments as the newest version does. This check runs first and uses the
+//! older version's error messages.
 
 use super::{Behaviour, Persona, ServerVersion};
 use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_protocol::Request;
 
-/// A field of a command, or of its statements.
+/// A version-dependent field of a command or of its statements.
 struct Row {
     command: &'static str,
-    /// The array of statements that the field belongs to.
+    /// The statement array that contains the field, if any.
     within: Option<&'static str>,
     field: &'static str,
-    /// Before the behaviour is there, the field may have this type and no other.
+    /// The only type accepted before the behaviour was introduced; `None` if the field did not
+    /// exist.
     was: Option<Was>,
     known: Behaviour,
 }
 
-/// What a field might be before it could be anything.
+/// The type that a field was restricted to in older versions.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Was {
     Text,
@@ -67,14 +68,14 @@ static ROWS: &[Row] = &[
     each("update", "updates", "sort", Behaviour::UpdateSort),
 ];
 
-/// Fields of every command.
+/// Version-dependent generic arguments.
 static OF_ALL: &[(&str, Behaviour)] = &[
     ("apiVersion", Behaviour::StableApi),
     ("apiStrict", Behaviour::StableApi),
     ("apiDeprecationErrors", Behaviour::StableApi),
 ];
 
-/// From this version on every argument is known, and nothing need be looked at.
+/// The first version that supports all these arguments; from it on the check is skipped.
 const ALL_KNOWN: ServerVersion = newest(ROWS, OF_ALL);
 
 const fn newest(rows: &[Row], of_all: &[(&str, Behaviour)]) -> ServerVersion {
@@ -96,7 +97,7 @@ const fn later(one: ServerVersion, other: ServerVersion) -> ServerVersion {
     if one.0 > other.0 || one.0 == other.0 && one.1 >= other.1 { one } else { other }
 }
 
-/// Refuses what the persona does not know.
+/// Rejects arguments that the emulated version does not support.
 pub fn check(persona: Persona, command: &str, request: &Request) -> Result<()> {
     if persona.0.version >= ALL_KNOWN {
         return Ok(());
@@ -113,7 +114,7 @@ pub fn check(persona: Persona, command: &str, request: &Request) -> Result<()> {
     Ok(())
 }
 
-/// The statements of a batch, wherever in the message they are.
+/// Returns a batch's statements, from the body or from a document sequence.
 fn statements<'a>(request: &'a Request, list: &'static str) -> impl Iterator<Item = RawDoc<'a>> {
     let inline = request.body().get(list).and_then(RawValue::as_array);
     let inline = inline.into_iter().flatten().filter_map(|element| element.value().as_document());
@@ -132,7 +133,7 @@ impl Row {
         there.map_or(Ok(()), |statement| Err(self.unknown_within(list, statement)))
     }
 
-    /// Each command had words of its own before they were all read in one way.
+    /// Returns the old version's error for the field, which differed between commands.
     fn refuse(&self, request: &Request, value: RawValue<'_>) -> Result<()> {
         let (command, field) = (self.command, self.field);
         let is_text = value.as_str().is_some();

@@ -1,24 +1,23 @@
-//! Names with a dollar at their beginning, which documents may have since 5.0.
-//!
-//! Owns what older versions refuse of documents that are inserted, that replace others, and that
-//! updates set.
+//! Rejects `$`-prefixed field names in inserts, replacements and updates when emulating a version
+//! before 5.0.
 
 use super::{Behaviour, Persona};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
-/// Operators of updates whose fields' values are stored as they are.
+/// Update operators that store their values unchanged.
 const SETTERS: &[&str] = &["$set", "$setOnInsert"];
 
-/// The names of a reference to another document.
+/// DBRef field names, which are always allowed.
 const OF_REFERENCES: &[&str] = &["$ref", "$id", "$db"];
 
-/// The check of a document that is to be inserted, where there is one.
+/// Returns the check for inserted documents, or `None` if the emulated version allows `$`-prefixed
+/// names.
 pub fn refused_by(persona: Persona) -> Option<fn(RawDoc<'_>) -> Result<()>> {
     (!persona.has(Behaviour::DollarNames)).then_some(refuse_new)
 }
 
-/// Names further down were never looked at.
+/// Checks only top-level names, as old versions did on insert.
 fn refuse_new(document: RawDoc<'_>) -> Result<()> {
     match document.iter().find(|element| element.key().starts_with('$')) {
         None => Ok(()),
@@ -29,7 +28,7 @@ fn refuse_new(document: RawDoc<'_>) -> Result<()> {
     }
 }
 
-/// Refuses an update, as a client wrote it, that would store such names.
+/// Rejects an update that would store `$`-prefixed field names.
 pub fn check_update(persona: Persona, update: RawValue<'_>) -> Result<()> {
     let RawValue::Document(update) = update else { return Ok(()) };
     if persona.has(Behaviour::DollarNames) {
@@ -48,7 +47,7 @@ pub fn check_update(persona: Persona, update: RawValue<'_>) -> Result<()> {
     Ok(())
 }
 
-/// As deep as documents come in, which is bounded.
+/// Checks field names recursively. BSON validation bounds the depth.
 fn refuse_within(document: RawDoc<'_>, above: &str) -> Result<()> {
     for element in document {
         let name = element.key();

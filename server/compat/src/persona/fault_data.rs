@@ -1,7 +1,7 @@
-//! What a version's `failCommand` does not know yet.
+//! Rejects `failCommand` fields that the emulated version does not support.
 //!
-//! Owns the table of its fields. MongoDB let be what it did not know; here a fault that would not be the
-//! one asked for is refused, as everywhere.
+//! MongoDB ignored unknown fields. Quire rejects them, so that a test never gets a different fault
+//! from the one it requested.
 
 use super::{Behaviour, Persona};
 use quire_bson::RawDoc;
@@ -18,7 +18,7 @@ static FIELDS: &[(&str, Behaviour)] = &[
     ("threadName", Behaviour::FailCommandFilters),
 ];
 
-/// Refuses what the persona does not know of a fail point's `data`.
+/// Rejects fields of a fail point's `data` that the emulated version does not support.
 pub fn check(persona: Persona, point: &str, data: RawDoc<'_>) -> Result<()> {
     let unknown =
         |(field, known): &&(&str, Behaviour)| !persona.has(*known) && data.get(field).is_some();

@@ -1,7 +1,5 @@
-//! What differs between the versions that can be shown.
-//!
-//! Owns one row per behaviour: from which version on, up to which, and what it is. A row is used
-//! where the behaviour is, and nowhere is a version compared.
+//! The table of behaviours that differ between emulated MongoDB versions, each with its version
+//! range.
 
 use super::ServerVersion;
 
@@ -10,14 +8,14 @@ const NEVER: ServerVersion = (u8::MAX, 0);
 
 macro_rules! behaviours {
     ($($(#[doc = $about:literal])+ $name:ident: $since:expr, $before:expr;)+) => {
-        /// Something that some versions do and others do not.
+        /// A behaviour that only some MongoDB versions have.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Behaviour {
             $($(#[doc = $about])+ $name,)+
         }
 
         impl Behaviour {
-            /// The first version that does it, and the first that does it no more.
+            /// Returns the first version with the behaviour and the first version without it.
             pub const fn span(self) -> (ServerVersion, ServerVersion) {
                 match self {
                     $(Behaviour::$name => ($since, $before),)+
@@ -31,27 +29,28 @@ macro_rules! behaviours {
 }
 
 behaviours! {
-    /// A member that loses the role of the primary closes its clients' connections.
+    /// A primary closes client connections when it steps down.
     CloseOnStepDown: FIRST, (4, 2);
-    /// There is `hello`, and `isMaster` says so in `helloOk`.
+    /// The `hello` command exists, and `isMaster` reports `helloOk`.
     HelloCommand: (4, 2), NEVER;
-    /// What a client waits for is stopped when the client goes away.
+    /// Operations are interrupted when their client disconnects.
     StopsForTheGone: (4, 2), NEVER;
-    /// Checksums of messages are checked and answered with; before, they are passed over.
+    /// Message checksums are verified and included in replies; earlier versions ignore them.
     Checksums: (4, 2), NEVER;
     /// `UnsatisfiableWriteConcern` is the name of code 100.
     UnsatisfiableName: (4, 2), NEVER;
     /// `update` takes a hint.
     HintOnUpdate: (4, 2), NEVER;
-    /// `failCommand` can wait, and asks for application, namespace and thread.
+    /// `failCommand` can block, and can filter by application, namespace and thread.
     FailCommandFilters: (4, 2), NEVER;
-    /// `$merge`.
+    /// The `$merge` stage exists.
     MergeStage: (4, 2), NEVER;
-    /// `listIndexes` and `idIndex` tell the namespace of each index.
+    /// `listIndexes` and `idIndex` include each index's namespace.
     IndexNamespaces: FIRST, (4, 4);
     /// `hello` and state-change errors carry a `topologyVersion`, and `hello` can wait for a change.
     TopologyVersion: (4, 4), NEVER;
-    /// The server labels errors, and `failCommand` can; before, drivers went by codes.
+    /// The server and `failCommand` set error labels; with earlier versions, drivers rely on error
+    /// codes.
     RetryableLabels: (4, 4), NEVER;
     /// `delete` and `findAndModify` take a hint.
     HintOnDelete: (4, 4), NEVER;
@@ -61,65 +60,64 @@ behaviours! {
     Comments: (4, 4), NEVER;
     /// Indexes can be hidden.
     HiddenIndexes: (4, 4), NEVER;
-    /// An index build waits for a quorum.
+    /// Index builds wait for a commit quorum.
     CommitQuorum: (4, 4), NEVER;
-    /// `setDefaultRWConcern` and `getDefaultRWConcern`.
+    /// The `setDefaultRWConcern` and `getDefaultRWConcern` commands exist.
     DefaultConcerns: (4, 4), NEVER;
-    /// `waitForFailPoint`.
+    /// The `waitForFailPoint` command exists.
     WaitForFailPoint: (4, 4), NEVER;
-    /// Errors speak of primaries; before, of masters.
+    /// Error messages say "primary" instead of "master".
     PrimaryWording: (5, 0), NEVER;
-    /// Who names no write concern gets `majority`.
+    /// The implicit default write concern is `majority`.
     MajorityByDefault: (5, 0), NEVER;
-    /// Clients may declare the version of the API that they use.
+    /// Clients may declare a Stable API version.
     StableApi: (5, 0), NEVER;
     /// Commands take variables in `let`.
     Let: (5, 0), NEVER;
-    /// Documents may have names with a dollar at their beginning.
+    /// Stored documents may have `$`-prefixed field names.
     DollarNames: (5, 0), NEVER;
-    /// The state of one moment can be read outside of transactions.
+    /// Snapshot reads are allowed outside transactions.
     SnapshotReads: (5, 0), NEVER;
-    /// A secondary takes pipelines that write.
+    /// Secondaries accept pipelines with `$out` or `$merge`.
     SinksOnSecondaries: (5, 0), NEVER;
-    /// A member that shuts down tells monitors so, and goes on for a while.
+    /// Quiesce mode: a member announces its shutdown to monitors and keeps serving for a while.
     Quiesce: (5, 0), NEVER;
-    /// `dropDatabase` names what it has dropped.
+    /// The reply to `dropDatabase` names the dropped database.
     DropNamesDatabase: FIRST, (5, 0);
-    /// `getLastError` and `resetError`.
+    /// The `getLastError` and `resetError` commands exist.
     LastError: FIRST, (5, 1);
-    /// The op codes from before OP_MSG, and any command in an OP_QUERY.
+    /// Legacy opcodes are supported, as is any command in an `OP_QUERY`.
     OldOpCodes: FIRST, (5, 1);
-    /// An error label tells that a failed command has written nothing.
+    /// The `NoWritesPerformed` error label exists.
     NoWritesPerformed: (6, 0), NEVER;
-    /// Stages use the disk unless they are told not to, and `allowDiskUseByDefault` says so.
+    /// Stages may spill to disk by default (`allowDiskUseByDefault`).
     DiskUseByDefault: (6, 0), NEVER;
-    /// `getnonce`.
+    /// The `getnonce` command exists.
     Nonce: FIRST, (6, 2);
-    /// `setFeatureCompatibilityVersion` wants to be confirmed.
+    /// `setFeatureCompatibilityVersion` requires `confirm: true`.
     ConfirmedFeatureVersion: (7, 0), NEVER;
-    /// Dropping a collection that is not there succeeds.
+    /// Dropping a nonexistent collection succeeds.
     DropOfMissing: (7, 0), NEVER;
     /// `distinct` takes a hint.
     HintOnDistinct: (7, 1), NEVER;
-    /// One command writes to many collections.
+    /// The `bulkWrite` command exists.
     BulkWrite: (8, 0), NEVER;
-    /// Updates of one document take a sort.
+    /// Single-document updates accept a `sort`.
     UpdateSort: (8, 0), NEVER;
-    /// What comes in can be limited, and what is refused for it is labelled. The late releases of 8.0
-    /// have it as well, so ours does.
+    /// Ingress rate limiting and overload error labels, which late 8.0 releases also have.
     IngressLimits: (8, 0), NEVER;
-    /// The query language has what came with 8.1: `$sigmoid`, `$rankFusion`, `$concatArrays` and `$setUnion`
-    /// of groups, and `$convert` between numbers and binary data.
+    /// Query features of 8.1: `$sigmoid`, `$rankFusion`, the `$concatArrays` and `$setUnion`
+    /// accumulators, and `$convert` between numbers and binary data.
     Vocabulary8_1: (8, 1), NEVER;
-    /// With 8.2: `$currentDate`, `$minMaxScaler`, `$score` and `$scoreFusion`.
+    /// Query features of 8.2: `$currentDate`, `$minMaxScaler`, `$score` and `$scoreFusion`.
     Vocabulary8_2: (8, 2), NEVER;
-    /// With 8.3: the index in `$map` and the like, `$toArray`, `$toObject`, `$convert` with a base, `$subtype`,
-    /// `$hash`, `$createObjectId`, and extended JSON.
+    /// Query features of 8.3: the array index in `$map` and similar, `$toArray`, `$toObject`,
+    /// `$convert` with a base, `$subtype`, `$hash`, `$createObjectId` and Extended JSON.
     Vocabulary8_3: (8, 3), NEVER;
-    /// `{"a.b": null}` matches `{a: [1]}` and `{a: []}` too.
+    /// Query semantics of 9.0: `{"a.b": null}` also matches `{a: [1]}` and `{a: []}`.
     Vocabulary9_0: (9, 0), NEVER;
     /// `WriteConcernTimeout` is the name of code 64.
     WriteConcernTimeoutName: (8, 1), NEVER;
-    /// Errors of overload tell clients how long to wait.
+    /// Overload errors tell clients how long to back off.
     ClientBackoff: (9, 0), NEVER;
 }

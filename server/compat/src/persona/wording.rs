@@ -1,13 +1,12 @@
-//! How older and newer versions say what happened.
+//! Version-dependent error code names and messages.
 //!
-//! Owns names of codes and the words of errors that were changed. Drivers of their time know the old
-//! ones, by the number and some by the words.
+//! Older drivers match on the old names and messages, such as "not master".
 
 use super::{Behaviour, Persona};
 use quire_errors::{Code, CommandError};
 use std::borrow::Cow;
 
-/// Until 5.0: the code's name, and what its messages began with, now and then.
+/// Errors reworded in 5.0: the code, its old name, the current message prefix and the old one.
 const MASTERS: &[(Code, &str, &str, &str)] = &[
     (Code::NotWritablePrimary, "NotMaster", "not primary", "not master"),
     (
@@ -24,7 +23,7 @@ const MASTERS: &[(Code, &str, &str, &str)] = &[
     ),
 ];
 
-/// What the persona calls a code.
+/// Returns the name of an error code in the emulated version.
 pub fn code_name(persona: Persona, code: Code) -> Cow<'static, str> {
     let master = MASTERS.iter().find(|(of, ..)| *of == code);
     if let Some((_, name, ..)) = master
@@ -43,7 +42,7 @@ pub fn code_name(persona: Persona, code: Code) -> Cow<'static, str> {
     }
 }
 
-/// The persona's words for an error.
+/// Returns an error's message as the emulated version words it.
 pub fn message(persona: Persona, error: &CommandError) -> Cow<'_, str> {
     let text = error.message();
     if persona.has(Behaviour::PrimaryWording) {

@@ -1,25 +1,25 @@
-//! Which messages may reach the core.
+//! Validates peer messages before they reach the `raft` crate.
 //!
-//! Owns the checks that keep the core from ending the process: it takes for granted that members
-//! tell the truth. A member that lost its disk, a forced configuration or damaged bytes do not.
+//! The crate assumes that peers are correct and panics otherwise. Lost disks, forced
+//! reconfigurations and corrupt messages can all violate that assumption.
 
 use super::view::LogView;
 use crate::message::{Consensus, ConsensusKind};
 use quire_log::{LogIndex, Term};
 use raft::{Raft, StateRole, Storage as _};
 
-/// Why a message was not taken.
+/// Why a peer message was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Inadmissible {
-    /// It is not for this member, or no member could have sent it.
+    /// The message is misaddressed, or no correct member could have sent it.
     Nonsense,
-    /// The sender leads, and has another entry than the one that is committed here: the histories differ
-    /// from this one on at the latest.
+    /// The leader's entry at this index conflicts with a locally committed one, so the histories
+    /// have diverged.
     OtherHistory(LogIndex),
 }
 
-/// Whether a member asks its leader if it means its term, which is far beyond the member's own. To the
-/// core that would be old news, or without a term one of its own messages.
+/// Returns whether a follower is asking its leader to confirm a term far above the follower's own.
+/// The `raft` crate would treat this message as stale, or as a local message if its term is zero.
 pub(super) fn is_doubt(raft: &Raft<LogView>, message: &Consensus) -> bool {
     message.kind == ConsensusKind::AppendResponse
         && message.reject
@@ -36,7 +36,8 @@ pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Ina
     let last = raft.raft_log.last_index();
     match message.kind {
         ConsensusKind::Append => check_append(raft, message),
-        // It is asked before that how much it is to say.
+        // The caller has already limited a heartbeat's commit index, so one past the log's end is
+        // invalid.
         ConsensusKind::Heartbeat if message.commit.0 > last && message.term.0 >= raft.term => {
             Err(Inadmissible::Nonsense)
         }
@@ -48,7 +49,7 @@ pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Ina
         {
             Err(Inadmissible::Nonsense)
         }
-        // Copies are handled beside the core.
+        // Snapshots are handled outside the Raft core.
         ConsensusKind::CopyOffer => Err(Inadmissible::Nonsense),
         _ => Ok(()),
     }
@@ -57,7 +58,8 @@ pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Ina
 fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Inadmissible> {
     let mut index = message.index;
     let mut term = message.log_term;
-    // To the core everything behind the end of its log is of term zero, and so would agree.
+    // The `raft` crate reports term zero for indexes past the log's end, so such a message would
+    // match.
     if (term.0 == 0) != (index.0 == 0) {
         return Err(Inadmissible::Nonsense);
     }
@@ -74,7 +76,7 @@ fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Inadmis
     if message.term.0 < raft.term {
         return Ok(());
     }
-    // The entry before the first one that is kept is known too.
+    // The term of the entry just before the first retained one is also known.
     let contradicts = |index: LogIndex, term: Term| {
         index.0 <= raft.raft_log.committed
             && raft.store().first_index().is_ok_and(|first| index.0.saturating_add(1) >= first)

@@ -1,8 +1,8 @@
-//! Between our types and the crate's.
+//! Converts messages and entries to and from the `raft` crate's types.
 //!
-//! Owns what an entry's fields mean inside the core: the time travels in the entry's context, and a
-//! configuration's payload too, because the crate wants its own form of the change as data. Nothing
-//! of the crate's encoding reaches the disk or another member.
+//! An entry's timestamp is carried in its `context` field, as is a configuration payload, because
+//! the crate uses `data` for its own change record. The crate's encoding is never written to disk
+//! or sent to peers.
 
 use crate::message::{Consensus, ConsensusKind};
 use quire_log::{Bytes, Entry, EntryKind, LogIndex, Term, Timestamp};
@@ -21,7 +21,8 @@ const KINDS: [(ConsensusKind, MessageType); 10] = [
     (ConsensusKind::TimeoutNow, MessageType::MsgTimeoutNow),
 ];
 
-/// Marks a configuration that the core need not know of: to it, an ordinary entry.
+/// Marks a configuration entry that does not change Raft membership, which the crate treats as a
+/// normal entry.
 const QUIET: u8 = 1;
 
 pub(super) fn to_raft(message: Consensus) -> eraftpb::Message {
@@ -47,7 +48,7 @@ pub(super) fn from_raft_all(messages: Vec<eraftpb::Message>) -> Vec<Consensus> {
     messages.into_iter().filter_map(from_raft).collect()
 }
 
-/// `None` for the kinds that never leave a member.
+/// Returns `None` for message types that are local to a member.
 fn from_raft(mut raft: eraftpb::Message) -> Option<Consensus> {
     let (kind, _) = KINDS.iter().find(|(_, kind)| *kind == raft.get_msg_type())?;
     let (mut index, mut log_term) = (raft.index, raft.log_term);
@@ -105,7 +106,7 @@ pub(super) fn quiet_configuration(timestamp: Timestamp, payload: Vec<u8>) -> era
 }
 
 pub(super) fn entries_from_raft(entries: Vec<eraftpb::Entry>) -> Vec<Entry> {
-    // Collected they would take the room of the crate's, which are longer, and be moved once more out of it.
+    // Avoid `collect`, which would reuse the larger source allocation and then reallocate.
     let mut ours = Vec::with_capacity(entries.len());
     ours.extend(entries.into_iter().map(entry_from_raft));
     ours

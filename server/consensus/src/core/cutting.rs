@@ -1,12 +1,12 @@
-//! Cutting messages that became too long.
+//! Splits oversized append messages.
 //!
-//! Owns their length. The crate joins all entries that go to one member at once into one message, however many there are:
-//! a member that was away would get a hundred megabytes in one, which is more than may be sent. Each
-//! piece stands behind the one before it, as if it had been sent by itself.
+//! The `raft` crate merges all pending entries for a peer into one message, which for a lagging
+//! member can exceed the message size limit. Each part is a valid append that continues from the
+//! previous one.
 
 use crate::message::Consensus;
 
-/// The messages in pieces of about so many bytes. One entry is never divided.
+/// Splits messages into parts of about `bytes_max` bytes. A single entry is never split.
 pub(super) fn cut(messages: Vec<Consensus>, bytes_max: usize) -> Vec<Consensus> {
     if messages.iter().all(|message| fits(message, bytes_max)) {
         return messages;
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_follow_each_other_and_lose_nothing() {
+    fn split_parts_are_contiguous_and_complete() {
         let whole = append(&[4, 4, 4, 30, 1, 9, 2]);
         let pieces = cut(vec![whole.clone()], 10);
         let sizes: Vec<usize> = pieces.iter().map(|piece| piece.entries.len()).collect();
@@ -66,7 +66,7 @@ mod tests {
         for piece in &pieces {
             assert_eq!((piece.index, piece.log_term), before);
             assert_eq!((piece.term, piece.commit), (whole.term, whole.commit));
-            let last = piece.entries.last().expect("no piece is empty");
+            let last = piece.entries.last().expect("parts must not be empty");
             before = (last.index, last.term);
         }
         let entries: Vec<Entry> = pieces.into_iter().flat_map(|piece| piece.entries).collect();
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fits_or_cannot_be_divided_stays_as_it_is() {
+    fn small_or_single_entry_messages_are_unchanged() {
         for sizes in [&[][..], &[3, 3], &[99]] {
             assert_eq!(cut(vec![append(sizes)], 10), [append(sizes)]);
         }

@@ -1,7 +1,7 @@
-//! The log as the core reads it.
+//! The `raft` crate's `Storage` implementation on top of the log store.
 //!
-//! Owns the memory of the newest entries, which the core asks for again when it commits them and
-//! sends them to members that are a little behind. Everything older is read from the log.
+//! Caches the newest entries, which the crate reads again to commit them and to send them to
+//! slightly lagging followers. Older entries are read from the log.
 
 use super::convert;
 use crate::Membership;
@@ -11,10 +11,10 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Bytes of the newest entries kept in memory.
+/// Size limit of the cache of recent entries.
 const RECENT_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes read from the log at once.
+/// Maximum bytes per log read.
 const READ_BYTES_MAX: usize = 4 << 20;
 
 pub(super) struct LogView {
@@ -60,7 +60,7 @@ impl LogView {
         self.applied = applied;
     }
 
-    /// Entries that have just been appended to the log.
+    /// Caches entries that were just appended to the log.
     pub(super) fn remember(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first().map(|entry| entry.index) else { return };
         while self.recent.back().is_some_and(|newest| newest.index >= first) {
@@ -81,7 +81,7 @@ impl LogView {
         }
     }
 
-    /// The timestamp of an entry that is kept or was applied last; zero if the log no longer has it.
+    /// Returns the timestamp of a retained or last applied entry, or zero if it has been purged.
     pub(super) fn time_of(&self, index: u64) -> Result<Timestamp, LogError> {
         if let Some(entry) = self.recent(index) {
             return Ok(entry.timestamp);
@@ -125,7 +125,7 @@ fn conf_state(membership: &Membership) -> ConfState {
     let learners = &membership.learners;
     state.voters = list(&mut voters.iter().copied());
     state.voters_outgoing = list(&mut outgoing.iter().copied());
-    // Who still votes in the outgoing majority becomes a learner when that ends.
+    // A demoted voter becomes a learner only when joint consensus ends.
     state.learners = list(&mut learners.difference(outgoing).copied());
     state.learners_next = list(&mut learners.intersection(outgoing).copied());
     state
@@ -156,7 +156,7 @@ impl Storage for LogView {
         let bytes_max = max_size.into().unwrap_or(u64::MAX);
         let entries = match self.read(low, high, usize::try_from(bytes_max).unwrap_or(usize::MAX)) {
             Ok(entries) => entries,
-            // Another member waits for entries that cannot be read at the moment; nobody else does.
+            // The read is only for replication to a peer, so report the failure as temporary.
             Err(raft::Error::Store(StorageError::Other(_))) if context.can_async() => {
                 return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
             }
@@ -183,13 +183,13 @@ impl Storage for LogView {
         Ok(self.log.first_index().0)
     }
 
-    /// Asked many times for each entry, so the log itself is asked only where nothing was written yet.
+    /// Called many times per entry, so the log is consulted only when the cache is empty.
     fn last_index(&self) -> raft::Result<u64> {
         let newest = self.recent.back().map(|entry| entry.index);
         Ok(newest.unwrap_or_else(|| self.log.last_index()).0)
     }
 
-    /// Only tells where a copy of the state would stand; the copy itself travels beside the core.
+    /// Returns only the snapshot metadata. The data is transferred outside the Raft core.
     fn snapshot(&self, request_index: u64, _: u64) -> raft::Result<Snapshot> {
         if self.applied.index.0 < request_index || self.applied.index.0 == 0 {
             return Err(raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable));

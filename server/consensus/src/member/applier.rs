@@ -10,7 +10,7 @@ use crate::core::{Core, ELECTION_TICKS};
 use quire_log::{Entry, EntryKind, Fatal, LogIndex, LogStore, StateMachine};
 use std::collections::VecDeque;
 
-/// Bytes of entries kept in memory until they are applied.
+/// Size limit of committed entries held in memory until they are applied.
 const BACKLOG_BYTES_MAX: usize = 32 << 20;
 
 /// The limits of one step. Entries are counted too, because a short entry can change a large document.

@@ -37,8 +37,8 @@ impl DivergenceDetector {
                 id = 7_200_002,
                 peer = leader,
                 entry = first.0,
-                "The leader's log contradicts what is committed here: nothing is served before it \
-                 is known which of them is right"
+                "Leader's log conflicts with a locally committed entry; not serving requests \
+                 until the conflict is resolved"
             );
             self.suspected = Some(Divergence { leader, at: first, age_ticks: 0 });
             return false;
@@ -51,8 +51,8 @@ impl DivergenceDetector {
             id = 7_200_083,
             leader,
             entry = first.0,
-            "The set has committed another history than this member: its data is replaced by a copy, \
-             and what the log still has of it is kept"
+            "This member's history has diverged from the replica set; archiving the divergent log \
+             entries and replacing the data with a snapshot"
         );
         self.clear();
         true

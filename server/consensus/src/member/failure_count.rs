@@ -29,7 +29,7 @@ mod tests {
     use super::FailureCount;
 
     #[test]
-    fn a_day_on_a_full_disk_is_told_in_a_few_lines() {
+    fn repeated_failures_are_logged_logarithmically() {
         let mut failure = FailureCount::default();
         let told: Vec<u32> = (0..10).filter_map(|_| failure.failed()).collect();
         assert_eq!(told, [1, 2, 4, 8]);

@@ -65,8 +65,8 @@ pub(super) fn begin_incarnation(
         target: "REPL",
         id = 7_200_004,
         incarnation,
-        "A configuration is forced: this member's data is the set's from here on; what only \
-         others have acknowledged is lost"
+        "Forced reconfiguration: this member's data is now authoritative; writes acknowledged \
+         only by other members are lost"
     );
     Ok(Membership { incarnation, ..Membership::alone(node) })
 }

@@ -75,7 +75,7 @@ impl LogWriter {
                 target: "STORAGE",
                 id = 7_100_007,
                 error = %error,
-                "The log could not note how far it is committed"
+                "Failed to persist the commit index"
             );
             self.reopen_in_place(core);
         }
@@ -103,7 +103,7 @@ impl LogWriter {
                     target: "STORAGE",
                     id = 7_100_008,
                     error = %error,
-                    "It could not be found out what the log may forget"
+                    "Failed to determine the log retention point"
                 );
             }
         };
@@ -119,7 +119,7 @@ impl LogWriter {
                 target: "STORAGE",
                 id = 7_100_005,
                 error = %error,
-                "The log could not be compacted"
+                "Failed to compact the log"
             );
             self.reopen_in_place(core);
         }
@@ -145,7 +145,7 @@ impl LogWriter {
                     id = 7_100_003,
                     error = %error,
                     times,
-                    "The log cannot be reopened yet"
+                    "Failed to reopen the log; will retry"
                 );
             }
             return None;

@@ -61,7 +61,8 @@ impl LostEntries {
                 id = 7_200_080,
                 acknowledged = claimed.0,
                 last = last.0,
-                "The log has lost entries that this member had acknowledged; they are sent again"
+                "The log has lost entries that this member acknowledged; requesting them from the \
+                 leader"
             );
         }
         self.claimed = lacks.then_some(Gap { through: claimed, term: heartbeat.term });

@@ -23,11 +23,11 @@ impl Member {
     ) {
         self.failure = Some(error.clone().into());
         let LogError::NoSpace(reason) = error else {
-            tracing::error!(target: "STORAGE", id = 7_100_001, error = %error, "The log failed");
+            tracing::error!(target: "STORAGE", id = 7_100_001, error = %error, "Log write failed; halting this member");
             self.halted = true;
             return self.proposals.fail_all(LostCause::Failed, settled);
         };
-        tracing::error!(target: "STORAGE", id = 7_100_002, reason, "The log's disk is full");
+        tracing::error!(target: "STORAGE", id = 7_100_002, reason, "Log write failed because the disk is full");
         let before = work.entries.first().map(|entry| entry.index.0.saturating_sub(1));
         self.writer.require_reopen(before.map_or(self.log.last_index(), LogIndex));
         self.recover_log(settled);
@@ -56,7 +56,7 @@ impl Member {
                 target: "STORAGE",
                 id = 7_100_006,
                 error = %error,
-                "The log cannot be read again"
+                "Failed to restart Raft from the reopened log; halting this member"
             );
             self.halted = true;
         } else if self.start != Start::Alone || self.elect_self().is_ok() {
@@ -88,7 +88,7 @@ impl Member {
                 target: "REPL",
                 id = 7_200_084,
                 error = %error,
-                "What this member had promised is known by now, and could not be noted"
+                "Failed to persist the term and log position recovered from peers; will retry"
             );
         }
     }
@@ -174,7 +174,7 @@ impl Member {
                 target: "REPL",
                 id = 7_200_013,
                 error = %error,
-                "The log could not follow the copy of the state"
+                "Failed to restart the log after installing a snapshot"
             );
             return;
         }
@@ -183,7 +183,7 @@ impl Member {
             id = 7_200_014,
             from,
             through = applied.index.0,
-            "The copy of the state is whole"
+            "Snapshot install complete"
         );
         self.outbox.push(from, Message::CopyDone { token });
     }
@@ -232,7 +232,8 @@ impl Member {
             target: "REPL",
             id = 7_200_005,
             from = message.from,
-            "The set was forced onto another history: this member's data is replaced by a copy"
+            "A forced reconfiguration replaced the replica set's history; replacing this member's \
+             data with a snapshot"
         );
         self.replace_history(message.term, message.from);
         true
@@ -253,7 +254,7 @@ impl Member {
                 target: "STORAGE",
                 id = 7_200_006,
                 error = %error,
-                "The log could not be given up"
+                "Failed to reset the commit index of the discarded history; halting"
             );
             self.halted = true;
         }

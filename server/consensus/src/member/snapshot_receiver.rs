@@ -87,7 +87,7 @@ impl SnapshotReceiver {
 
     /// Deletes the state and starts fetching.
     pub(super) fn begin(&mut self, from: u64) {
-        tracing::info!(target: "REPL", id = 7_200_010, from, "Getting a copy of the state");
+        tracing::info!(target: "REPL", id = 7_200_010, from, "Starting to install a snapshot");
         self.offered = None;
         let begun = self.machine.begin_install();
         // A failed attempt may still have deleted the state.
@@ -136,7 +136,7 @@ impl SnapshotReceiver {
                 id = 7_200_016,
                 from,
                 bytes,
-                "The copy of the state is arriving"
+                "Snapshot install in progress"
             );
         }
         if !chunk.is_empty()
@@ -196,6 +196,6 @@ pub(super) fn log_failure(step: &str, fatal: &Fatal) {
         id = 7_200_015,
         step,
         reason = fatal.reason,
-        "A copy of the state failed"
+        "Snapshot transfer failed"
     );
 }

@@ -59,7 +59,7 @@ impl SnapshotSender {
             id = 7_200_012,
             to = peer,
             through = export.applied().index.0,
-            "Giving a copy of the state"
+            "Sending a snapshot to a peer"
         );
         self.transfers_begun += 1;
         let token = self.transfers_begun.wrapping_add(seed | 1).max(1);
@@ -91,7 +91,7 @@ impl SnapshotSender {
         let is_current = self.transfers.get(&peer).is_some_and(|transfer| transfer.token == token);
         if is_current {
             self.end(peer, core);
-            tracing::info!(target: "REPL", id = 7_200_011, to = peer, "A copy has arrived");
+            tracing::info!(target: "REPL", id = 7_200_011, to = peer, "Peer finished installing the snapshot");
         }
         is_current
     }

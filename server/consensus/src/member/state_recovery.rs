@@ -65,7 +65,7 @@ impl StateRecovery {
         if let Some(term) =
             heard.values().map(|here| here.term).max().filter(|term| *term >= own.term)
         {
-            // It may have voted in any of these terms, so its vote there is spent.
+            // This member may already have voted in that term, so record its vote as used.
             log.append(&[], Some(HardState { term, vote: self.node, ..own }))?;
         }
         let furthest =
@@ -76,7 +76,8 @@ impl StateRecovery {
             target: "REPL",
             id = 7_200_085,
             heard = heard.len(),
-            "Others have told what this member may have promised: it takes part again"
+            "Recovered the term and log position from peers; resuming participation in the \
+             replica set"
         );
         Ok(())
     }
@@ -105,13 +106,13 @@ pub(super) fn end_if_caught_up(log: &dyn LogStore, core: &Core) {
         Ok(()) => tracing::info!(
             target: "REPL",
             id = 7_200_081,
-            "The log holds everything again that is committed"
+            "The log again contains all committed entries"
         ),
         Err(error) => tracing::warn!(
             target: "STORAGE",
             id = 7_200_082,
             error = %error,
-            "It could not be noted that the log is whole again"
+            "Failed to persist that the log is complete again"
         ),
     }
 }

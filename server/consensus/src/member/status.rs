@@ -1,7 +1,7 @@
-//! Where a member stands, as others may see it.
+//! The member's published status.
 //!
-//! Owns noticing that it changed: whoever leads, what is lost with leadership, how far the others
-//! are.
+//! Detects changes of role, leader and peer progress, and fails in-flight proposals when leadership
+//! is lost.
 
 use super::{InstallProgress, Member, SettledWork};
 use crate::options::Start;
@@ -10,31 +10,32 @@ use crate::{Membership, Role};
 use quire_log::{Gap, LogIndex, Term};
 use std::sync::Arc;
 
-/// A member as it sees itself.
+/// A snapshot of a member's status.
 #[derive(Clone, Debug, Default)]
 pub struct MemberView {
     pub node: u64,
     pub role: Role,
     pub term: Term,
-    /// The leader, where it is known.
+    /// The current leader, if known.
     pub leader: Option<u64>,
-    /// It leads, has applied the whole committed past, and is not handing over.
+    /// Whether this member is the leader, has applied all earlier entries and is not transferring
+    /// leadership.
     pub writable: bool,
     pub membership: Arc<Membership>,
-    /// The state is not whole: a copy is needed or on its way.
+    /// Whether the state is incomplete and a snapshot is needed or being installed.
     pub partial: bool,
     pub arriving: Option<InstallProgress>,
-    /// Entries that it had acknowledged were lost with a part of its disk, and are not here again yet.
+    /// Acknowledged entries that were lost from disk and have not been recovered yet.
     pub missing: Option<Gap>,
-    /// The leader has committed something else than is committed here.
+    /// Whether the leader's log conflicts with a locally committed entry.
     pub contradicted: bool,
-    /// Committed entries cannot be applied at the moment.
+    /// Whether applying committed entries has been failing for a long time.
     pub stalled: bool,
-    /// Why a committed entry can never be applied to this state, which must be replaced.
+    /// The corruption that stopped this member from applying entries. Its state must be replaced.
     pub corruption: Option<Arc<str>>,
-    /// The log failed for good.
+    /// True after an unrecoverable log failure.
     pub halted: bool,
-    /// The other members, as the leader sees them.
+    /// Replication progress of the peers, maintained while this member is the leader.
     pub peers: Arc<Vec<PeerProgress>>,
 }
 
@@ -44,16 +45,16 @@ impl MemberView {
     }
 }
 
-/// How far another member is.
+/// A peer's replication progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerProgress {
     pub node: u64,
-    /// In its log, synced.
+    /// The last index synced to the peer's log.
     pub durable: LogIndex,
     pub applied: LogIndex,
-    /// It has answered within the last election timeout.
+    /// Whether the peer responded within the last election timeout.
     pub active: bool,
-    /// It is too far behind for the log.
+    /// Whether the peer needs purged entries and therefore a snapshot.
     pub needs_copy: bool,
 }
 
@@ -62,7 +63,7 @@ impl Member {
         &self.view
     }
 
-    /// Compares with what was last known, and notes what follows.
+    /// Updates the status view, and fails in-flight proposals if leadership was lost.
     pub(super) fn take_stock(&mut self, settled: &mut SettledWork) {
         let led = self.view.role == Role::Leader;
         let (role, term) = (self.core.role(), self.core.term());
@@ -74,7 +75,8 @@ impl Member {
         }
         let writable = self.is_writable();
         if writable && !self.view.writable && self.start == Start::InSet {
-            // Plans of an earlier time were made over what others may have changed since.
+            // Start a new epoch: other leaders may have changed the data that earlier pending
+            // writes were based on.
             settled.lost.get_or_insert(LostCause::NotLeader);
         }
         self.note_changes(role, term, writable, settled);
@@ -114,7 +116,7 @@ impl Member {
         settled.changed = true;
     }
 
-    /// Compares how far the others are with what was last known.
+    /// Updates the peers' replication progress in the status view.
     pub(super) fn note_progress(&mut self, settled: &mut SettledWork) {
         if self.view.role != Role::Leader {
             return;
@@ -126,7 +128,8 @@ impl Member {
             .map(|peer| PeerProgress {
                 node: peer.node,
                 durable: peer.matched,
-                // Of a history that it gave up it may have applied more.
+                // The peer may have reported a higher applied index from a history that it has
+                // since discarded.
                 applied: self.progress.of(peer.node).min(peer.matched),
                 active: peer.active,
                 needs_copy: peer.needs_copy,

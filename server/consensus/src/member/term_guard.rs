@@ -52,7 +52,7 @@ impl TermGuard {
                 from,
                 told = term.0,
                 term = own.0,
-                "A member tells of a term that no elections lead to from here; it is not believed at once"
+                "Ignoring an implausibly high term from a peer until it is confirmed"
             );
         }
     }

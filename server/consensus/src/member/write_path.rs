@@ -198,7 +198,7 @@ impl Member {
         let configuration = match step {
             [Entry { kind: EntryKind::Configuration, payload, .. }] => {
                 Some(Arc::new(Membership::decode(payload).ok_or_else(|| {
-                    Fatal::retryable("this version cannot read the configuration in the log")
+                    Fatal::retryable("unsupported configuration entry format; it may require a newer version")
                 })?))
             }
             _ => None,

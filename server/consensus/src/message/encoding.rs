@@ -1,15 +1,14 @@
-//! Messages as bytes.
+//! Wire encoding of messages between members, independent of the `raft` crate's own.
 //!
-//! Owns the format between members, which belongs to us and not to the core of the algorithm. Every
-//! length is checked against what is there; bytes from outside give `None`, never a panic.
+//! All lengths are validated against the input. Malformed bytes yield `None`, never a panic.
 
 use super::{Consensus, ConsensusKind, Message, PeerLocation};
 use quire_log::{Entry, EntryKind, LogIndex, Term, Timestamp};
 
-/// No message is longer: one entry or chunk of the largest size, and what surrounds it.
+/// Maximum encoded message size: the largest entry or snapshot chunk plus its headers.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// No payload of an entry is longer: what enters the log must fit into a message.
+/// Maximum entry payload size. Every log entry must fit into one message.
 pub const ENTRY_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (4 << 10);
 
 const CONSENSUS: u8 = 1;
@@ -108,7 +107,7 @@ impl Message {
         out
     }
 
-    /// `None` for bytes that are no message.
+    /// Decodes a message. Returns `None` if the bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Option<Message> {
         let (&kind, rest) = bytes.split_first()?;
         let mut input = Input(rest);
@@ -178,7 +177,8 @@ impl Consensus {
         let count = input.number()?;
         let mut entries = Vec::new();
         for _ in 0..count {
-            // A lying count ends with the bytes.
+            // The count is untrusted, so nothing is preallocated; the loop fails at the end of the
+            // input.
             entries.push(Entry {
                 kind: of_code(&ENTRY_KINDS, input.byte()?)?,
                 index: LogIndex(input.number()?),
@@ -306,14 +306,14 @@ mod tests {
     }
 
     #[test]
-    fn every_message_comes_back_as_it_was_sent() {
+    fn messages_round_trip() {
         for message in samples() {
             assert_eq!(Message::decode(&message.encode()), Some(message));
         }
     }
 
     #[test]
-    fn damaged_bytes_give_no_message_or_another_one_and_never_a_panic() {
+    fn corrupt_bytes_never_panic() {
         for message in samples() {
             let bytes = message.encode();
             for cut in 0..bytes.len() {
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_behind_a_message_are_refused() {
+    fn trailing_bytes_are_rejected() {
         let mut bytes = Message::CopyDone { token: 1 }.encode();
         bytes.push(0);
         assert_eq!(Message::decode(&bytes), None);

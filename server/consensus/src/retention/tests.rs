@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 const BYTES: usize = 1_000;
 
-/// Entries 1 to `count`, one in each second; every tenth starts a term and has no time.
+/// Builds a log with one entry per second. Every tenth is a term start without a timestamp.
 fn log(count: u64) -> SegmentLog {
     let files = Arc::new(VolatileFiles::default());
     let log = SegmentLog::open(files, VOLATILE_SEGMENT_BYTES).unwrap();
@@ -33,7 +33,7 @@ fn kept(log: &SegmentLog, retention: Retention, now: u32) -> u64 {
 }
 
 #[test]
-fn a_number_of_entries_is_kept_whatever_they_take() {
+fn count_policy_retains_fixed_number() {
     let log = log(100);
     assert_eq!(kept(&log, Retention::Entries(10), 100), 91);
     assert_eq!(kept(&log, Retention::Entries(0), 100), 101);
@@ -41,26 +41,26 @@ fn a_number_of_entries_is_kept_whatever_they_take() {
 }
 
 #[test]
-fn as_many_entries_are_kept_as_fit() {
+fn size_policy_retains_entries_that_fit() {
     let log = log(100);
     let size = |bytes| Retention::Size { bytes, seconds: 0 };
-    assert_eq!(kept(&log, size(1 << 30), 100), 1, "all of them fit");
+    assert_eq!(kept(&log, size(1 << 30), 100), 1, "all entries fit");
     let from = kept(&log, size(20 * BYTES as u64), 100);
     assert!((81..=83).contains(&from), "{from}");
     assert!(log.bytes_from(LogIndex(from)) <= 20 * BYTES as u64);
-    assert_eq!(kept(&log, size(0), 100), 100, "the last one is nobody's to forget");
+    assert_eq!(kept(&log, size(0), 100), 100, "the last entry is always retained");
     log.compact(LogIndex(50)).unwrap();
-    assert_eq!(kept(&log, size(20 * BYTES as u64), 100), from, "what is gone takes no room");
+    assert_eq!(kept(&log, size(20 * BYTES as u64), 100), from, "purged entries must not count towards the size");
 }
 
 #[test]
-fn young_entries_are_kept_whatever_they_take() {
+fn recent_entries_are_retained_regardless_of_size() {
     let log = log(100);
     let young = |seconds| Retention::Size { bytes: 10 * BYTES as u64, seconds };
     assert_eq!(kept(&log, young(39), 101), 62);
     let at_the_start_of_a_term = kept(&log, young(40), 101);
-    assert_eq!(at_the_start_of_a_term, 60, "it goes with those behind it");
+    assert_eq!(at_the_start_of_a_term, 60, "a term start is retained with the entries that follow it");
     assert_eq!(kept(&log, young(1_000), 101), 1);
     let by_size = kept(&log, young(0), 101);
-    assert_eq!(kept(&log, young(5), 101), by_size, "they fit anyway");
+    assert_eq!(kept(&log, young(5), 101), by_size, "the size limit already retains these entries");
 }

@@ -1,5 +1,5 @@
-//! What the tests stand on: a log whose files can be told to fail, and a state machine that keeps
-//! what it was given, can be held up and can fail.
+//! Test fixture for a single replica: a log with fault injection, and a state machine that records
+//! entries and can be blocked or made to fail.
 
 use parking_lot::{Condvar, Mutex};
 use quire_consensus::{Committed, Lost, Payload, Replica, ReplicaOptions, Submitted, Ticket};
@@ -15,23 +15,23 @@ use std::sync::mpsc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-/// Longer than anything here takes.
+/// Timeout for operations that are expected to finish.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The state: the entries themselves.
+/// A state machine whose state is the list of applied entries.
 #[derive(Default)]
 pub struct EntryLedger {
     pub entries: Mutex<Vec<Entry>>,
-    /// The names of the threads that applied.
+    /// The name of the thread that ran each apply.
     pub threads: Mutex<Vec<String>>,
     pub durable: AtomicU64,
-    /// What is applied stays in memory.
+    /// If set, `flush` does not advance the durable index.
     pub flushes_nothing: AtomicBool,
-    /// How many attempts to apply still fail.
+    /// Number of upcoming apply calls that fail.
     pub failures: AtomicU32,
     pub attempts: AtomicU32,
     pub losses: AtomicU32,
-    /// So many bytes are said to take effect with an entry that is yet to come.
+    /// The value returned by `staged_bytes`.
     pub staged: AtomicUsize,
     held: Mutex<bool>,
     changed: Condvar,
@@ -39,7 +39,7 @@ pub struct EntryLedger {
 }
 
 impl EntryLedger {
-    /// Every apply waits from now on.
+    /// Blocks all apply calls until released.
     pub fn hold(&self) {
         *self.held.lock() = true;
         self.arrived.store(false, Ordering::SeqCst);
@@ -50,7 +50,7 @@ impl EntryLedger {
         self.changed.notify_all();
     }
 
-    /// Waits until an apply is held up.
+    /// Waits until an apply call is blocked.
     pub fn wait_until_held_up(&self) {
         wait_until(|| self.arrived.load(Ordering::SeqCst));
     }
@@ -138,12 +138,12 @@ impl StateMachine for EntryLedger {
     }
 }
 
-/// The only voter has nobody to copy from or to.
+/// A single-node replica set never transfers snapshots.
 fn uncopied() -> Fatal {
-    Fatal::retryable("the ledger is not copied")
+    Fatal::retryable("the test ledger does not support snapshots")
 }
 
-/// No test here fills a segment.
+/// Large enough that most tests use a single segment.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
 pub fn open_log(files: Arc<MemorySegments>) -> Arc<SegmentLog> {
@@ -152,7 +152,7 @@ pub fn open_log(files: Arc<MemorySegments>) -> Arc<SegmentLog> {
 
 pub type ProposalOutcome = Result<Committed, Lost>;
 
-/// A replica and everything below it.
+/// A replica with its log, files and state machine.
 pub struct Bench {
     pub replica: Arc<Replica>,
     pub ledger: Arc<EntryLedger>,
@@ -174,14 +174,14 @@ impl Bench {
         Bench { replica, ledger, log, files, stamp }
     }
 
-    /// Proposes in the present epoch.
+    /// Proposes a payload in the current epoch.
     pub fn propose(&self, payload: &[u8]) -> Result<Submitted, Lost> {
         let mut stamp = self.stamp.lock();
         *stamp += 1;
         self.replica.propose(self.replica.epoch(), Timestamp(*stamp), payload.to_vec())
     }
 
-    /// Proposes several that belong together.
+    /// Submits a multi-entry proposal.
     pub fn propose_in_parts(&self, payloads: &[&[u8]]) -> Submitted {
         let mut stamp = self.stamp.lock();
         let stamped = |payload: &&[u8]| {
@@ -193,11 +193,11 @@ impl Bench {
         self.replica.propose_in_parts(self.replica.epoch(), parts, last).unwrap()
     }
 
-    /// Proposes several that find the committer busy; `first` is the one that keeps it busy.
+    /// Blocks the commit of `first` and queues the other payloads in the meantime.
     pub fn propose_behind(&self, first: &[u8], behind: &[&[u8]]) -> (ProposalOutcome, Vec<Ticket>) {
         self.ledger.hold();
         let first = self.propose(first).unwrap();
-        // the inline proposer's own thread
+        // Commit inline on a separate thread, which blocks in apply.
         let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || sender.send(block_on(first.commit())));
         self.ledger.wait_until_held_up();
@@ -211,7 +211,7 @@ impl Bench {
         block_on(self.propose(payload)?.commit())
     }
 
-    /// The payloads in the log, without the entries that start terms.
+    /// Returns the payloads of the effect entries in the log.
     pub fn logged(&self) -> Vec<Vec<u8>> {
         let range = self.log.first_index().0..=self.log.last_index().0;
         payloads(&self.log.read(range, usize::MAX).unwrap())
@@ -226,16 +226,16 @@ fn payloads(entries: &[Entry]) -> Vec<Vec<u8>> {
 pub fn wait_until(mut holds: impl FnMut() -> bool) {
     let begun = std::time::Instant::now();
     while !holds() {
-        assert!(begun.elapsed() < PATIENCE, "waited in vain");
+        assert!(begun.elapsed() < PATIENCE, "timed out waiting for the condition");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
 
-/// Runs something that must end.
+/// Runs `work` on another thread and panics if it times out.
 pub fn ends<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || sender.send(work()));
-    receiver.recv_timeout(PATIENCE).expect("it never ended")
+    receiver.recv_timeout(PATIENCE).expect("the operation timed out")
 }
 
 struct Unpark(std::thread::Thread);
@@ -255,11 +255,11 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
             Poll::Ready(value) => return value,
             Poll::Pending => std::thread::park_timeout(PATIENCE),
         }
-        assert!(begun.elapsed() < PATIENCE, "the future never ended");
+        assert!(begun.elapsed() < PATIENCE, "the future timed out");
     }
 }
 
-/// Polls once.
+/// Polls the ticket once and returns whether it is ready.
 pub fn is_ready(ticket: &mut Ticket) -> bool {
     std::pin::Pin::new(ticket).poll(&mut Context::from_waker(Waker::noop())).is_ready()
 }

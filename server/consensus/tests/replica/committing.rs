@@ -1,4 +1,4 @@
-//! Order, groups, whose thread, and the bounds of the queue.
+//! Tests for commit order, group commit, inline commits and queue limits.
 
 use crate::bench::{Bench, block_on, wait_until};
 use parking_lot::Mutex;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 #[test]
-fn the_log_has_the_order_of_proposing_and_every_ticket_is_answered_once() {
+fn log_order_matches_proposal_order() {
     let bench = Bench::new(ReplicaOptions::default());
     let order = Mutex::new(Vec::new());
     let indexes = Mutex::new(BTreeSet::new());
@@ -25,7 +25,7 @@ fn the_log_has_the_order_of_proposing_and_every_ticket_is_answered_once() {
                     };
                     let committed = block_on(submitted.commit()).unwrap();
                     assert!(bench.replica.applied().index >= committed.index);
-                    assert!(indexes.lock().insert(committed.index), "two tickets, one place");
+                    assert!(indexes.lock().insert(committed.index), "two tickets have the same log index");
                 }
             });
         }
@@ -36,12 +36,12 @@ fn the_log_has_the_order_of_proposing_and_every_ticket_is_answered_once() {
     assert_eq!(indexes.into_inner().len(), 800);
     let stats = bench.replica.stats();
     assert_eq!((stats.committed_entries, stats.queued, stats.queued_bytes), (800, 0, 0));
-    // One more for the entry that started the term.
+    // One extra sync for the term-start entry.
     assert_eq!(bench.log.stats().syncs, stats.groups + 1);
 }
 
 #[test]
-fn a_candidacy_that_a_later_one_overtook_is_passed_over() {
+fn stale_candidacy_update_is_ignored() {
     let bench = Bench::new(ReplicaOptions::default());
     let (stands, never) = (Candidacy::default(), Candidacy { stands: false, delay_ticks: 0 });
     let told = [(2, never), (1, stands), (2, stands), (3, stands)];
@@ -50,7 +50,7 @@ fn a_candidacy_that_a_later_one_overtook_is_passed_over() {
 }
 
 #[test]
-fn what_queues_behind_a_commit_shares_one_sync() {
+fn queued_proposals_share_one_sync() {
     let bench = Bench::new(ReplicaOptions::default());
     let (first, behind) = bench.propose_behind(b"a", &[b"b", b"c", b"d", b"e"]);
     first.unwrap();
@@ -61,7 +61,7 @@ fn what_queues_behind_a_commit_shares_one_sync() {
 }
 
 #[test]
-fn a_group_carries_no_more_bytes_than_it_may() {
+fn group_respects_size_limit() {
     let bench = Bench::new(ReplicaOptions { group_bytes_max: 5, ..ReplicaOptions::default() });
     let (_, behind) = bench.propose_behind(b"a", &[b"123", b"45", b"6", b"longer than a group"]);
     for ticket in behind {
@@ -71,7 +71,7 @@ fn a_group_carries_no_more_bytes_than_it_may() {
 }
 
 #[test]
-fn an_idle_node_commits_on_the_proposers_thread() {
+fn idle_node_commits_inline() {
     let bench = Bench::new(ReplicaOptions::default());
     let mut ticket = bench.propose(b"a").unwrap().commit();
     assert!(crate::bench::is_ready(&mut ticket));
@@ -81,7 +81,7 @@ fn an_idle_node_commits_on_the_proposers_thread() {
 }
 
 #[test]
-fn a_proposer_that_has_more_to_propose_never_commits_itself() {
+fn enqueue_never_commits_inline() {
     let bench = Bench::new(ReplicaOptions::default());
     let submitted = bench.replica.enqueue(0, Timestamp(2), b"a".to_vec()).unwrap();
     block_on(submitted.commit()).unwrap();
@@ -90,18 +90,18 @@ fn a_proposer_that_has_more_to_propose_never_commits_itself() {
 }
 
 #[test]
-fn slow_syncs_end_committing_on_the_proposers_thread() {
+fn slow_syncs_disable_inline_commits() {
     let bench =
         Bench::new(ReplicaOptions { inline_sync_max: Duration::ZERO, ..ReplicaOptions::default() });
     for _ in 0..3 {
         bench.commit(b"a").unwrap();
     }
-    // The first one comes before anything was measured.
+    // The first commit is inline because no duration has been measured yet.
     assert_eq!(bench.replica.stats().inline_groups, 1);
 }
 
 #[test]
-fn committing_on_the_proposers_thread_begins_again_when_syncs_are_quick_again() {
+fn inline_commits_resume_when_syncs_are_fast() {
     let options =
         ReplicaOptions { inline_sync_max: Duration::from_millis(20), ..ReplicaOptions::default() };
     let bench = Bench::new(options);
@@ -115,7 +115,7 @@ fn committing_on_the_proposers_thread_begins_again_when_syncs_are_quick_again() 
         slow.join().unwrap().unwrap();
     });
     bench.commit(b"b").unwrap();
-    assert_eq!(bench.replica.stats().inline_groups, 1, "it took far too long");
+    assert_eq!(bench.replica.stats().inline_groups, 1, "a slow commit must disable inline commits");
     wait_until(|| {
         bench.commit(b"c").unwrap();
         bench.replica.stats().inline_groups > 1
@@ -123,7 +123,7 @@ fn committing_on_the_proposers_thread_begins_again_when_syncs_are_quick_again() 
 }
 
 #[test]
-fn a_proposal_that_is_dropped_is_carried_out_all_the_same() {
+fn dropped_proposal_is_still_committed() {
     let bench = Bench::new(ReplicaOptions::default());
     drop(bench.propose(b"inline").unwrap());
     assert_eq!(bench.logged(), [b"inline"]);
@@ -134,7 +134,7 @@ fn a_proposal_that_is_dropped_is_carried_out_all_the_same() {
 }
 
 #[test]
-fn a_full_queue_refuses_and_takes_again_when_it_has_emptied() {
+fn full_queue_rejects_until_drained() {
     let overloaded = Some(Lost { cause: LostCause::Overloaded });
     let options =
         ReplicaOptions { queue_entries_max: 2, queue_bytes_max: 10, ..ReplicaOptions::default() };
@@ -145,9 +145,9 @@ fn a_full_queue_refuses_and_takes_again_when_it_has_emptied() {
         scope.spawn(|| block_on(first.commit()).unwrap());
         bench.ledger.wait_until_held_up();
         let b = bench.propose(b"12345678").unwrap();
-        assert_eq!(bench.propose(b"123").err(), overloaded, "more bytes than may wait");
+        assert_eq!(bench.propose(b"123").err(), overloaded, "the byte limit must be enforced");
         let c = bench.propose(b"12").unwrap();
-        assert_eq!(bench.propose(b"").err(), overloaded, "more entries than may wait");
+        assert_eq!(bench.propose(b"").err(), overloaded, "the entry limit must be enforced");
         assert_eq!(bench.replica.stats().queued_bytes, 10);
         bench.ledger.let_go();
         block_on(b.commit()).unwrap();
@@ -158,7 +158,7 @@ fn a_full_queue_refuses_and_takes_again_when_it_has_emptied() {
 }
 
 #[test]
-fn entries_that_belong_together_follow_each_other_and_take_nobodys_room() {
+fn multi_part_proposal_is_contiguous_and_exempt() {
     let options = ReplicaOptions { queue_bytes_max: 10, ..ReplicaOptions::default() };
     let bench = Bench::new(options);
     bench.ledger.hold();
@@ -170,10 +170,10 @@ fn entries_that_belong_together_follow_each_other_and_take_nobodys_room() {
         let behind = bench.propose(b"1234567").unwrap();
         assert!(bench.replica.has_parts_waiting());
         let refused = bench.propose(b"8").err();
-        assert_eq!(refused, Some(Lost { cause: LostCause::Overloaded }), "the last one counts");
+        assert_eq!(refused, Some(Lost { cause: LostCause::Overloaded }), "the last part must count towards the limit");
         bench.ledger.let_go();
         block_on(together.commit()).unwrap();
-        assert!(bench.ledger.payloads().contains(&b"end".to_vec()), "all of them are applied");
+        assert!(bench.ledger.payloads().contains(&b"end".to_vec()), "all parts must be applied");
         block_on(behind.commit()).unwrap();
     });
     let expected: [&[u8]; 5] = [b"a", b"longer than the queue", b"as this one", b"end", b"1234567"];
@@ -184,7 +184,7 @@ fn entries_that_belong_together_follow_each_other_and_take_nobodys_room() {
 }
 
 #[test]
-fn two_changes_of_what_the_log_keeps_do_not_undo_each_other() {
+fn concurrent_retention_changes_are_serialised() {
     let bench = Bench::new(ReplicaOptions::default());
     let size = |bytes, seconds| Retention::Size { bytes, seconds };
     bench.replica.change_retention(|_| Ok::<_, ()>(size(0, 0))).unwrap();
@@ -194,7 +194,7 @@ fn two_changes_of_what_the_log_keeps_do_not_undo_each_other() {
             let change = |before| {
                 let Retention::Size { bytes, seconds } = before else { return Err(()) };
                 let now = of(bytes, seconds);
-                // The disk.
+                // Simulates a disk write.
                 std::thread::yield_now();
                 *written.lock() = now;
                 Ok(now)
@@ -214,7 +214,7 @@ fn two_changes_of_what_the_log_keeps_do_not_undo_each_other() {
 }
 
 #[test]
-fn what_no_message_could_carry_does_not_enter_the_log() {
+fn oversized_entry_is_rejected() {
     let bench = Bench::new(ReplicaOptions::default());
     let too_long = vec![0; quire_consensus::ENTRY_BYTES_MAX + 1];
     assert_eq!(bench.propose(&too_long).err(), Some(Lost { cause: LostCause::TooLong }));
@@ -223,7 +223,7 @@ fn what_no_message_could_carry_does_not_enter_the_log() {
 }
 
 #[test]
-fn a_large_entry_is_not_committed_on_the_proposers_thread() {
+fn large_entry_is_not_committed_inline() {
     let bench = Bench::new(ReplicaOptions::default());
     bench.commit(&vec![1; 3 << 20]).unwrap();
     assert_eq!(bench.replica.stats().inline_groups, 0);

@@ -1,4 +1,4 @@
-//! What is left when a step of a commit fails.
+//! Tests for log and apply failures during a commit.
 
 use crate::bench::{Bench, block_on, ends, is_ready, open_log, wait_until};
 use quire_consensus::{Lost, LostCause, ReplicaOptions};
@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 const NO_SPACE: ErrorKind = ErrorKind::StorageFull;
 const BROKEN: ErrorKind = ErrorKind::Other;
 
-/// What an append asks of a file.
+/// The ordinal of each file call within an append.
 const WRITE: u64 = 1;
 const SYNC: u64 = 2;
 
@@ -21,7 +21,7 @@ fn lost(cause: LostCause) -> Option<Lost> {
 const EFFECTS: [FileEffect; 2] = [FileEffect::Nothing, FileEffect::Complete];
 
 #[test]
-fn a_full_disk_loses_the_proposal_and_leaves_no_trace_of_it() {
+fn full_disk_fails_proposal_without_trace() {
     for (effect, nth) in EFFECTS.into_iter().flat_map(|effect| [(effect, WRITE), (effect, SYNC)]) {
         let bench = Bench::new(ReplicaOptions::default());
         bench.commit(b"before").unwrap();
@@ -36,10 +36,11 @@ fn a_full_disk_loses_the_proposal_and_leaves_no_trace_of_it() {
 }
 
 #[test]
-fn a_power_cut_does_not_bring_back_what_was_lost_for_certain() {
+fn rejected_entry_does_not_reappear_after_crash() {
     let bench = Bench::new(ReplicaOptions::default());
     bench.commit(b"before").unwrap();
-    // The entry is written, the refusal goes out, and what cuts it off is not synced at first.
+    // The entry reaches the disk although its sync fails, and the first sync of the truncation
+    // fails too.
     let full = FileFault::once(SYNC, NO_SPACE);
     bench.files.fail(FileFault { effect: FileEffect::Complete, ..full });
     bench.files.fail_too(FileFault { nth: SYNC + SYNC, ..full });
@@ -51,7 +52,7 @@ fn a_power_cut_does_not_bring_back_what_was_lost_for_certain() {
 }
 
 #[test]
-fn what_waited_behind_a_lost_group_is_lost_too() {
+fn proposals_queued_after_lost_group_fail() {
     let options = ReplicaOptions { group_bytes_max: 1, ..ReplicaOptions::default() };
     let bench = Bench::new(options);
     bench.files.fail(FileFault::once(SYNC + WRITE, NO_SPACE));
@@ -59,7 +60,7 @@ fn what_waited_behind_a_lost_group_is_lost_too() {
     first.unwrap();
     for ticket in behind {
         assert_eq!(block_on(ticket).err(), lost(LostCause::NoSpace));
-        assert_eq!(bench.replica.epoch(), 1, "whoever hears of a loss finds the new epoch");
+        assert_eq!(bench.replica.epoch(), 1, "the epoch must advance before a loss is reported");
         assert_eq!(bench.ledger.losses.load(Ordering::SeqCst), 1);
     }
     assert_eq!(bench.logged(), [b"a"]);
@@ -68,7 +69,7 @@ fn what_waited_behind_a_lost_group_is_lost_too() {
 }
 
 #[test]
-fn a_proposal_of_an_earlier_epoch_is_refused() {
+fn stale_epoch_proposal_is_rejected() {
     let bench = Bench::new(ReplicaOptions::default());
     let planned_in = bench.replica.epoch();
     bench.files.fail(FileFault::once(WRITE, NO_SPACE));
@@ -81,9 +82,9 @@ fn a_proposal_of_an_earlier_epoch_is_refused() {
 }
 
 #[test]
-fn a_proposers_thread_does_not_wait_for_a_log_that_cannot_be_reopened() {
+fn inline_commit_does_not_block_on_reopen() {
     let bench = Bench::new(ReplicaOptions::default());
-    // The write, and three attempts to reopen.
+    // Fail the write and the first three reopen attempts.
     bench.files.fail(FileFault { times: 4, ..FileFault::once(WRITE, NO_SPACE) });
     let mut ticket = bench.propose(b"lost").unwrap().commit();
     assert!(!is_ready(&mut ticket));
@@ -93,7 +94,7 @@ fn a_proposers_thread_does_not_wait_for_a_log_that_cannot_be_reopened() {
 }
 
 #[test]
-fn a_log_that_failed_takes_no_more() {
+fn failed_log_rejects_further_proposals() {
     let bench = Bench::new(ReplicaOptions::default());
     bench.files.fail(FileFault::once(WRITE, BROKEN));
     assert_eq!(bench.commit(b"lost").err(), lost(LostCause::Failed));
@@ -103,7 +104,7 @@ fn a_log_that_failed_takes_no_more() {
 }
 
 #[test]
-fn a_log_that_fails_under_a_group_loses_all_of_it_and_what_waits_behind() {
+fn log_failure_fails_group_and_queue() {
     let bench = Bench::new(ReplicaOptions { group_bytes_max: 2, ..ReplicaOptions::default() });
     bench.files.fail(FileFault::once(SYNC + WRITE, BROKEN));
     let (first, behind) = bench.propose_behind(b"a", &[b"b", b"c", b"d"]);
@@ -115,7 +116,7 @@ fn a_log_that_fails_under_a_group_loses_all_of_it_and_what_waits_behind() {
 }
 
 #[test]
-fn an_entry_that_cannot_be_applied_is_answered_at_once_and_takes_effect_once_it_can() {
+fn failed_apply_reports_unknown_outcome_and_retries() {
     let bench = Bench::new(ReplicaOptions::default());
     bench.ledger.failures.store(2, Ordering::SeqCst);
     let before = bench.ledger.attempts.load(Ordering::SeqCst);
@@ -123,18 +124,18 @@ fn an_entry_that_cannot_be_applied_is_answered_at_once_and_takes_effect_once_it_
     assert_eq!(
         block_on(ticket).err(),
         lost(LostCause::Unapplied { no_space: false }),
-        "its outcome is unknown"
+        "the outcome must be reported as unknown"
     );
     wait_until(|| bench.ledger.payloads() == [b"a"]);
     bench.commit(b"b").unwrap();
-    assert_eq!(bench.logged(), [b"a", b"b"], "no second entry was written for it");
+    assert_eq!(bench.logged(), [b"a", b"b"], "the retry must not write a second entry");
     assert_eq!(bench.ledger.payloads(), [b"a", b"b"]);
     assert_eq!(bench.ledger.attempts.load(Ordering::SeqCst) - before, 2 + 2);
-    assert_eq!(bench.replica.epoch(), 0, "nothing was lost");
+    assert_eq!(bench.replica.epoch(), 0, "the epoch must not change");
 }
 
 #[test]
-fn a_stuck_apply_leaves_figures_readable() {
+fn stats_stay_readable_while_apply_fails() {
     let bench = Bench::new(ReplicaOptions::default());
     bench.ledger.failures.store(u32::MAX, Ordering::SeqCst);
     let ticket = bench.propose(b"a").unwrap().commit();
@@ -148,7 +149,7 @@ fn a_stuck_apply_leaves_figures_readable() {
 }
 
 #[test]
-fn a_compaction_that_fails_costs_no_write() {
+fn failed_compaction_does_not_affect_writes() {
     for error in [NO_SPACE, BROKEN] {
         let bench = Bench::new(ReplicaOptions {
             retention: quire_consensus::Retention::Entries(0),
@@ -167,7 +168,7 @@ fn a_compaction_that_fails_costs_no_write() {
 }
 
 #[test]
-fn the_log_is_compacted_no_further_than_the_state_is_durable() {
+fn compaction_stops_at_durable_index() {
     let bench = Bench::new(ReplicaOptions {
         retention: quire_consensus::Retention::Entries(2),
         ..ReplicaOptions::default()
@@ -177,7 +178,7 @@ fn the_log_is_compacted_no_further_than_the_state_is_durable() {
     }
     bench.replica.checkpoint().unwrap();
     let last = bench.log.last_index();
-    assert_eq!(bench.log.first_index().0, last.0 - 1, "two are kept");
+    assert_eq!(bench.log.first_index().0, last.0 - 1, "two entries must be retained");
     for n in 0..10_u8 {
         bench.commit(&[n]).unwrap();
     }

@@ -1,4 +1,4 @@
-//! What a member hears from others: who deals with it, and when.
+//! Tests for when, and on which thread, peer messages are processed.
 
 use crate::bench::{EntryLedger, open_log, wait_until};
 use parking_lot::Mutex;
@@ -15,7 +15,7 @@ use std::time::Duration;
 const OWN: u64 = 7;
 const LEADER: u64 = 9;
 
-/// What was answered, and by which thread.
+/// Records each response and the thread that sent it.
 #[derive(Default)]
 struct Answers(Mutex<Vec<(ConsensusKind, String)>>);
 
@@ -59,7 +59,7 @@ fn hear(replica: &Replica, message: Message) {
     replica.attend();
 }
 
-/// Whose thread answered the last one, after it was answered.
+/// Waits for `count` responses and returns the name of the thread that sent the last.
 fn answerer(answers: &Answers, count: usize) -> String {
     wait_until(|| answers.0.lock().len() == count);
     let (kind, thread) = answers.0.lock().last().cloned().unwrap();
@@ -68,26 +68,26 @@ fn answerer(answers: &Answers, count: usize) -> String {
 }
 
 #[test]
-fn an_idle_member_answers_on_the_thread_that_heard() {
+fn idle_member_responds_inline() {
     let (replica, answers) = member(EntryLedger::default());
     hear(&replica, heartbeat(Vec::new()));
-    assert_eq!(answers.0.lock().len(), 1, "before it returns");
+    assert_eq!(answers.0.lock().len(), 1, "the response must be sent synchronously");
     assert_eq!(answerer(&answers, 1), std::thread::current().name().unwrap_or_default());
 }
 
 #[test]
-fn a_long_message_is_left_to_the_members_own_thread() {
+fn large_message_runs_on_replica_thread() {
     let (replica, answers) = member(EntryLedger::default());
     hear(&replica, heartbeat(vec![0; 512 << 10]));
     assert_ne!(answerer(&answers, 1), std::thread::current().name().unwrap_or_default());
 }
 
 #[test]
-fn a_short_message_is_left_to_it_while_much_waits_to_take_effect() {
+fn staged_backlog_disables_inline_processing() {
     let ledger = EntryLedger::default();
     ledger.staged.store(100 << 20, Ordering::SeqCst);
     let (replica, answers) = member(ledger);
-    // That much waits is known after the first turn.
+    // The staged size is noticed only after the first batch.
     hear(&replica, heartbeat(Vec::new()));
     wait_until(|| answers.0.lock().len() == 1);
     hear(&replica, heartbeat(Vec::new()));
@@ -95,14 +95,14 @@ fn a_short_message_is_left_to_it_while_much_waits_to_take_effect() {
 }
 
 #[test]
-fn what_nobody_attended_to_is_dealt_with_at_the_next_tick() {
+fn queued_message_is_processed_on_next_tick() {
     let (replica, answers) = member(EntryLedger::default());
     replica.set_tick(Duration::from_millis(5));
     replica.receive(LEADER, heartbeat(Vec::new()));
     assert_ne!(answerer(&answers, 1), std::thread::current().name().unwrap_or_default());
 }
 
-/// What members that are connected have said and nobody has heard yet.
+/// Messages that have been sent but not yet delivered.
 #[derive(Default)]
 struct Wire(Mutex<VecDeque<(u64, u64, Message)>>);
 
@@ -114,7 +114,7 @@ impl Transport for From {
     }
 }
 
-/// Hears what there is to hear until something holds. Nobody's clock ticks meanwhile.
+/// Delivers messages until the condition holds, without any ticks.
 fn hear_until(members: &[Replica; 2], wire: &Wire, holds: impl Fn() -> bool) {
     wait_until(|| {
         let said = std::mem::take(&mut *wire.0.lock());
@@ -127,7 +127,7 @@ fn hear_until(members: &[Replica; 2], wire: &Wire, holds: impl Fn() -> bool) {
     });
 }
 
-/// Two members, the first of which leads.
+/// Starts two members, with the first as leader.
 fn pair(wire: &Arc<Wire>) -> [Replica; 2] {
     let members = [1, 2].map(|node| {
         let transport = Arc::new(From(node, wire.clone()));
@@ -153,7 +153,7 @@ fn pair(wire: &Arc<Wire>) -> [Replica; 2] {
 }
 
 #[test]
-fn a_member_is_told_what_is_committed_when_its_own_answer_committed_it() {
+fn commit_index_is_broadcast_without_ticks() {
     let wire = Arc::new(Wire::default());
     let members = pair(&wire);
     let [leader, follower] = &members;
@@ -167,12 +167,12 @@ fn a_member_is_told_what_is_committed_when_its_own_answer_committed_it() {
 }
 
 #[test]
-fn nobody_waits_for_long_behind_a_proposal_that_nobody_answers() {
+fn batching_delay_is_bounded_without_acknowledgements() {
     let wire = Arc::new(Wire::default());
     let members = pair(&wire);
     let leader = &members[0];
     let before = leader.log_position().0;
-    // Nobody hears of them, so none is ever committed.
+    // No messages are delivered, so none of these commits.
     let tickets: Vec<_> = (30..33)
         .map(|stamp| leader.propose(leader.epoch(), Timestamp(stamp), b"a".to_vec()).unwrap())
         .map(quire_consensus::Submitted::commit)

@@ -1,4 +1,4 @@
-//! A replica over engines in memory: what is committed, in which order, and what failures leave.
+//! Integration tests of `Replica` over in-memory storage: commit order, failures and recovery.
 
 #![allow(clippy::unwrap_used)]
 

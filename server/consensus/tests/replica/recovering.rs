@@ -1,11 +1,11 @@
-//! Starting from what is on disk.
+//! Tests for startup recovery.
 
 use crate::bench::{Bench, EntryLedger, open_log};
 use quire_consensus::{RecoveryError, Replica, ReplicaOptions};
 use quire_log::{Entry, EntryKind, LogStore, MemorySegments, StateMachine, Term, Timestamp};
 use std::sync::Arc;
 
-/// A ledger that has the first `count` entries of another one.
+/// Returns a ledger with the first `count` entries of `ledger`.
 fn first(ledger: &EntryLedger, count: usize) -> Arc<EntryLedger> {
     let copy = EntryLedger::default();
     copy.entries.lock().extend_from_slice(&ledger.entries.lock()[..count]);
@@ -18,7 +18,7 @@ fn open(files: &MemorySegments, ledger: Arc<EntryLedger>) -> Result<Replica, Rec
 }
 
 #[test]
-fn a_start_replays_exactly_what_is_above_the_applied_entry() {
+fn startup_replays_only_unapplied_entries() {
     let bench = Bench::new(ReplicaOptions::default());
     for n in 0..20_u8 {
         bench.commit(&[n]).unwrap();
@@ -37,7 +37,7 @@ fn a_start_replays_exactly_what_is_above_the_applied_entry() {
 }
 
 #[test]
-fn every_start_begins_a_new_term_and_stamps_go_on_increasing() {
+fn restart_starts_new_term_with_later_timestamps() {
     let mut files = MemorySegments::default();
     let ledger: Arc<EntryLedger> = Arc::default();
     let mut newest = Timestamp::ZERO;
@@ -52,7 +52,7 @@ fn every_start_begins_a_new_term_and_stamps_go_on_increasing() {
 }
 
 #[test]
-fn a_log_that_ends_before_the_data_is_refused() {
+fn log_older_than_data_is_rejected() {
     let bench = Bench::new(ReplicaOptions::default());
     let older = bench.files.after_crash(0);
     bench.commit(b"a").unwrap();
@@ -61,7 +61,7 @@ fn a_log_that_ends_before_the_data_is_refused() {
 }
 
 #[test]
-fn data_from_before_the_logs_first_entry_is_refused() {
+fn data_older_than_log_is_rejected() {
     let bench = Bench::new(ReplicaOptions {
         retention: quire_consensus::Retention::Entries(0),
         ..ReplicaOptions::default()
@@ -79,7 +79,7 @@ fn data_from_before_the_logs_first_entry_is_refused() {
 }
 
 #[test]
-fn a_log_of_other_data_is_refused() {
+fn mismatched_log_is_rejected() {
     let (one, other) =
         (Bench::new(ReplicaOptions::default()), Bench::new(ReplicaOptions::default()));
     one.commit(b"a").unwrap();
@@ -88,6 +88,6 @@ fn a_log_of_other_data_is_refused() {
     other.replica.propose(0, later.next(), b"c".to_vec()).map(drop).unwrap();
     let refused = open(&other.files, first(&one.ledger, 2)).err();
     assert!(matches!(refused, Some(RecoveryError::OtherHistory { .. })), "{refused:?}");
-    // Nothing was written to a log that is not ours.
+    // The mismatched log must not have been modified.
     assert_eq!(other.log.last_index(), other.ledger.applied().index);
 }

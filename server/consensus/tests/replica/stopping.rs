@@ -1,4 +1,4 @@
-//! Going down while something is going on.
+//! Tests for shutdown with work in progress.
 
 use crate::bench::{Bench, EntryLedger, block_on, ends, wait_until};
 use quire_consensus::{Lost, LostCause, ReplicaOptions};
@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 const STOPPED: Lost = Lost { cause: LostCause::ShuttingDown };
 
 #[test]
-fn what_is_queued_is_finished_and_nothing_else_is_taken() {
+fn shutdown_drains_queue_and_rejects_new_proposals() {
     let bench = Bench::new(ReplicaOptions { group_bytes_max: 1, ..ReplicaOptions::default() });
     bench.ledger.hold();
     let first = bench.propose(b"a").unwrap();
@@ -33,7 +33,7 @@ fn what_is_queued_is_finished_and_nothing_else_is_taken() {
 }
 
 #[test]
-fn dropping_a_replica_ends_though_a_proposer_commits_meanwhile() {
+fn drop_completes_during_inline_commit() {
     for _ in 0..20 {
         let Bench { replica, ledger, .. } = Bench::new(ReplicaOptions::default());
         ledger.hold();
@@ -49,7 +49,7 @@ fn dropping_a_replica_ends_though_a_proposer_commits_meanwhile() {
 }
 
 #[test]
-fn a_state_that_cannot_be_written_does_not_keep_the_node_up() {
+fn failing_apply_does_not_block_shutdown() {
     let bench = Bench::new(ReplicaOptions::default());
     bench.ledger.failures.store(u32::MAX, Ordering::SeqCst);
     let inline = bench.propose(b"a").unwrap().commit();
@@ -59,7 +59,7 @@ fn a_state_that_cannot_be_written_does_not_keep_the_node_up() {
     let stalled = Err(Lost { cause: LostCause::Unapplied { no_space: false } });
     assert_eq!(block_on(inline), stalled);
     assert_eq!(block_on(behind), stalled);
-    // Both are in the log, so the next start has them.
+    // Both entries are in the log, so the next start applies them.
     let Bench { files, .. } = bench;
     let next = Bench::over(
         files.after_crash(0),
@@ -70,7 +70,7 @@ fn a_state_that_cannot_be_written_does_not_keep_the_node_up() {
 }
 
 #[test]
-fn a_log_that_cannot_be_reopened_does_not_keep_the_node_up() {
+fn failing_log_reopen_does_not_block_shutdown() {
     let bench = Bench::new(ReplicaOptions::default());
     bench.files.fail(FileFault { times: u64::MAX, ..FileFault::once(1, ErrorKind::StorageFull) });
     let ticket = bench.propose(b"a").unwrap().commit();

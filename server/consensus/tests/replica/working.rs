@@ -1,4 +1,4 @@
-//! Members that are at work for longer than an election timeout: the set must not take them for dead.
+//! Tests that members busy for longer than an election timeout do not trigger an election.
 
 use crate::bench::{EntryLedger, block_on, open_log, wait_until};
 use parking_lot::{Condvar, Mutex};
@@ -12,16 +12,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Long enough for a machine that has much else to do.
+/// Long enough for a heavily loaded machine.
 const TICK: Duration = Duration::from_millis(40);
 
-/// For how many election timeouts they are at work.
+/// Duration of the busy period, in election timeouts.
 const TIMEOUTS: u32 = 3;
 
-/// A message, from whom and for whom it is.
+/// A message with its sender and recipient.
 type Letter = (u64, u64, Message);
 
-/// The network: brings members what they are sent, from a thread of its own.
+/// A test network that delivers messages from its own thread.
 #[derive(Default)]
 struct Network {
     members: Mutex<Vec<Weak<Replica>>>,
@@ -63,7 +63,7 @@ impl Network {
     }
 }
 
-/// Ledgers that apply nothing for as long as this lives.
+/// Guard that blocks applies on these ledgers until dropped.
 struct Held<'a>(Vec<&'a EntryLedger>);
 
 impl Held<'_> {
@@ -87,7 +87,7 @@ struct Set {
 }
 
 impl Set {
-    /// Three members, the first of which leads.
+    /// Starts three members, with the first as leader.
     fn start() -> Set {
         let network = Arc::new(Network::default());
         let (mut members, mut ledgers) = (Vec::new(), Vec::new());
@@ -125,21 +125,22 @@ impl Set {
         self.members.iter().map(|member| member.term()).collect()
     }
 
-    /// Has some of the members work on the same entry for several election timeouts.
+    /// Blocks the given members in one apply for several election timeouts, and checks that no
+    /// election occurs.
     fn work(&self, at_work: &[usize]) {
         let (leader, terms) = (&self.members[0], self.terms());
         let held = Held::begin(at_work.iter().map(|place| &*self.ledgers[*place]).collect());
-        // Left to the thread of the leader, which is the one that has to be at work.
+        // Enqueue, so that the leader's replica thread is the one that blocks.
         let enqueued = leader.enqueue(leader.epoch(), Timestamp(100), b"long".to_vec()).unwrap();
         let ticket = enqueued.commit();
         held.0.iter().for_each(|ledger| ledger.wait_until_held_up());
         std::thread::sleep(TICK * ELECTION_TICKS as u32 * TIMEOUTS);
-        assert_eq!(self.terms(), terms, "somebody stood for election meanwhile");
+        assert_eq!(self.terms(), terms, "an election started while members were busy");
         drop(held);
         block_on(ticket).unwrap();
         wait_until(|| self.ledgers.iter().all(|ledger| ledger.payloads() == [b"long"]));
         std::thread::sleep(TICK * ELECTION_TICKS as u32);
-        assert_eq!(self.terms(), terms, "somebody stood for election afterwards");
+        assert_eq!(self.terms(), terms, "an election started after the busy period");
         assert!(leader.is_writable());
     }
 }
@@ -156,11 +157,11 @@ impl Drop for Set {
 }
 
 #[test]
-fn a_leader_keeps_its_term_while_it_is_at_work() {
+fn busy_leader_keeps_term() {
     Set::start().work(&[0]);
 }
 
 #[test]
-fn a_leader_keeps_its_term_while_all_others_are_at_work() {
+fn leader_keeps_term_with_busy_followers() {
     Set::start().work(&[1, 2]);
 }

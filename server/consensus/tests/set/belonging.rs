@@ -1,11 +1,11 @@
-//! Who belongs to the set, and counts.
+//! Tests for membership changes and quorums.
 
 use crate::bench::{Set, members};
 use quire_consensus::{ELECTION_TICKS, LostCause, Role};
 use quire_log::{LogStore as _, Timestamp};
 
 #[test]
-fn a_member_whose_first_membership_is_a_joint_one_votes_and_stands() {
+fn member_added_by_joint_config_can_lead() {
     let mut set = Set::new(3);
     set.change(1, &members(&[1, 2, 3], &[1], &[]));
     set.change(1, &members(&[1, 2, 3], &[], &[]));
@@ -15,22 +15,22 @@ fn a_member_whose_first_membership_is_a_joint_one_votes_and_stands() {
 }
 
 #[test]
-fn a_voter_that_left_through_a_joint_set_is_not_counted_any_more() {
+fn removed_voter_does_not_count_towards_quorum() {
     let mut set = Set::new(4);
     set.change(1, &members(&[1, 2, 3], &[1], &[]));
     set.change(1, &members(&[1, 2, 3], &[], &[]));
     set.change(1, &members(&[1, 2, 4], &[1, 2, 3], &[]));
     set.change(1, &members(&[1, 2, 4], &[], &[]));
-    // The one that left would make two of four with the leader, and three with one more.
+    // Only the leader and the removed voter are connected, which must not be a quorum.
     set.loses = Box::new(|from, to, _| [from, to].iter().any(|node| [2, 4].contains(node)));
-    assert_eq!(set.write(1).outcome(), None, "one of three is no majority");
+    assert_eq!(set.write(1).outcome(), None, "one of three voters is not a majority");
     set.loses = Box::new(|from, to, _| [from, to].iter().any(|node| [2, 3].contains(node)));
     set.tick(2);
-    assert!(set.write(1).outcome().is_some_and(|outcome| outcome.is_ok()), "two of three are");
+    assert!(set.write(1).outcome().is_some_and(|outcome| outcome.is_ok()), "two of three voters are a majority");
 }
 
 #[test]
-fn a_leader_that_is_removed_makes_room_for_another() {
+fn removed_leader_steps_down() {
     let mut set = Set::new(3);
     set.change(1, &members(&[1, 2, 3], &[1], &[]));
     set.change(1, &members(&[1, 2, 3], &[], &[]));
@@ -42,17 +42,17 @@ fn a_leader_that_is_removed_makes_room_for_another() {
 }
 
 #[test]
-fn the_only_voter_of_a_set_does_not_wait_to_hear_of_others() {
+fn sole_voter_elects_itself_immediately() {
     let mut set = Set::new(1);
     set.change(1, &members(&[1], &[], &[]));
     set.node(1).restart();
     set.run();
     set.tick(2);
-    assert_eq!(set.leader(), Some(1), "it stood within a tenth of the election timeout");
+    assert_eq!(set.leader(), Some(1), "the only voter must be elected within two ticks");
 }
 
 #[test]
-fn a_membership_that_does_not_follow_is_refused() {
+fn invalid_membership_change_is_rejected() {
     let mut set = Set::new(3);
     for next in [members(&[1, 2, 3], &[], &[]), members(&[], &[], &[]), members(&[1], &[2], &[])] {
         let refused = set.node(1).member.propose_membership(Timestamp(9_000), &next);
@@ -63,13 +63,13 @@ fn a_membership_that_does_not_follow_is_refused() {
 }
 
 #[test]
-fn a_member_that_starts_again_goes_by_the_membership_that_it_had_applied() {
+fn membership_change_persists_commit_index() {
     let mut set = Set::new(3);
     set.change(1, &members(&[1, 2, 3], &[1], &[]));
     set.change(1, &members(&[1, 2, 3], &[], &[]));
     for node in 1..=3 {
         let node = set.node(node);
-        // Nothing was appended after it that could have carried the news.
+        // No later append could have persisted the commit index.
         assert_eq!(node.log.hard_state().commit, node.member.committed());
     }
 }

@@ -1,4 +1,4 @@
-//! A set of members and the network between them, which loses what it is told to lose.
+//! Test fixture: a deterministic replica set whose network drops selected messages.
 
 use parking_lot::Mutex;
 use quire_consensus::{
@@ -11,7 +11,7 @@ use quire_log::{MemorySegments, SegmentLog, StateMachine, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// No test here fills a segment.
+/// Large enough that most tests use a single segment.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
 #[derive(Default)]
@@ -48,8 +48,8 @@ impl BenchNode {
         BenchNode { member, documents, log, log_files, data_faults, memory }
     }
 
-    /// Ends the process, has something happen to its log's files, and starts it again with what was
-    /// flushed of its data.
+    /// Crashes the node, corrupts its log files with `corrupt`, and restarts it from its durable
+    /// data.
     pub fn lose(&mut self, harm: impl FnOnce(&MemorySegments)) {
         let (id, files) = (self.member.node(), self.log_files.clone());
         let data = self.memory.after_crash_seeded(1);
@@ -58,13 +58,14 @@ impl BenchNode {
         *self = BenchNode::over(id, files, data);
     }
 
-    /// Starts it on another disk, of which nothing tells that it is another, and without its data.
+    /// Restarts the node with empty data and the given log files, as after an undetected disk
+    /// replacement.
     pub fn lose_all_to(&mut self, files: MemorySegments) {
         let data = MemoryEngine::new(KeySpace::ALL.len());
         *self = BenchNode::over(self.member.node(), Arc::new(files), data);
     }
 
-    /// Starts the member again from what it had written.
+    /// Restarts the member from its log and data.
     pub fn restart(&mut self) {
         self.member = opened(self.member.node(), &self.log, &self.documents);
     }
@@ -85,12 +86,12 @@ type Loses = Box<dyn Fn(u64, u64, &Message) -> bool>;
 pub struct Set {
     pub nodes: BTreeMap<u64, BenchNode>,
     pub loses: Loses,
-    /// Leaders tell at once what is committed, and not with what they send next.
+    /// If true, leaders broadcast the commit index immediately instead of with the next append.
     pub tells_commits: bool,
     stamp: u64,
 }
 
-/// The voters, those on their way out, and the learners.
+/// Builds a membership from voters, outgoing voters and learners.
 pub fn members(voters: &[u64], outgoing: &[u64], learners: &[u64]) -> Membership {
     let ids = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
     Membership {
@@ -102,7 +103,7 @@ pub fn members(voters: &[u64], outgoing: &[u64], learners: &[u64]) -> Membership
 }
 
 impl Set {
-    /// Nodes 1 to `count`, of which the first is a set of its own.
+    /// Creates nodes 1 to `count` and bootstraps node 1 as a single-node replica set.
     pub fn new(count: u64) -> Set {
         let nodes = (1..=count).map(|id| (id, BenchNode::new(id))).collect();
         let mut set =
@@ -116,7 +117,7 @@ impl Set {
         self.nodes.get_mut(&id).unwrap()
     }
 
-    /// Lets every member do what it has to, and delivers messages until there are none.
+    /// Runs all members and delivers messages until the network is quiet.
     pub fn run(&mut self) {
         let wire = Wire::default();
         loop {
@@ -144,7 +145,8 @@ impl Set {
         }
     }
 
-    /// Lets time pass until something holds.
+    /// Ticks until the condition holds, for at most `timeouts` election timeouts. Returns whether
+    /// it held.
     pub fn within(&mut self, timeouts: usize, holds: impl Fn(&Set) -> bool) -> bool {
         (0..timeouts * ELECTION_TICKS).any(|_| {
             self.tick(1);
@@ -174,7 +176,7 @@ impl Set {
         self.run();
     }
 
-    /// Lets a log forget everything that it may.
+    /// Flushes a node's data and compacts its log as far as possible.
     pub fn compact(&mut self, id: u64) {
         self.node(id).documents.flush().unwrap();
         self.node(id).member.compact();

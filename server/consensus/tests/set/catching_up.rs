@@ -1,4 +1,4 @@
-//! Members that fell behind, and logs that fail.
+//! Tests for catch-up by snapshot, including log and storage failures.
 
 use crate::bench::{Set, members};
 use quire_consensus::{Consensus, ConsensusKind, Message};
@@ -13,7 +13,7 @@ fn is_offer(message: &Message) -> bool {
     matches!(message, Message::Consensus(consensus) if consensus.kind == ConsensusKind::CopyOffer)
 }
 
-/// Two voters, and a learner that is too far behind for the log.
+/// Creates two voters and a learner that needs a snapshot.
 fn with_one_behind(loses: impl Fn(&Message) -> bool + 'static) -> Set {
     let mut set = Set::new(3);
     set.change(1, &members(&[1, 2], &[1], &[]));
@@ -27,7 +27,7 @@ fn with_one_behind(loses: impl Fn(&Message) -> bool + 'static) -> Set {
     set
 }
 
-/// Three voters, of which the last hears nothing and is too far behind for the log.
+/// Creates three voters, of which the last is partitioned and needs a snapshot.
 fn with_a_voter_cut_off() -> Set {
     let mut set = Set::new(3);
     set.change(1, &members(&[1, 2, 3], &[1], &[]));
@@ -41,7 +41,7 @@ fn with_a_voter_cut_off() -> Set {
 }
 
 #[test]
-fn a_copy_whose_offer_was_lost_is_offered_again() {
+fn lost_snapshot_offer_is_repeated() {
     let left = Cell::new(2);
     let mut set = with_one_behind(move |message| {
         let lost = is_offer(message) && left.get() > 0;
@@ -52,7 +52,7 @@ fn a_copy_whose_offer_was_lost_is_offered_again() {
 }
 
 #[test]
-fn a_member_whose_log_could_not_follow_its_copy_gets_there_all_the_same() {
+fn install_recovers_from_log_restart_failure() {
     let mut set = with_one_behind(is_offer);
     set.node(3).log_files.fail(FileFault::once(1, ErrorKind::StorageFull));
     set.loses = Box::new(|_, _, _| false);
@@ -60,7 +60,7 @@ fn a_member_whose_log_could_not_follow_its_copy_gets_there_all_the_same() {
 }
 
 #[test]
-fn a_member_that_dropped_its_state_and_could_not_say_so_durably_has_none() {
+fn failed_install_start_leaves_state_partial() {
     let mut set = with_a_voter_cut_off();
     let failed = EngineError::Io("planned".to_owned());
     set.node(3)
@@ -69,13 +69,13 @@ fn a_member_that_dropped_its_state_and_could_not_say_so_durably_has_none() {
     set.loses = Box::new(|_, _, _| false);
     assert!(set.within(2, |set| set.applied(3) == 0));
     assert!(set.node(3).member.view().partial);
-    assert!(set.node(3).member.force().is_err(), "nobody goes on from nothing");
+    assert!(set.node(3).member.force().is_err(), "a member without state must not be forced");
     set.node(3).data_faults.heal();
     assert!(set.within(10, |set| set.has_everything(3, 1)));
 }
 
 #[test]
-fn a_message_that_meets_a_log_that_is_not_open_does_no_harm() {
+fn messages_during_log_fault_are_harmless() {
     let mut set = with_one_behind(|_| false);
     assert!(set.within(5, |set| set.has_everything(3, 1)));
     let full = FileFault::once(1, ErrorKind::StorageFull);
@@ -89,7 +89,7 @@ fn a_message_that_meets_a_log_that_is_not_open_does_no_harm() {
 }
 
 #[test]
-fn how_far_a_member_is_gets_told_again_when_it_was_lost() {
+fn lost_progress_report_is_resent() {
     let lost = Rc::new(Cell::new(false));
     let loses = lost.clone();
     let mut set =
@@ -107,7 +107,7 @@ fn how_far_a_member_is_gets_told_again_when_it_was_lost() {
 }
 
 #[test]
-fn a_member_without_a_state_does_not_lead_though_it_is_told_to() {
+fn partial_member_ignores_timeout_now() {
     let mut set = with_a_voter_cut_off();
     set.loses = Box::new(|_, _, message| matches!(message, Message::CopyChunk { .. }));
     assert!(set.within(2, |set| set.nodes[&3].member.view().partial));
@@ -136,7 +136,7 @@ fn an_append(from: u64, to: u64) -> Consensus {
 }
 
 #[test]
-fn an_arbiter_gets_the_position_and_all_of_it_when_it_is_one_no_more() {
+fn former_arbiter_receives_full_snapshot() {
     let mut set = with_one_behind(is_offer);
     let arbiters = |set: &mut Set, arbiters: BTreeSet<u64>| {
         for id in 1..=3 {
@@ -165,7 +165,7 @@ fn an_arbiter_gets_the_position_and_all_of_it_when_it_is_one_no_more() {
 }
 
 #[test]
-fn nobody_gets_data_from_a_leader_that_has_none() {
+fn dataless_leader_sends_no_data_snapshot() {
     let mut set = with_one_behind(is_offer);
     let alone = BTreeSet::from([1]);
     set.node(1).member.set_witnesses(alone, Some(true));

@@ -1,10 +1,10 @@
-//! Disks that lost what a member had acknowledged.
+//! Tests for members whose disks lost acknowledged entries.
 
 use crate::bench::{Set, members};
 use quire_consensus::{ELECTION_TICKS, Message};
 use quire_log::{FileDamage, Gap, LogIndex, LogStore};
 
-/// Three voters, of which the third has nothing of the last five entries, and the first leads.
+/// Creates three voters with node 1 as leader and node 3 missing the last five entries.
 fn with_one_behind() -> Set {
     let mut set = Set::new(3);
     set.change(1, &members(&[1, 2, 3], &[1], &[]));
@@ -18,7 +18,7 @@ fn with_one_behind() -> Set {
 }
 
 #[test]
-fn who_lost_what_it_acknowledged_elects_nobody_who_lacks_it() {
+fn member_with_gap_rejects_lagging_candidate() {
     for damage in [FileDamage::AllGone, FileDamage::LastSectorZero] {
         let mut set = with_one_behind();
         let acknowledged = set.nodes[&2].log.last_index();
@@ -26,10 +26,10 @@ fn who_lost_what_it_acknowledged_elects_nobody_who_lacks_it() {
         let gap = set.nodes[&2].member.view().missing;
         set.loses = Box::new(|from, to, _| [from, to].contains(&1));
         assert!(!set.within(5, |set| set.leader().is_some_and(|leader| leader != 1)), "{damage:?}");
-        let gap = gap.or(set.nodes[&2].member.view().missing).expect("it knows");
+        let gap = gap.or(set.nodes[&2].member.view().missing).expect("the member must detect the gap");
         assert_eq!(gap.through, acknowledged, "{damage:?}");
 
-        // Whoever has it is elected with its vote, and sends it.
+        // The member that has the entries gets the vote and resends them.
         set.node(1).member.resign();
         set.loses = Box::new(|from, to, _| [from, to].contains(&3));
         assert!(set.within(5, |set| set.leader() == Some(1)), "{damage:?}");
@@ -39,21 +39,21 @@ fn who_lost_what_it_acknowledged_elects_nobody_who_lacks_it() {
 }
 
 #[test]
-fn a_leader_that_counts_on_what_a_member_lost_sends_it_again() {
+fn leader_resends_entries_lost_by_follower() {
     let mut set = with_one_behind();
     let older = set.nodes[&2].log_files.copy();
     for _ in 0..5 {
         set.write(1);
     }
-    // With the note beside the log, as when the whole disk comes back.
+    // Restore the acknowledgement file too, as when a whole disk is rolled back.
     set.node(2).lose_all_to(older);
-    assert_eq!(set.node(2).log.gap(), None, "nothing tells");
+    assert_eq!(set.node(2).log.gap(), None, "the rollback must be undetectable locally");
     assert!(set.within(2, |set| set.has_everything(2, 1)));
     assert_eq!(set.nodes[&2].member.view().missing, None);
 }
 
 #[test]
-fn who_cannot_tell_how_far_it_went_does_not_vote_before_it_has_everything() {
+fn unknown_gap_blocks_voting_until_recovered() {
     let mut set = with_one_behind();
     set.node(2).log.set_gap(Some(Gap::UNKNOWN)).unwrap();
     set.node(2).restart();
@@ -66,9 +66,9 @@ fn who_cannot_tell_how_far_it_went_does_not_vote_before_it_has_everything() {
 }
 
 #[test]
-fn a_member_whose_history_was_left_serves_nothing_of_it_and_gets_the_other_one() {
+fn diverged_member_adopts_leader_history() {
     let mut set = with_one_behind();
-    // The others go on as if the entries had never been: one is damaged, and nothing tells it.
+    // Roll node 2 back undetectably, so that nodes 2 and 3 continue without the committed entries.
     let last = set.nodes[&3].log.last_index();
     let older = set.nodes[&3].log_files.copy();
     set.node(2).lose_all_to(older);

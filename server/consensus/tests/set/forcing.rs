@@ -1,11 +1,11 @@
-//! One member goes on alone, and the others follow it.
+//! Tests for forced reconfiguration.
 
 use crate::bench::{Set, members};
 use quire_consensus::{Membership, Message};
 use quire_log::{LogIndex, LogStore};
 use std::collections::BTreeSet;
 
-/// Node 2 knows least, goes on alone and then names those who are to follow it.
+/// Forces a new configuration on node 2, which has the shortest log, and then adds the learners.
 fn force(set: &mut Set, learners: &[u64]) {
     set.node(2).member.force().unwrap();
     assert!(set.within(2, |set| set.nodes[&2].member.view().writable));
@@ -16,7 +16,7 @@ fn force(set: &mut Set, learners: &[u64]) {
 }
 
 #[test]
-fn a_member_in_the_middle_of_a_copy_gives_up_a_log_that_the_forced_history_knows_nothing_of() {
+fn forced_history_replaces_log_during_install() {
     let mut set = Set::new(5);
     set.change(1, &members(&[1, 2, 3, 4, 5], &[1], &[]));
     set.change(1, &members(&[1, 2, 3, 4, 5], &[], &[]));

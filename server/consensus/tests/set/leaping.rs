@@ -1,4 +1,4 @@
-//! Terms and positions that nobody can mean.
+//! Tests for the term guard and for forged log positions.
 
 use crate::bench::{Set, members};
 use quire_consensus::{Consensus, ConsensusKind, Message};
@@ -27,7 +27,7 @@ const KINDS: [ConsensusKind; 10] = [
 ];
 
 #[test]
-fn no_packet_with_an_absurd_number_ends_elections() {
+fn forged_terms_cannot_block_elections() {
     let numbers = [u64::MAX, 1 << 63, 1 << 40, 1 << 24, (1 << 24) - 1];
     for kind in KINDS {
         for number in numbers {
@@ -67,7 +67,7 @@ fn no_packet_with_an_absurd_number_ends_elections() {
 }
 
 #[test]
-fn a_term_that_no_elections_lead_to_is_left_behind_by_a_restart_and_by_force() {
+fn restart_and_force_recover_from_impossible_term() {
     let mut set = three();
     for id in 1..=3 {
         let node = set.node(id);
@@ -84,9 +84,9 @@ fn a_term_that_no_elections_lead_to_is_left_behind_by_a_restart_and_by_force() {
     assert!(set.write(2).outcome().is_some_and(|outcome| outcome.is_ok()));
 }
 
-/// The core takes what is behind the end of its log for entries of term zero.
+/// The `raft` crate reports term zero for indexes past the end of the log.
 #[test]
-fn no_append_of_term_zero_agrees_with_a_log_that_ends_before_it() {
+fn append_with_zero_log_term_is_rejected() {
     let zero_behind = |index: u64, term: Term, of_entry: Term| Consensus {
         kind: ConsensusKind::Append,
         from: 1,
@@ -122,12 +122,12 @@ fn no_append_of_term_zero_agrees_with_a_log_that_ends_before_it() {
     assert!(set.write(1).outcome().is_some_and(|outcome| outcome.is_ok()));
 }
 
-/// Logs agree on entries too that no majority has, so that this is no measure for what is committed.
+/// Logs also match on uncommitted entries, so a match must not be taken as a commit.
 #[test]
-fn no_heartbeat_that_claims_too_much_commits_what_was_only_written() {
+fn forged_heartbeat_cannot_commit_entries() {
     let mut set = three();
     let (committed, last) = (set.node(2).member.committed(), set.node(2).member.last());
-    // The leader hears of nobody's entry.
+    // Drop all acknowledgements to the leader.
     set.loses = Box::new(|_, to, _| to == 1);
     assert!(set.write(1).outcome().is_none());
     assert_eq!(set.node(2).member.last(), last.next());

@@ -1,4 +1,5 @@
-//! Members that come, go, fall behind and fail, over documents and logs in memory.
+//! Deterministic multi-member tests of membership changes, catch-up and failures, over in-memory
+//! storage.
 
 #![allow(clippy::unwrap_used)]
 

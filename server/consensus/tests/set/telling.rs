@@ -1,4 +1,4 @@
-//! When other members hear what is committed.
+//! Tests for propagation of the commit index to followers.
 
 use crate::bench::{Set, members};
 
@@ -13,10 +13,10 @@ fn three() -> Set {
 }
 
 #[test]
-fn members_hear_with_the_next_entry_what_is_committed_or_else_at_a_tick() {
+fn commit_index_follows_next_append_or_tick() {
     let mut set = three();
     let before = set.applied(1);
-    assert!(set.write(1).outcome().unwrap().is_ok(), "a majority has it");
+    assert!(set.write(1).outcome().unwrap().is_ok(), "the write must commit on a majority");
     assert_eq!([1, 2, 3].map(|id| set.applied(id) - before), [1, 0, 0]);
     assert!(set.write(1).outcome().unwrap().is_ok());
     assert_eq!([1, 2, 3].map(|id| set.applied(id) - before), [2, 1, 1]);
@@ -27,7 +27,7 @@ fn members_hear_with_the_next_entry_what_is_committed_or_else_at_a_tick() {
 }
 
 #[test]
-fn members_hear_at_once_what_is_committed_when_they_are_told() {
+fn explicit_broadcast_sends_commit_index() {
     let mut set = three();
     let before = set.applied(1);
     assert!(set.write(1).outcome().unwrap().is_ok());

@@ -1,11 +1,11 @@
-//! A leader cannot apply what it has committed.
+//! Scenario: a member fails to apply a committed entry.
 
 use crate::trio::{Trio, follower, leader, outcome};
 use quire_consensus::LostCause;
 use std::sync::atomic::Ordering;
 
 #[test]
-fn a_leader_that_cannot_apply_keeps_the_entry_and_its_place_and_applies_it_once_later() {
+fn leader_retries_failed_apply_exactly_once() {
     let mut trio = Trio::new();
 
     trio.elect(1, &[1]);
@@ -17,8 +17,8 @@ fn a_leader_that_cannot_apply_keeps_the_entry_and_its_place_and_applies_it_once_
     let counter = trio.counter(1);
     counter.explodes.store(true, Ordering::SeqCst);
     let mut command = trio.command(1);
-    assert_eq!(outcome(&mut command), Some(Err(LostCause::Stalled)), "told at once");
-    let section = "2: the leader explodes";
+    assert_eq!(outcome(&mut command), Some(Err(LostCause::Stalled)), "the proposer must be notified immediately");
+    let section = "2: apply fails on the leader";
     let rows = [leader(1, 3, 1, 3), follower(1, 3, 1, 2..=3), follower(1, 3, 1, 2..=3)];
     let [total_1, total_2, total_3] = [1, 2, 3].map(|id| {
         let total = trio.counter(id).total.load(Ordering::SeqCst);
@@ -37,7 +37,7 @@ fn a_leader_that_cannot_apply_keeps_the_entry_and_its_place_and_applies_it_once_
 }
 
 #[test]
-fn a_follower_that_cannot_apply_keeps_nobody_from_committing() {
+fn follower_apply_failure_does_not_block_commits() {
     let mut trio = Trio::new();
     trio.elect(1, &[1]);
     let counter = trio.counter(2);
@@ -45,9 +45,9 @@ fn a_follower_that_cannot_apply_keeps_nobody_from_committing() {
     assert_eq!(outcome(&mut trio.command(1)), Some(Ok(2)));
     assert_eq!(outcome(&mut trio.command(1)), Some(Ok(3)));
     let all = || [leader(1, 3, 1, 3), follower(1, 3, 1, 3..=3), follower(1, 3, 1, 3..=3)];
-    trio.check("a follower explodes", all(), [2, 0, 2]);
+    trio.check("apply fails on a follower", all(), [2, 0, 2]);
 
     counter.explodes.store(false, Ordering::SeqCst);
     trio.heartbeat(1);
-    trio.check("it applies what it missed", all(), [2, 2, 2]);
+    trio.check("the follower catches up", all(), [2, 2, 2]);
 }

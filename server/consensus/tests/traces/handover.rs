@@ -1,27 +1,27 @@
-//! A leader that was to hand over, and to whom nobody succeeded.
+//! Scenario: a leadership transfer that times out.
 
 use crate::trio::Trio;
 use std::sync::atomic::Ordering;
 
 #[test]
-fn a_leader_that_stays_takes_proposals_only_when_nothing_older_is_on_its_way() {
+fn aborted_transfer_waits_for_pending_entries() {
     let mut trio = Trio::new();
     trio.elect(1, &[1]);
     let counter = trio.counter(1);
     counter.explodes.store(true, Ordering::SeqCst);
     drop(trio.command(1));
-    assert!(trio.member(1).is_writable(), "what is pending is known to whoever plans");
+    assert!(trio.member(1).is_writable(), "the leader stays writable while it tracks the pending entry");
 
     trio.cut_off = Some(2);
     trio.member(1).transfer(2);
     trio.run();
-    assert!(!trio.member(1).is_writable(), "it hands over");
+    assert!(!trio.member(1).is_writable(), "writes are rejected during the transfer");
     for _ in 0..2 * quire_consensus::ELECTION_TICKS {
         trio.member(1).tick(0);
         trio.run();
     }
-    assert_eq!(trio.member(1).view().term.0, 1, "nobody else was elected");
-    assert!(!trio.member(1).is_writable(), "a plan made now would not know what is pending");
+    assert_eq!(trio.member(1).view().term.0, 1, "no other leader may be elected");
+    assert!(!trio.member(1).is_writable(), "writes must wait until the pending entry is applied");
 
     counter.explodes.store(false, Ordering::SeqCst);
     trio.heartbeat(1);

@@ -1,10 +1,8 @@
-//! Two scenarios that any Raft must pass, driven by hand: three members, messages delivered first-in
-//! first-out, timers that move only when told. After each section every member's role, term, last
-//! entry, commit and applied position are held against a table.
+//! Scripted Raft scenarios with three members, FIFO message delivery and manually advanced timers.
 //!
-//! `rewrite`: a leader that was cut off has its log rewritten. `explode`: a leader cannot apply what
-//! it has committed. Messages and their number are one implementation's choice and not held against
-//! anything but the rules in `rules`.
+//! After each section, every member's role, term, last entry, commit index and applied state are
+//! compared with a table. The exact messages are implementation-specific and are checked only
+//! against general Raft invariants.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 

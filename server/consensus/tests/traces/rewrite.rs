@@ -1,10 +1,11 @@
-//! A leader that was cut off goes on taking commands, and has its log rewritten when it comes back.
+//! Scenario: a partitioned leader keeps accepting commands, and its log is overwritten when it
+//! rejoins.
 
 use crate::trio::{Trio, follower, leader, outcome};
 use quire_consensus::LostCause;
 
 #[test]
-fn what_a_leader_took_while_it_was_cut_off_vanishes_and_what_its_successor_took_stays() {
+fn partitioned_leader_entries_are_overwritten() {
     let mut trio = Trio::new();
 
     trio.elect(1, &[1]);
@@ -14,8 +15,8 @@ fn what_a_leader_took_while_it_was_cut_off_vanishes_and_what_its_successor_took_
 
     trio.cut_off = Some(1);
     let mut lost = [trio.command(1), trio.command(1)];
-    assert_eq!(lost.each_mut().map(outcome), [None, None], "nobody knows what becomes of them");
-    let section = "2: two commands at a leader that was cut off";
+    assert_eq!(lost.each_mut().map(outcome), [None, None], "the outcomes must still be pending");
+    let section = "2: two commands on a partitioned leader";
     let rows = [leader(1, 3, 1, 1), follower(1, 1, 1, 0..=1), follower(1, 1, 1, 0..=1)];
     trio.check(section, rows, [0, 0, 0]);
 
@@ -29,7 +30,7 @@ fn what_a_leader_took_while_it_was_cut_off_vanishes_and_what_its_successor_took_
     let not_leader = Some(Err(LostCause::NotLeader));
     assert_eq!(lost.each_mut().map(outcome), [not_leader, not_leader]);
     assert_eq!(outcome(&mut trio.command(2)), Some(Ok(3)));
-    let section = "4: the old leader has given up, the new one takes a command";
+    let section = "4: the old leader steps down, the new one accepts a command";
     let rows = [follower(1, 3, 1, 1..=1), leader(2, 3, 2, 3), follower(2, 3, 2, 3..=3)];
     trio.check(section, rows, [0, 1, 1]);
 
@@ -39,11 +40,11 @@ fn what_a_leader_took_while_it_was_cut_off_vanishes_and_what_its_successor_took_
     let rows = [follower(2, 3, 2, 3..=3), leader(2, 3, 2, 3), follower(2, 3, 2, 3..=3)];
     trio.check(section, rows, [1, 1, 1]);
 
-    assert_eq!(trio.votes_asked(), [(1, 0, 0), (2, 1, 1)], "with the term of the last entry");
+    assert_eq!(trio.votes_asked(), [(1, 0, 0), (2, 1, 1)], "vote requests must carry the term of the last entry");
 }
 
 #[test]
-fn a_leader_that_hears_nobody_gives_up_by_itself_within_two_election_timeouts() {
+fn isolated_leader_steps_down_within_two_timeouts() {
     let mut trio = Trio::new();
     trio.elect(1, &[1]);
     trio.cut_off = Some(1);
@@ -53,7 +54,7 @@ fn a_leader_that_hears_nobody_gives_up_by_itself_within_two_election_timeouts() 
         trio.run();
     }
     assert_eq!(outcome(&mut lost), Some(Err(LostCause::NotLeader)));
-    let section = "it gave up, and its log is as it was";
+    let section = "the leader has stepped down with its log unchanged";
     let rows = [follower(1, 2, 1, 1..=1), follower(1, 1, 1, 0..=1), follower(1, 1, 1, 0..=1)];
     trio.check(section, rows, [0, 0, 0]);
 }

@@ -1,4 +1,4 @@
-//! What must hold of messages and logs in every scenario.
+//! Raft invariants checked on the messages and logs of every scenario.
 
 use quire_consensus::{Consensus, ConsensusKind, Message};
 use quire_log::{Entry, EntryKind, LogIndex, Term};
@@ -6,18 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub struct TraceRules {
-    /// Who said that it would vote for whom.
+    /// Granted pre-votes, by candidate and term.
     would_vote: BTreeMap<(u64, Term), BTreeSet<u64>>,
-    /// What was once known to be committed.
+    /// The term of every entry that has been seen committed.
     committed: BTreeMap<LogIndex, Term>,
-    /// Every election: its term, and the last entry that the candidate named.
+    /// Each vote request's term, last index and last term.
     pub votes_asked: Vec<(Term, LogIndex, Term)>,
 }
 
 impl TraceRules {
     pub fn sent(&mut self, from: u64, to: u64, message: &Message, commit: LogIndex) {
         let Message::Consensus(message) = message else { return };
-        assert_ne!(from, to, "nobody talks to itself");
+        assert_ne!(from, to, "a member must not send to itself");
         let Consensus { kind, term, index, log_term, .. } = message;
         match kind {
             ConsensusKind::PreVoteResponse if !message.reject => {
@@ -25,34 +25,34 @@ impl TraceRules {
             }
             ConsensusKind::Vote => {
                 let asked = self.would_vote.get(&(from, *term)).map_or(0, BTreeSet::len);
-                assert!(asked >= 1, "no vote before a majority would give it");
-                assert!(log_term < term, "the term of the last entry, not the candidate's");
+                assert!(asked >= 1, "a vote request requires a successful pre-vote");
+                assert!(log_term < term, "a vote request must carry the last entry's term, not the candidate's");
                 self.votes_asked.push((*term, *index, *log_term));
             }
             ConsensusKind::Append | ConsensusKind::Heartbeat => {
-                assert!(message.commit <= commit, "nobody hears of more than is committed");
+                assert!(message.commit <= commit, "a message must not carry a commit index above the sender's");
             }
             _ => {}
         }
     }
 
-    /// A log as it is on disk begins every term with an empty entry.
+    /// Asserts that every term in the log starts with an empty entry.
     pub fn terms_begin_empty(&self, entries: &[Entry]) {
         let mut term = Term(0);
         for entry in entries {
             if entry.term > term {
-                assert_eq!(entry.kind, EntryKind::TermStart, "a term begins with an empty entry");
+                assert_eq!(entry.kind, EntryKind::TermStart, "a term must start with an empty entry");
                 assert!(entry.payload.is_empty());
             }
             term = entry.term;
         }
     }
 
-    /// What is committed stays what it was.
+    /// Asserts that committed entries never change.
     pub fn committed_stays(&mut self, entries: &[Entry], commit: LogIndex) {
         for entry in entries.iter().take_while(|entry| entry.index <= commit) {
             let known = *self.committed.entry(entry.index).or_insert(entry.term);
-            assert_eq!(known, entry.term, "entry {} was committed", entry.index);
+            assert_eq!(known, entry.term, "committed entry {} has changed", entry.index);
         }
     }
 }

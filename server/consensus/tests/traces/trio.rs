@@ -1,4 +1,4 @@
-//! Three members and the network between them.
+//! Test fixture: three Raft members and the network between them.
 
 use crate::rules::TraceRules;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// The state: how many commands took effect. The set's membership is known from the start.
+/// A state machine that counts applied commands and has a fixed three-member configuration.
 #[derive(Default)]
 pub struct Counter {
     applied: Mutex<AppliedPosition>,
@@ -79,12 +79,12 @@ impl StateMachine for Counter {
     }
 }
 
-/// The log is never shortened here, so nobody needs a copy.
+/// The log is never compacted in these tests, so no snapshots are needed.
 fn uncopied() -> Fatal {
-    Fatal::retryable("the counter is not copied")
+    Fatal::retryable("the test counter does not support snapshots")
 }
 
-/// What was sent and not delivered yet, oldest first.
+/// Undelivered messages, oldest first.
 #[derive(Default)]
 struct Wire(Mutex<VecDeque<(u64, Message)>>);
 
@@ -100,14 +100,14 @@ struct Node {
     counter: Arc<Counter>,
 }
 
-/// One member at the end of a section, as a row of a table.
+/// One member's state at the end of a scenario section.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TraceRow {
     pub role: &'static str,
     pub term: u64,
     pub last: u64,
     pub last_term: u64,
-    /// Followers may learn of a commit at once or with the next message.
+    /// A range, because followers may learn of a commit immediately or with the next message.
     pub commit: std::ops::RangeInclusive<u64>,
 }
 
@@ -124,10 +124,10 @@ pub const fn follower(
     TraceRow { role: "FLWR", term, last, last_term, commit }
 }
 
-/// Members 1 to 3.
+/// A cluster of members 1 to 3.
 pub struct Trio {
     nodes: Vec<Node>,
-    /// Messages to and from it are lost.
+    /// The partitioned member, whose messages are dropped in both directions.
     pub cut_off: Option<u64>,
     stamp: u64,
     rules: TraceRules,
@@ -142,7 +142,7 @@ impl Trio {
             let options = ReplicaOptions { node, seed: node, ..ReplicaOptions::default() };
             let member = Member::open(log.clone(), counter.clone(), options, Start::InSet);
             let mut member = member.unwrap();
-            // Whoever stands is told to.
+            // Elections happen only when a test triggers them.
             member.set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
             Node { member, log, counter }
         });
@@ -162,7 +162,7 @@ impl Trio {
         self.node(id).counter.clone()
     }
 
-    /// Lets every member do what it has to, and delivers messages until there are none.
+    /// Runs all members and delivers messages until the network is quiet.
     pub fn run(&mut self) {
         let wire = Wire::default();
         loop {
@@ -179,7 +179,7 @@ impl Trio {
             let Some((to, message)) = wire.0.lock().pop_front() else { break };
             let from = match &message {
                 Message::Consensus(consensus) => consensus.from,
-                // How far a member has applied is not part of the algorithm.
+                // Progress reports are not part of Raft.
                 _ => continue,
             };
             if ![Some(from), Some(to)].contains(&self.cut_off) {
@@ -193,7 +193,7 @@ impl Trio {
         }
     }
 
-    /// Has time pass for some members until one of them has won an election.
+    /// Ticks the members in `ticking` until member `id` has won an election.
     pub fn elect(&mut self, id: u64, ticking: &[u64]) {
         self.member(id).set_candidacy(Candidacy::default());
         let before = self.member(id).term();
@@ -207,11 +207,11 @@ impl Trio {
             }
         }
         let term = self.member(id).term();
-        assert_eq!(term.0, before.0 + 1, "one election was enough");
+        assert_eq!(term.0, before.0 + 1, "a single election must suffice");
         self.member(id).set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
     }
 
-    /// Has the leader send heartbeats.
+    /// Ticks the leader until it sends heartbeats.
     pub fn heartbeat(&mut self, id: u64) {
         for _ in 0..2 {
             self.member(id).tick(0);
@@ -219,7 +219,7 @@ impl Trio {
         self.run();
     }
 
-    /// Sends a command and gives the ticket.
+    /// Submits a command and returns its ticket.
     pub fn command(&mut self, id: u64) -> Ticket {
         self.stamp += 100;
         let stamp = Timestamp(self.stamp);
@@ -228,7 +228,7 @@ impl Trio {
         ticket
     }
 
-    /// The term, last entry and its term of every election, in order.
+    /// Returns the term, last index and last term of each election, in order.
     pub fn votes_asked(&self) -> Vec<(u64, u64, u64)> {
         let mut asked = self.rules.votes_asked.clone();
         asked.dedup();
@@ -248,7 +248,8 @@ impl Trio {
         TraceRow { role, term: member.term().0, last: last.0, last_term, commit: commit..=commit }
     }
 
-    /// Holds the members against the table of a section, and what they applied against `applied`.
+    /// Compares each member's Raft state with `expected`, and its count of applied commands with
+    /// `totals`.
     pub fn check(&mut self, section: &str, expected: [TraceRow; 3], totals: [u64; 3]) {
         for (id, expected) in (1..).zip(expected) {
             let row = self.row(id);
@@ -260,11 +261,11 @@ impl Trio {
             assert_eq!(row, expected, "{section}: N-{id}");
         }
         let counted = [1, 2, 3].map(|id| self.counter(id).total.load(Ordering::SeqCst));
-        assert_eq!(counted, totals, "{section}: what took effect");
+        assert_eq!(counted, totals, "{section}: applied command counts");
     }
 }
 
-/// Whether the proposal ended, and well or why not.
+/// Returns the proposal's log index or failure cause, or `None` if it is still pending.
 pub fn outcome(ticket: &mut Ticket) -> Option<Result<u64, LostCause>> {
     ticket.outcome().map(|ended| match ended {
         Ok(committed) => Ok(committed.index.0),

@@ -11,7 +11,7 @@ use quire_request::namespaces::namespace;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// The most measurements that are read at once.
+/// Maximum number of measurements read per batch.
 const ROWS_MAX: usize = 1024;
 const ROWS_BYTES_MAX: usize = 1 << 20;
 
@@ -27,7 +27,7 @@ pub(super) fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed>
     }))
 }
 
-/// The time series whose buckets a name stands for, if there is one.
+/// Returns the time series collection behind a `system.buckets.*` namespace, if any.
 pub fn series_of(context: &Context<'_>, asked: &Namespace) -> Result<Option<Arc<Collection>>> {
     let Some(name) = asked.collection().strip_prefix(BUCKETS) else { return Ok(None) };
     let named = namespace(asked.database(), name)?;
@@ -35,7 +35,7 @@ pub fn series_of(context: &Context<'_>, asked: &Namespace) -> Result<Option<Arc<
     Ok(found.filter(|found| found.time_series().is_some()))
 }
 
-/// A scan of the measurements.
+/// Scans a time series and produces one bucket per measurement.
 struct BucketMaker {
     collection: Arc<Collection>,
     after: Option<Vec<u8>>,

@@ -1,4 +1,5 @@
-//! `admin.system.version`: which version's data the server may write, and in which form it keeps users.
+//! The `admin.system.version` virtual collection: the feature compatibility version and the auth
+//! schema version.
 
 use super::Computed;
 use crate::context::Context;
@@ -28,7 +29,7 @@ pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
     Some(DocBuf::from(&listed))
 }
 
-/// That of SCRAM credentials.
+/// The auth schema version for SCRAM credentials.
 const USERS_FORMAT: i32 = 5;
 
 struct DataVersion {
@@ -46,7 +47,7 @@ impl DocumentMaker for DataVersion {
         let mut documents = vec![DocBuf::from(&version)];
         let exists = |name: &&str| view.catalog().find_by_name(DATABASE, name).is_some();
         if ["system.users", "system.roles"].iter().any(exists) {
-            // Tools that carry users to another server look for it.
+            // `mongodump` and `mongorestore` need this document to copy users.
             let schema = doc! { "_id": "authSchema", "currentVersion": USERS_FORMAT };
             documents.push(DocBuf::from(&schema));
         }

@@ -17,7 +17,7 @@ pub(super) fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
     Some(Computed::new(Shape::Log, begin))
 }
 
-/// The element of `listCollections`.
+/// Returns the oplog's `listCollections` entry.
 pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
     if context.database() != DATABASE {
         return None;

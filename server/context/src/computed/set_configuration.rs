@@ -1,4 +1,4 @@
-//! `local.system.replset`: the configuration of the set.
+//! The `local.system.replset` virtual collection: the replica set configuration.
 
 use super::Computed;
 use crate::context::Context;
@@ -16,7 +16,7 @@ pub fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
     Some(Computed::from_makers(move || Configuration(config.clone())))
 }
 
-/// The configuration, until it was read; a member may have none.
+/// Yields the replica set configuration once, if the member has one.
 struct Configuration(Option<DocBuf>);
 
 impl DocumentMaker for Configuration {

@@ -1,4 +1,5 @@
-//! `config.transactions`: what is remembered of sessions whose commands were numbered.
+//! The `config.transactions` virtual collection: session records of retryable writes and
+//! transactions.
 
 use super::Computed;
 use crate::context::Context;
@@ -8,7 +9,7 @@ use quire_errors::Result;
 use quire_execution::{DocumentMaker, local_failure};
 use std::ops::ControlFlow;
 
-/// Keys of the store that are looked at before the documents made of them are asked for.
+/// Maximum storage keys scanned per batch.
 const KEYS_MAX: usize = 256;
 
 pub fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
@@ -16,7 +17,7 @@ pub fn open(context: &Context<'_>, _: &Namespace) -> Option<Computed> {
     Some(Computed::from_makers(Transactions::default))
 }
 
-/// A walk over the records.
+/// A scan over the session records.
 #[derive(Default)]
 struct Transactions {
     after: Option<SessionKey>,

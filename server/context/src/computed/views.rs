@@ -1,7 +1,7 @@
-//! `system.views`: the definitions of a database's views.
+//! The `system.views` virtual collection: the definitions of a database's views.
 //!
-//! Views are entries of the catalogue like collections. This is where tools and people look for them who
-//! know MongoDB, which keeps them in a collection of this name; it is there while there is a view.
+//! Views are stored in the catalog, but MongoDB tools expect this collection. It exists while the
+//! database has a view.
 
 use super::Computed;
 use crate::context::Context;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 pub const NAME: &str = "system.views";
 
-/// What a definition tells of a view.
+/// The view options included in a definition.
 const TOLD: [&str; 3] = ["viewOn", "pipeline", "collation"];
 
 pub(super) fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed> {
@@ -22,7 +22,6 @@ pub(super) fn open(context: &Context<'_>, asked: &Namespace) -> Option<Computed>
     Some(Computed::from_makers(move || Definitions { database: Some(database.clone()) }))
 }
 
-/// The views of a database.
 pub fn of_database<'c>(
     catalog: &'c Catalog,
     database: &str,
@@ -30,7 +29,7 @@ pub fn of_database<'c>(
     catalog.collections_of(database).filter(|found| found.is_view())
 }
 
-/// The element of `listCollections`, where there is a view.
+/// Returns the `listCollections` entry for `system.views`, if the database has a view.
 pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
     let catalog = context.group().documents.catalog();
     let database = context.database();
@@ -45,7 +44,7 @@ pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
     Some(DocBuf::from(&listed))
 }
 
-/// The definitions, until they were read.
+/// Yields a database's view definitions once.
 struct Definitions {
     database: Option<String>,
 }

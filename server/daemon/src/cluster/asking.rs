@@ -1,8 +1,8 @@
-//! Sending a command to another member as a client would.
+//! A client that sends a single command to another replica set member.
 //!
-//! Owns the connection for it, which lasts for one command: nobody does that often. Dropping the
-//! future closes it, and so ends the command there too. Where members share a key, it logs in first: the
-//! other one asks its clients who they are, and has to prove itself as well.
+//! Each command uses a new connection, since this is rare. Dropping the future closes the
+//! connection, which also cancels the remote command. With internal authentication, both sides
+//! authenticate first.
 
 use crate::cluster::key_file::SecretKey;
 use crate::process::random;
@@ -20,36 +20,36 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long a host may take to answer the call.
+/// TCP connect timeout.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 
-/// How long it may take until it encrypts.
+/// TLS handshake timeout.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 
-/// A host that has not answered the kernel for so long is gone. How long the command takes is another
-/// matter, and bounded by nothing here.
+/// A host that has not acknowledged TCP traffic for this long is considered dead. This does not
+/// limit the command's duration.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
-/// How often a host that says nothing is asked whether it is there.
+/// TCP keepalive interval.
 const PROBE_EVERY: Duration = Duration::from_secs(5);
 
-/// What shows that one is a member.
+/// The credential for internal authentication between members.
 #[derive(Clone)]
 pub(crate) enum MemberProof {
     Key(SecretKey),
-    /// That of the connection.
+    /// The TLS client certificate (X.509).
     Certificate,
 }
 
-/// How one proves to be a member.
+/// How to authenticate to another member.
 #[derive(Clone)]
 pub(crate) struct MemberLogin {
     pub(crate) proof: MemberProof,
-    /// Some members have no key yet, and cannot tell one.
+    /// Continue if authentication fails, because some members may not have a key yet.
     pub(crate) is_optional: bool,
 }
 
-/// The reply to a command, whatever it says.
+/// Sends a command to `host` and returns its reply, which may be an error reply.
 pub(crate) async fn ask(
     (tls, login): (Option<Arc<TlsContext>>, Option<MemberLogin>),
     host: String,
@@ -82,10 +82,11 @@ pub(crate) async fn ask(
     Ok(DocBuf::from(reply.body()))
 }
 
-/// The user that every member is to the others.
+/// The name and database of the internal user.
 const MEMBER: (&str, &str) = ("__system", "local");
 
-/// Logs in as whom the certificate of this connection names. The other side has shown its own by then.
+/// Authenticates with the connection's X.509 certificate. The peer's certificate was verified
+/// during the handshake.
 async fn show_certificate(stream: &mut MaybeTlsStream<TcpStream>) -> Result<(), String> {
     let mut command = DocBuilder::new();
     command.append_i32("authenticate", 1).append_str("mechanism", X509);
@@ -93,14 +94,14 @@ async fn show_certificate(stream: &mut MaybeTlsStream<TcpStream>) -> Result<(), 
     let reply = exchange(stream, &command.finish()).await.map_err(|error| error.to_string())?;
     match reply.body().get("ok").and_then(as_exact_i64) {
         Some(1) => Ok(()),
-        _ => Err(format!("it cannot log in there: {}", words(reply.body()))),
+        _ => Err(format!("authentication to the member failed: {}", words(reply.body()))),
     }
 }
 
-/// Proves to have the key, and has the other side prove it.
+/// Authenticates mutually with SCRAM, using the shared key.
 async fn log_in(stream: &mut MaybeTlsStream<TcpStream>, key: &str) -> Result<(), String> {
     let mechanism = ScramMechanism::Sha256;
-    let failed = |fault: quire_auth::ScramFault| format!("it cannot log in there: {fault}");
+    let failed = |fault: quire_auth::ScramFault| format!("authentication to the member failed: {fault}");
     let nonce = format!("{:016x}{:016x}", random::bits(), random::bits());
     let (asking, first) = ScramAsking::begin(mechanism, (MEMBER.0, key), &nonce).map_err(failed)?;
     let answer = say(stream, &first, |command| {
@@ -116,7 +117,7 @@ async fn log_in(stream: &mut MaybeTlsStream<TcpStream>, key: &str) -> Result<(),
     proving.confirm(&last.await?).map_err(failed)
 }
 
-/// Sends one message of the login, and gives the answer to it.
+/// Sends one SASL message and returns the reply's payload.
 async fn say(
     stream: &mut MaybeTlsStream<TcpStream>,
     payload: &[u8],
@@ -129,7 +130,7 @@ async fn say(
     let reply = exchange(stream, &command.finish()).await.map_err(|error| error.to_string())?;
     match reply.body().get("payload") {
         Some(RawValue::Binary { bytes, .. }) => Ok(bytes.to_vec()),
-        _ => Err(format!("it cannot log in there: {}", words(reply.body()))),
+        _ => Err(format!("authentication to the member failed: {}", words(reply.body()))),
     }
 }
 
@@ -137,8 +138,8 @@ fn words(refusal: RawDoc<'_>) -> &str {
     refusal.get("errmsg").and_then(RawValue::as_str).unwrap_or("no answer")
 }
 
-/// None of it is vital: without it the command leaves a little later, or a host that vanished without
-/// closing anything is missed later.
+/// Sets socket options, best effort: a failure only adds latency or delays the detection of a dead
+/// host.
 fn prepare(stream: &TcpStream) {
     use rustix::net::sockopt;
     let _ = stream.set_nodelay(true);
@@ -146,7 +147,7 @@ fn prepare(stream: &TcpStream) {
     let _ = sockopt::set_tcp_keepidle(stream, PROBE_EVERY);
     let _ = sockopt::set_tcp_keepintvl(stream, PROBE_EVERY);
     let millis = u32::try_from(SILENCE_MAX.as_millis()).unwrap_or(u32::MAX);
-    // Counts for probes that are not answered as for bytes that are not.
+    // The timeout applies to keepalive probes as well as to unacknowledged data.
     let _ = sockopt::set_tcp_user_timeout(stream, millis);
 }
 

@@ -1,7 +1,7 @@
-//! The key file: the secret by which the members of a replica set know each other.
+//! The key file (`--keyFile`): the shared secret for internal authentication between replica set
+//! members.
 //!
-//! Owns its form and what the file system must say about it. Never logs, shows or keeps more of the
-//! content than the keys.
+//! Validates the file's format and permissions. Its content is never logged or included in errors.
 
 use crate::process::exit::FatalError;
 use quire_auth::Zeroizing;
@@ -11,36 +11,36 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// Characters of a key, white space left out.
+/// Bounds on the length of a key, excluding whitespace.
 const KEY_MIN: usize = 6;
 const KEY_MAX: usize = 1024;
-/// While a secret is changed, members know the old one and the new one.
+/// Two keys are allowed for key rotation: the old and the new.
 const KEYS_MAX: usize = 2;
-/// Far more than two keys with white space between all their characters.
+/// Maximum bytes to read; far more than two keys with whitespace.
 const FILE_BYTES_MAX: u64 = 1 << 16;
-/// What group and others may do with the file.
+/// The permission bits for group and others.
 const SHARED_BITS: u32 = 0o077;
 
-/// The keys of a key file. Not `Debug`: they are to be in no log.
+/// The keys of a key file. Deliberately not `Debug`, so that they cannot be logged.
 pub(crate) struct KeyFile {
     keys: Vec<SecretKey>,
 }
 
-/// A key, which is cleared when it is given up.
+/// A key that is zeroed when dropped.
 pub(crate) type SecretKey = Zeroizing<String>;
 
 impl KeyFile {
-    /// Reads the file, which must be its owner's alone.
+    /// Reads a key file, which must be accessible only to its owner.
     pub(crate) fn read(path: &Path) -> Result<KeyFile, FatalError> {
         read_text(path).and_then(|text| KeyFile::parse(&text, path)).map_err(refusal)
     }
 
-    /// What would stand in one.
+    /// Parses key file content from the `security.key` setting.
     pub(crate) fn of_text(text: &str) -> Result<KeyFile, FatalError> {
         KeyFile::parse(text, Path::new("security.key")).map_err(refusal)
     }
 
-    /// One key, or a list of them, each behind a dash.
+    /// Parses a single key, or a YAML-style list of keys.
     fn parse(text: &str, path: &Path) -> Result<KeyFile, String> {
         let shown = path.display();
         let mut keys: Vec<SecretKey> = Vec::new();
@@ -77,7 +77,7 @@ impl KeyFile {
         Ok(KeyFile { keys })
     }
 
-    /// The key to prove oneself with, then the others that are believed.
+    /// Returns the keys. The first is used to authenticate; all are accepted from other members.
     pub(crate) fn keys(&self) -> &[SecretKey] {
         &self.keys
     }
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn white_space_is_no_part_of_a_key() {
+    fn whitespace_in_keys_is_ignored() {
         let longest = "k".repeat(KEY_MAX);
         let cases: [(&str, &[&str]); 6] = [
             ("secret", &["secret"]),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_refused_without_showing_it() {
+    fn invalid_key_is_rejected_without_leaking() {
         let long = "k".repeat(KEY_MAX + 1);
         let cases = [
             ("", "has 0 keys"),

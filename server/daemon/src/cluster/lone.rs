@@ -1,6 +1,7 @@
-//! This process without a replica set: a set of one to its clients.
+//! Sets up the single-node replica set of a server started without `--replSet`.
 //!
-//! Owns which address they are told, and the world around a set in which nobody else is.
+//! Chooses the set name and the address to advertise, and provides a replica set host with no
+//! peers.
 
 use crate::process::wall_clock::WallClock;
 use crate::process::{machine, random};
@@ -16,18 +17,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Its number where there is no other.
+/// The Raft id of the only member.
 const NODE: RaftId = 1;
 
-/// How long the log of new data may take to get a time, before clients are let in without one.
+/// How long startup waits for a new log's first timestamp before accepting clients anyway.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The set that this server is; `None` where it is to be a standalone, or can only be read. `loopback` is
-/// where this machine finds it, if no other one can.
+/// Creates the single-node replica set. Returns `None` for a standalone or read-only server.
+/// `loopback` is the server's address if it listens only on loopback.
 ///
-/// Other machines may know it by a name, by a port that was mapped, or by an address that is another one after the
-/// next start. None of them is known here, so nobody is sent to one unless an operator names it. That holds for a
-/// tunnel to a server of this machine too; it cannot be told from this machine's own clients.
+/// Remote clients may reach the server by a host name, a mapped port, or an address that changes on
+/// restart. None of these is known here, so an address is advertised to them only if the operator
+/// configures it. The same applies to tunnels, which cannot be distinguished from local clients.
 pub(crate) fn set(
     setting: &LoneSetting,
     facts: &Facts,
@@ -59,11 +60,12 @@ pub(crate) fn set(
     Some(Arc::new(set))
 }
 
-/// The name of a set that nobody has named.
+/// Returns the default replica set name.
 ///
-/// Clients leave a set for good whose name has changed, and a container that is made again has another host name. But
-/// of all servers that answer at 127.0.0.1 somewhere, each has to have a name of its machine: else a client that a
-/// tunnel led here would be sent to another one, and write there.
+/// The name must be stable, because drivers permanently drop a set whose name changes, and a
+/// recreated container has a new host name. But servers that advertise 127.0.0.1 need a name unique
+/// to their machine, or a client connected through a tunnel could be redirected to a different
+/// server and write there.
 fn usual_name(advertised: Advertised, address: &HostPort, host: &str) -> String {
     match advertised {
         Advertised::AsFounded if address.is_localhost() => {
@@ -74,7 +76,8 @@ fn usual_name(advertised: Advertised, address: &HostPort, host: &str) -> String 
     }
 }
 
-/// The name of the set to which the data belongs, if it is one: clients may ask for it.
+/// Returns the name of the replica set that the data belonged to, if any, since clients may still
+/// specify it.
 fn former_name(configuration: &[u8]) -> Option<String> {
     BoundConfig::decode(configuration).ok().map(|bound| bound.config.name)
 }
@@ -82,10 +85,11 @@ fn former_name(configuration: &[u8]) -> Option<String> {
 fn tell(advertised: Advertised, address: &HostPort, name: &str) {
     let shown = match advertised {
         Advertised::AsReached => {
-            "a replica set of one, at the address that they came to; see --advertise for tunnels and proxies"
+            "a single-node replica set at the address the client connected to; see --advertise \
+             for tunnels and proxies"
         }
-        Advertised::AsFounded => "a replica set of one, at this address",
-        Advertised::Nowhere => "a standalone, at the address that they know; see --advertise",
+        Advertised::AsFounded => "a single-node replica set at this address",
+        Advertised::Nowhere => "a standalone; see --advertise",
     };
     tracing::info!(
         target: "REPL",
@@ -94,11 +98,11 @@ fn tell(advertised: Advertised, address: &HostPort, name: &str) {
         set = name,
         address = %address,
         shown,
-        "Transactions, retryable writes and change streams are served without --replSet"
+        "Transactions, retryable writes and change streams are available without --replSet"
     );
 }
 
-/// Does what has to be done before clients come.
+/// Initialises the cluster time of a single-node replica set before clients are accepted.
 pub(crate) async fn begin(server: &Server) {
     let Some(set) = server.replica_set().filter(|set| set.is_lone()) else { return };
     let begun = tokio::time::timeout(PATIENCE, set.begin_time()).await;
@@ -107,12 +111,13 @@ pub(crate) async fn begin(server: &Server) {
             target: "REPL",
             id = 7_200_091,
             ctx = "initandlisten",
-            "The log is empty and takes nothing yet: the first write gives it a time"
+            "The log is empty and not yet writable; the first write will initialise the cluster \
+             time"
         );
     }
 }
 
-/// The other members of a set that has none.
+/// A [`ReplicaSetHost`] for a set with no other members.
 struct Nobody;
 
 impl ReplicaSetHost for Nobody {
@@ -121,7 +126,7 @@ impl ReplicaSetHost for Nobody {
         host: &HostPort,
         _: Duration,
     ) -> BoxedFuture<'static, Result<PeerIdentity, String>> {
-        let why = format!("{host} is not asked by a server without a replica set");
+        let why = format!("cannot contact {host}: this server was started without --replSet");
         Box::pin(async move { Err(why) })
     }
 

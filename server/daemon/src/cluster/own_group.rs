@@ -1,4 +1,5 @@
-//! Where a member of a set has its database `local`: stores below the data directory, from the first write on.
+//! Storage for a replica set member's unreplicated `local` database. It lives in a subdirectory of
+//! the data directory and is created on the first write.
 
 use crate::cluster::standalone;
 use crate::process::exit::FatalError;
@@ -12,13 +13,14 @@ use quire_groups::{LOCAL, OwnGroup};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-/// It holds little, and a machine may have many members.
+/// A small cache: `local` holds little data, and one machine may run many members.
 const CACHE_BYTES: u64 = 8 << 20;
 
-/// Nobody follows its log.
+/// Minimal retention, since no other member reads this log.
 const LOG: Retention = Retention::Size { bytes: 1 << 20, seconds: 0 };
 
-/// `None` for a server without a set, unless its data were a member's and have one.
+/// Returns the local group. Without `--replSet` returns `None`, unless the data directory has one
+/// from an earlier run as a member.
 pub(crate) fn of_member(
     storage: &Storage,
     is_member: bool,
@@ -32,14 +34,14 @@ pub(crate) fn of_member(
     let open = move || {
         let stores = begin(&storage).map_err(|error| {
             let message =
-                format!("this member's database 'local' cannot be opened: {}", error.message);
+                format!("Failed to open the 'local' database: {}", error.message);
             CommandError::new(Code::OperationFailed, message)
         })?;
-        // Its lock is to last as long as the server.
+        // Hold the directory lock for the server's lifetime.
         let _ = held.set(stores.directory);
         Ok(stores.group)
     };
-    // Clients wait for it, on threads that others need.
+    // Opening blocks, and it runs on runtime workers that other connections need.
     let own = OwnGroup::new(open, |open| {
         tokio::task::block_in_place(open);
     });
@@ -49,7 +51,7 @@ pub(crate) fn of_member(
     Ok(Some(own))
 }
 
-/// The same storage, for that database alone.
+/// Returns the storage settings for the `local` database's subdirectory.
 pub(crate) fn storage_within(storage: &Storage) -> Storage {
     Storage {
         db_path: storage.db_path.join(LOCAL),

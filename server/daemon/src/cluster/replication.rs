@@ -1,7 +1,7 @@
-//! This process as a member of a replica set.
+//! Replica set wiring: connects the replica set state, the Raft replica, the peer links and the
+//! server.
 //!
-//! Owns how the set, the links to other members and the server are joined: constructs, translates
-//! between them, and lets the set have its beats. Decides nothing.
+//! Contains only construction, adapters and the periodic replica set task, and no policy.
 
 use crate::cluster::peers::{ConfigurationAge, Identity, Keys, LocalMember, PeerLinks, PeerStatus};
 use crate::process::random;
@@ -28,21 +28,23 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// The fail points of a node with test commands; no other has any.
+/// The node's fail points, or `None` if test commands are disabled.
 pub(crate) type NodeFailPoints = Option<Arc<FailPoints>>;
 
-/// A set and what connects it to the others.
+/// The replica set state of this process and its links to the other members.
 #[derive(Clone)]
 pub(crate) struct Replication {
     pub(crate) set: Arc<ReplicaSet>,
     pub(crate) links: Arc<PeerLinks>,
     points: NodeFailPoints,
-    /// The members that the first of them makes a set of.
+    /// The hosts from which the replica set is initiated automatically. The first host initiates
+    /// it.
     initiate: Arc<[HostPort]>,
 }
 
 impl Replication {
-    /// Before anything is open: the node is the data directory's.
+    /// Creates the replica set state and the links, before the replica starts. `node` is the data
+    /// directory's node id.
     pub(crate) fn new(
         setting: &ReplicaSetSetting,
         keys: Keys,
@@ -66,7 +68,7 @@ impl Replication {
         Replication { set, links, points, initiate: addresses(&setting.initiate).into() }
     }
 
-    /// Starts the replica as a member.
+    /// Starts the Raft replica as a replica set member.
     pub(crate) fn join(
         &self,
         log: Arc<dyn LogStore>,
@@ -81,7 +83,7 @@ impl Replication {
         Replica::join(log, machine, options, surroundings)
     }
 
-    /// Lets messages in.
+    /// Attaches the opened stores and starts accepting messages from peers.
     pub(crate) fn open_doors(&self, stores: &Stores) {
         let replica = stores.group.replica().clone();
         if let Some(directory) = &stores.directory {
@@ -93,7 +95,7 @@ impl Replication {
         self.links.attach(Arc::new(Local { set, replica, documents, points }));
     }
 
-    /// Tells clients of changes, and lets the set do what it does unasked.
+    /// Forwards topology changes to the server, and starts the periodic replica set task.
     pub(crate) fn serve(&self, server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
         self.set.listen(Arc::new(Clients { server: Arc::downgrade(server) }));
         let (set, shutdown) = (self.set.clone(), shutdown.clone());
@@ -107,7 +109,7 @@ impl Replication {
                     let seen = set.progressed.generation();
                     let due = tokio::time::sleep(BEAT_EVERY);
                     tokio::pin!(due);
-                    // A change is worth a look at once, but not each of a thousand.
+                    // React to progress promptly, but coalesce bursts of changes.
                     tokio::select! {
                         () = &mut due => {}
                         () = set.progressed.changed_since(seen) => {
@@ -123,8 +125,8 @@ impl Replication {
         });
     }
 
-    /// Makes a set of the members that were named at the start, if they were. Not before this
-    /// process can be asked who it is.
+    /// Initiates the replica set from the hosts given at startup, if any. Call only once this
+    /// process answers probes.
     pub(crate) fn initiate_unasked(&self, shutdown: &Arc<Shutdown>) {
         let (set, hosts, shutdown) = (self.set.clone(), self.initiate.clone(), shutdown.clone());
         tokio::spawn(async move {
@@ -136,7 +138,7 @@ impl Replication {
     }
 }
 
-/// Lets the fail point `quireElection` have a member stand that does not lead.
+/// Starts an election on a follower if the `quireElection` fail point forces one.
 fn stand_if_forced(points: &NodeFailPoints, replica: &Replica) {
     let Some(point) = points.as_ref().map(|points| &points.quire_election) else { return };
     if !point.is_on() || replica.view().role != Role::Follower {
@@ -147,7 +149,7 @@ fn stand_if_forced(points: &NodeFailPoints, replica: &Replica) {
     }
 }
 
-/// Whether the fail point `quireElection` lets this member stand.
+/// Returns `false` if the `quireElection` fail point forbids this member to start an election.
 fn may_stand(points: &NodeFailPoints) -> bool {
     points.as_ref().is_none_or(|points| {
         points.quire_election.enter_if(|election| *election == Election::Forbid).is_none()
@@ -158,7 +160,7 @@ fn addresses(given: &[quire_config::SeedAddress]) -> Vec<HostPort> {
     given.iter().map(|given| HostPort::new(given.host.clone(), given.port)).collect()
 }
 
-/// The links as the set sees them.
+/// Implements `ReplicaSetHost` on top of the peer links.
 struct Neighbours {
     links: Arc<PeerLinks>,
     points: NodeFailPoints,
@@ -171,7 +173,7 @@ impl ReplicaSetHost for Neighbours {
         patience: Duration,
     ) -> BoxedFuture<'static, Result<PeerIdentity, String>> {
         let (links, host) = (self.links.clone(), host.to_string());
-        // A task of its own: several hosts are asked at once, and a silent one takes seconds.
+        // Spawn a task so that probes run concurrently; an unresponsive host takes seconds.
         let asked = tokio::spawn(async move {
             let hello =
                 links.probe(&host, patience).await.map_err(|failure| failure.to_string())?;
@@ -220,7 +222,7 @@ impl ReplicaSetHost for Neighbours {
     }
 }
 
-/// The replica as the links see it.
+/// Implements `LocalMember` on top of the Raft replica.
 struct Local {
     set: Arc<ReplicaSet>,
     replica: Arc<Replica>,
@@ -229,7 +231,7 @@ struct Local {
 }
 
 impl Local {
-    /// Whether a fail point has this member not hear a message.
+    /// Returns whether a fail point drops this incoming message.
     fn ignores(&self, message: &Message) -> bool {
         let (Some(points), Message::Consensus(message)) = (&self.points, message) else {
             return false;
@@ -244,7 +246,7 @@ impl Local {
     }
 }
 
-/// Databases that every member has for itself.
+/// System databases, which do not count as user data.
 const OWN_DATABASES: [&str; 3] = ["admin", "config", "local"];
 
 impl LocalMember for Local {
@@ -284,7 +286,7 @@ impl LocalMember for Local {
     }
 }
 
-/// The server's clients as the set sees them.
+/// Forwards replica set events to the server and its clients.
 struct Clients {
     server: Weak<Server>,
 }

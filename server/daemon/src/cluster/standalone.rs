@@ -1,9 +1,8 @@
-//! The replica of a server that was started without a set.
+//! Opens the Raft replica of a server that was started without `--replSet`.
 //!
-//! Owns the two kinds of data that it may meet. Its own are a set of one, and taken as such. Those of a
-//! member of a replica set are for an operator who wants to read them, check them or copy them out by
-//! themselves: what was written past the other members would contradict them for ever, so only a member
-//! that is alone in its set takes writes.
+//! The server's own data is opened as a single-node replica set. Data from a replica set member is
+//! opened read-only, for inspection or export, because writes that bypass the other members would
+//! diverge permanently. The exception is a member that is its set's only voter.
 
 use crate::storage::stores;
 use quire_consensus::{
@@ -13,18 +12,18 @@ use quire_log::{Completeness, EntryKind, Fatal, FatalKind, LogStore, StateMachin
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The log of a member is its set's, whose other members may need all of it.
+/// Never truncate a member's log here: the other members may still need all of it.
 const WHOLE: Retention = Retention::Size { bytes: u64::MAX, seconds: 0 };
 
-/// How long applying what is there, and an election among one, may take on a machine that has much else to
-/// do.
+/// Timeout for replaying the log, and for the single-node election, on a heavily loaded machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Where a new set's configuration is to be found in its log.
+/// Number of entries at the start of the log to search for a replica set's initial configuration.
 const FOUNDING_ENTRIES: u64 = 8;
 const FOUNDING_BYTES: usize = 1 << 20;
 
-/// Opens what there is, without looking for anybody else. `retention` is for a log of its own.
+/// Opens the replica without contacting other members. `retention` applies only if the data does
+/// not belong to a replica set.
 pub(crate) fn open(
     log: Arc<dyn LogStore>,
     machine: Arc<dyn StateMachine>,
@@ -42,7 +41,7 @@ pub(crate) fn open(
     let options = ReplicaOptions { node, retention: WHOLE, ..ReplicaOptions::default() };
     let replica = Replica::join(log, machine.clone(), options, Surroundings::default())?;
     replica.set_candidacy(1, Candidacy { stands: false, delay_ticks: 0 });
-    // What was not applied yet may say who belongs to the set.
+    // Wait for committed entries to be applied, since they may change the membership.
     wait_until(|| replica.applied().index >= committed || replica.view().corruption.is_some());
     if let Some(reason) = replica.view().corruption {
         return Err(Fatal { reason: reason.to_string(), kind: FatalKind::Corruption }.into());
@@ -57,7 +56,8 @@ pub(crate) fn open(
     Ok(replica)
 }
 
-/// Whether a log that may not be applied yet is that of a set: its configuration is among the first entries.
+/// Returns whether the log, which may not be applied yet, belongs to a replica set: a configuration
+/// is among its first entries.
 pub(crate) fn begins_a_set(log: &dyn LogStore) -> Result<bool, RecoveryError> {
     let first = log.first_index().0;
     let entries = log.read(first..=first.saturating_add(FOUNDING_ENTRIES), FOUNDING_BYTES)?;
@@ -71,7 +71,7 @@ fn wait_until(holds: impl Fn() -> bool) {
     }
 }
 
-/// Whether nobody else has a say in what is written.
+/// Returns whether `node` is the only voter.
 fn is_alone(machine: &dyn StateMachine, node: u64) -> bool {
     let membership = machine.configuration().and_then(|payload| Membership::decode(&payload));
     membership
@@ -80,8 +80,8 @@ fn is_alone(machine: &dyn StateMachine, node: u64) -> bool {
 
 fn tell(takes_writes: bool) {
     let consequence = match takes_writes {
-        true => "it takes writes, as its set has no other member that votes",
-        false => "it can only be read, as the other members would not hear of writes",
+        true => "writes are accepted because the replica set has no other voting member",
+        false => "the server is read-only because writes would not be replicated to the other members",
     };
     tracing::warn!(
         target: "REPL",

@@ -1,7 +1,7 @@
-//! The file of the audit log, or standard output.
+//! Audit log output, to a file or standard output.
 //!
-//! Owns that a record is with the system before its client is answered: there is no queue, as the log has
-//! one, that could lose it. A disk that takes no more is told of in the log, and stops nobody.
+//! Unlike the server log it has no queue: each record is handed to the operating system before the
+//! client gets its reply. A write failure is logged but does not block requests.
 
 use crate::logging::{FileOptions, LogFile, Rotation};
 use crate::process::exit::FatalError;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::task::block_in_place;
 
-/// The audit log that is asked for.
+/// Opens the configured audit log, if any.
 pub(crate) fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> {
     let Some(wanted) = &settings.audit else { return Ok(None) };
     let refused = |what: String| FatalError::new(BAD_OPTIONS, what);
@@ -48,14 +48,14 @@ enum AuditOutput {
 
 struct AuditFile {
     output: AuditOutput,
-    /// The last record could not be written.
+    /// The most recent write failed.
     is_failing: AtomicBool,
 }
 
 impl AuditSink for AuditFile {
     fn write(&self, record: &[u8]) {
         let written = match &self.output {
-            // Whoever reads it may take his time, and only those wait for him whose records they are.
+            // A slow reader of the console must block only the requests that are being audited.
             AuditOutput::Console(console) => block_in_place(|| console.lock().write_all(record)),
             AuditOutput::File(file) => file.lock().write(record),
         };
@@ -65,12 +65,12 @@ impl AuditSink for AuditFile {
                 target: "CONTROL",
                 id = 7_100_243,
                 error = %error,
-                "The audit log cannot be written: what happens from now on is missing in it"
+                "Failed to write the audit log; events are being lost"
             ),
             Ok(()) if was_failing => tracing::warn!(
                 target: "CONTROL",
                 id = 7_100_244,
-                "The audit log is written again"
+                "Audit log writes have resumed"
             ),
             _ => {}
         }
@@ -96,7 +96,7 @@ mod tests {
     use std::time::Duration;
     use tokio::runtime::Builder;
 
-    /// Takes nothing before somebody reads.
+    /// A pipe whose writes block until the test allows them.
     struct FullPipe(Receiver<()>);
 
     impl Write for FullPipe {
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_console_that_nobody_reads_keeps_those_from_nothing_who_are_not_told_of() {
+    fn blocked_console_does_not_block_other_tasks() {
         let runtime = Builder::new_multi_thread().worker_threads(1).build().unwrap();
         let (reader, pipe) = channel();
         let output = AuditOutput::Console(Mutex::new(Box::new(FullPipe(pipe))));
@@ -121,6 +121,6 @@ mod tests {
         let other = runtime.spawn(async move { reader.send(()) });
         runtime.block_on(told).unwrap();
         runtime.block_on(other).unwrap().unwrap();
-        assert!(!log.is_failing.load(Ordering::Relaxed), "the other one could not run");
+        assert!(!log.is_failing.load(Ordering::Relaxed), "the blocked write starved the other task");
     }
 }

@@ -1,12 +1,12 @@
-//! The log's components and how talkative each of them is.
+//! Log components and their verbosity levels.
 //!
-//! Owns the tree of components: one without a verbosity of its own takes its parent's.
+//! Components form a tree; one without an explicit verbosity inherits its parent's.
 
 use std::sync::atomic::{AtomicI8, Ordering};
 
 use tracing::{Level, Metadata};
 
-/// Name in log lines, path in settings and commands, and the parent's name.
+/// Each component's name in log lines, path in settings and commands, and parent's name.
 pub(super) const COMPONENTS: &[(&str, &str, Option<&str>)] = &[
     ("-", "", None),
     ("ACCESS", "accessControl", None),
@@ -39,25 +39,25 @@ pub(super) const COMPONENTS: &[(&str, &str, Option<&str>)] = &[
     ("WRITE", "write", None),
 ];
 
-/// A row of [`COMPONENTS`].
+/// An index into [`COMPONENTS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Component(usize);
 
 impl Component {
-    /// Events of libraries, and lines about nothing in particular.
+    /// The default component, for library events and uncategorised lines.
     pub(crate) const NONE: Self = Self(0);
 
-    /// The component that an event's target names.
+    /// Returns the component that an event's target names.
     pub(super) fn of_target(target: &str) -> Option<Self> {
         COMPONENTS.iter().position(|(name, _, _)| *name == target).map(Self)
     }
 
-    /// The component with this path, as in `systemLog.component.<path>.verbosity`.
+    /// Returns the component with this path, as in `systemLog.component.<path>.verbosity`.
     pub(crate) fn of_path(path: &str) -> Option<Self> {
         COMPONENTS.iter().position(|(_, own, _)| *own == path && !own.is_empty()).map(Self)
     }
 
-    /// Every component that can have a verbosity of its own, with its path.
+    /// Returns every configurable component with its path.
     #[cfg(test)]
     pub(crate) fn all() -> impl Iterator<Item = (Self, &'static str)> {
         COMPONENTS.iter().enumerate().skip(1).map(|(row, (_, path, _))| (Self(row), *path))
@@ -72,10 +72,10 @@ impl Component {
     }
 }
 
-/// No verbosity of its own.
+/// Marks a component that has no explicit verbosity.
 const INHERITED: i8 = -1;
 
-/// The verbosities of all components, changed while others read.
+/// The verbosity of every component, safe to update concurrently.
 pub(super) struct Verbosities {
     default: AtomicI8,
     own: Vec<AtomicI8>,
@@ -105,19 +105,19 @@ impl Verbosities {
         u8::try_from(self.own.get(component.0)?.load(Ordering::Relaxed)).ok()
     }
 
-    /// The component's own verbosity, else its parent's, else the default.
+    /// Returns the component's explicit verbosity, else its parent's, else the default.
     pub(super) fn effective(&self, component: Component) -> u8 {
         self.own(component)
             .or_else(|| component.parent().and_then(|parent| self.own(parent)))
             .unwrap_or_else(|| self.default_level())
     }
 
-    /// Whether a line of this event would be written.
+    /// Returns whether an event passes the verbosity filter.
     pub(super) fn allow(&self, metadata: &Metadata<'_>) -> bool {
         let component = Component::of_target(metadata.target());
         match *metadata.level() {
             Level::ERROR | Level::WARN | Level::INFO => true,
-            // Libraries debug themselves by the thousand lines; we write those of our own only.
+            // Libraries emit too many debug events, so log only those of Quire's components.
             Level::DEBUG => component.is_some_and(|component| self.effective(component) >= 1),
             Level::TRACE => component.is_some_and(|component| self.effective(component) >= 2),
         }

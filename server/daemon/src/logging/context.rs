@@ -1,6 +1,6 @@
-//! Who is speaking: the `ctx` of a line, such as `conn12` or `listener`.
+//! The `ctx` field of log lines, such as `conn12` or `listener`.
 //!
-//! A task carries its name wherever the runtime moves it; anything else has its thread's name.
+//! A task keeps its name across threads; other code uses the thread's name.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ tokio::task_local! {
     static CONTEXT: Arc<str>;
 }
 
-/// Runs a task whose log lines bear this name.
+/// Runs a task with `name` as its log context.
 pub(crate) fn in_context<F: Future>(
     name: Arc<str>,
     task: F,
@@ -17,7 +17,7 @@ pub(crate) fn in_context<F: Future>(
     CONTEXT.scope(name, task)
 }
 
-/// Calls `write` with the name of whoever is running.
+/// Calls `write` with the name of the current task or thread.
 pub(super) fn with_current<T>(write: impl FnOnce(&str) -> T) -> T {
     match CONTEXT.try_with(Arc::clone) {
         Ok(name) => write(&name),

@@ -1,6 +1,6 @@
-//! The log file: opened, appended to, moved aside.
+//! The log file and its rotation.
 //!
-//! Never overwrites a log: what is in the way is renamed, and the new name is one that is free.
+//! A log is never overwritten: an existing file is renamed to an unused name.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -9,19 +9,19 @@ use std::time::SystemTime;
 
 use super::timestamp;
 
-/// What happens to the file when the log rotates.
+/// The log rotation mode (`--logRotate`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rotation {
-    /// It gets the time as a suffix, and a new one takes its name.
+    /// Rename the file with a timestamp suffix and create a new one.
     Rename,
-    /// It has been moved by someone else; the name is opened again.
+    /// Reopen the same path, after an external tool has moved the file.
     Reopen,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct FileOptions {
     pub(crate) path: PathBuf,
-    /// Go on in a file that is there already, instead of moving it aside.
+    /// Append to an existing file instead of renaming it.
     pub(crate) append: bool,
     pub(crate) rotation: Rotation,
 }
@@ -44,7 +44,7 @@ impl LogFile {
         self.file.write_all(bytes)
     }
 
-    /// When this fails, the old file goes on being written.
+    /// Rotates the file. On failure, writes continue to the old file.
     pub(crate) fn rotate(&mut self) -> io::Result<()> {
         if self.options.rotation == Rotation::Rename {
             move_aside(&self.options.path, SystemTime::now())?;
@@ -57,13 +57,13 @@ impl LogFile {
 fn open(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.append(true).create(true);
-    // A log tells what is in the data; it is nobody else's to read.
+    // Logs can contain user data, so only the owner may read them.
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options.open(path)
 }
 
-/// Gives a file that is there a name with the time in it. Devices and pipes stay where they are.
+/// Renames an existing regular file with a timestamp suffix. Devices and pipes are left in place.
 fn move_aside(path: &Path, moment: SystemTime) -> io::Result<()> {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_dir() => Err(io::Error::from(io::ErrorKind::IsADirectory)),
@@ -74,7 +74,8 @@ fn move_aside(path: &Path, moment: SystemTime) -> io::Result<()> {
     }
 }
 
-/// Two rotations within one second must not overwrite each other's files.
+/// Returns an unused name for the rotated file, adding a counter if there were several rotations in
+/// one second.
 fn free_name(path: &Path, moment: SystemTime) -> io::Result<PathBuf> {
     const ATTEMPTS_MAX: u32 = 1000;
     let suffix = timestamp::file_suffix(moment);

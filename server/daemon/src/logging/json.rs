@@ -1,4 +1,4 @@
-//! Writing JSON text: strings escaped so that no value can end its string or its line.
+//! JSON output helpers. Strings are escaped so that no value can break out of its string or line.
 
 use std::fmt::Write as _;
 
@@ -17,7 +17,7 @@ fn push_escaped(out: &mut String, text: &str) {
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
-            // Also what terminals obey beyond ASCII, and the line separators of JavaScript.
+            // Also escape non-ASCII terminal control characters and JavaScript's line separators.
             '\u{2028}' | '\u{2029}' => {
                 let _ = write!(out, "\\u{:04x}", u32::from(letter));
             }
@@ -29,7 +29,7 @@ fn push_escaped(out: &mut String, text: &str) {
     }
 }
 
-/// Appends a number; JSON has no words for what is not finite.
+/// Appends a number. Non-finite values become strings, since JSON cannot represent them.
 pub(super) fn push_double(out: &mut String, number: f64) {
     if number.is_finite() {
         let _ = write!(out, "{number:?}");
@@ -38,18 +38,18 @@ pub(super) fn push_double(out: &mut String, number: f64) {
     }
 }
 
-/// Whether this text is one JSON value.
+/// Returns whether the text is a single valid JSON value.
 pub(super) fn is_json(text: &str) -> bool {
     serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
 }
 
-/// Appends JSON text on one line. In valid JSON a raw control character is white space between
-/// tokens, because inside a string it would have to be escaped.
+/// Appends valid JSON text on one line. Raw control characters can occur only as whitespace between
+/// tokens, so replacing them is safe.
 pub(super) fn push_json(out: &mut String, text: &str) {
     out.extend(text.chars().map(|letter| if letter.is_ascii_control() { ' ' } else { letter }));
 }
 
-/// The longest beginning of `text` that has at most `bytes_max` bytes.
+/// Returns the longest prefix of `text` that fits in `bytes_max` bytes.
 pub(super) fn beginning(text: &str, bytes_max: usize) -> &str {
     let mut end = bytes_max.min(text.len());
     while !text.is_char_boundary(end) {

@@ -1,4 +1,4 @@
-//! The `tracing` layer: decides which events become lines, and hands the lines over.
+//! The `tracing` layer, which filters events, formats them as log lines and queues them.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -30,8 +30,8 @@ impl LineLayer {
 }
 
 impl<S: Subscriber> Layer<S> for LineLayer {
-    /// What `tracing` may remember for each place that logs: verbosity changes while we run, so
-    /// debug lines of our components are asked for every time.
+    /// Returns the cacheable interest of a call site. Verbosity can change at run time, so debug
+    /// events of Quire's components are checked every time.
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
         if metadata.is_span() {
             Interest::never()

@@ -1,7 +1,8 @@
-//! One event as one line: `{"t":{"$date":…},"s":…,"c":…,"id":…,"ctx":…,"msg":…,"attr":{…}}`.
+//! Formats an event as one log line:
+//! `{"t":{"$date":…},"s":…,"c":…,"id":…,"ctx":…,"msg":…,"attr":{…}}`.
 //!
-//! Owns the order of the fields and the bound on their size. Whatever the values are, the result is
-//! one JSON object on one line.
+//! Fixes the field order and limits the size. The result is always one JSON object on one line,
+//! whatever the values.
 
 use std::error::Error;
 use std::fmt::{self, Write as _};
@@ -13,14 +14,14 @@ use tracing::{Event, Level};
 use super::component::Component;
 use super::{context, json, timestamp};
 
-/// All attributes of a line together, before escaping; what is beyond is cut, and `truncated` says
-/// so.
+/// Maximum total size of a line's attributes, before escaping. Longer values are truncated and
+/// listed in `truncated`.
 pub(super) const ATTRIBUTE_BYTES_MAX: usize = 10 << 10;
 
-/// The tag of lines that `getLog: "startupWarnings"` repeats.
+/// The tag of lines that `getLog: "startupWarnings"` returns.
 pub(super) const STARTUP_WARNINGS: &str = "startupWarnings";
 
-/// The fields of an event as they will stand in its line.
+/// The fields of an event, formatted for its log line.
 #[derive(Default)]
 pub(super) struct LineParts {
     id: u64,
@@ -40,7 +41,7 @@ impl LineParts {
         parts
     }
 
-    /// The level of a debug line, when the event said one.
+    /// Returns the event's explicit debug level, if any.
     pub(super) fn level(&self) -> Option<u64> {
         self.level
     }
@@ -49,7 +50,7 @@ impl LineParts {
         self.tag.as_deref() == Some(STARTUP_WARNINGS)
     }
 
-    /// The line, without its end.
+    /// Returns the log line, without a newline.
     pub(super) fn line(&self, level: Level, component: Component, moment: SystemTime) -> String {
         let mut out = String::with_capacity(self.attributes.len() + self.message.len() + 160);
         out.push_str("{\"t\":{\"$date\":\"");
@@ -102,7 +103,7 @@ impl LineParts {
         write(&mut self.attributes);
     }
 
-    /// A text attribute, cut when the line has no more room.
+    /// Adds a string attribute, truncating it to the remaining space.
     fn text(&mut self, name: &str, text: &str) {
         let room = ATTRIBUTE_BYTES_MAX.saturating_sub(self.attributes.len());
         let kept = json::beginning(text, room);
@@ -182,7 +183,7 @@ impl Visit for LineParts {
     }
 }
 
-/// The line in place of lines that were dropped.
+/// Returns the line that reports `count` dropped lines.
 pub(super) fn of_dropped(count: u64) -> String {
     let parts = LineParts {
         id: 7_000_001,

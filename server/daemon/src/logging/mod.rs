@@ -1,30 +1,30 @@
-//! The log: mongod's structured lines, one JSON object each, written from `tracing` events.
+//! The server log: mongod's structured JSON log lines, generated from `tracing` events.
 //!
-//! Owns the subscriber, the thread that writes, the file and its rotation, and the last lines kept
-//! in memory for `getLog`. Never blocks a caller on a slow disk for longer than a queue operation:
-//! when the queue is full, lines are dropped and counted, and the log says how many.
+//! Contains the subscriber, the writer thread, the log file with its rotation, and the in-memory
+//! lines for `getLog`. A slow disk never blocks callers: when the queue is full, lines are dropped
+//! and the log reports how many.
 //!
-//! How to write a line:
+//! To write a line:
 //!
 //! ```text
 //! tracing::info!(target: "NETWORK", id = 23016, ctx = "listener", port, "Waiting for connections");
 //! ```
 //!
-//! | part | becomes | when left out |
+//! | event part | log field | default |
 //! |---|---|---|
-//! | `target:` | `c`, when it is one of [`component::COMPONENTS`] | `-` |
+//! | `target:` | `c`, if it is one of [`component::COMPONENTS`] | `-` |
 //! | level | `s`: error E, warn W, info I, debug D1, trace D2 | |
-//! | field `level` | `s`: D1 to D5 for that number; the event's own level must be debug or trace | |
-//! | field `fatal = true` | `s`: F, on an error | |
+//! | field `level` | `s`: D1 to D5; the event's own level must be debug or trace | |
+//! | field `fatal = true` | `s`: F, on an error event | |
 //! | field `id` | `id` | 0 |
 //! | field `ctx` | `ctx` | the task's [`context`], else the thread's name |
 //! | field `tag` | `tags`; `startupWarnings` also goes to the log of that name | |
-//! | field `json.NAME` | `attr.NAME` as nested JSON, when its text is JSON | |
+//! | field `json.NAME` | `attr.NAME` as nested JSON, if its text is valid JSON | |
 //! | any other field | `attr.FIELD` | |
 //! | message | `msg` | |
 //!
-//! Everything that comes from a client goes through a field, never into the message: fields are
-//! escaped and cut at [`line::ATTRIBUTE_BYTES_MAX`] together.
+//! Put client-supplied data in fields, never in the message: fields are escaped, and truncated to a
+//! total of [`line::ATTRIBUTE_BYTES_MAX`].
 
 pub(crate) mod audit_file;
 mod component;
@@ -55,14 +55,14 @@ use layer::LineLayer;
 use queue::LineQueue;
 use recent::RecentLines;
 
-/// Where the lines go.
+/// The log destination.
 #[derive(Debug, Clone)]
 pub(crate) enum Destination {
     Stdout,
     File(FileOptions),
 }
 
-/// The running log.
+/// A handle to the running logger.
 pub(crate) struct Logging {
     queue: Arc<LineQueue>,
     verbosities: Arc<Verbosities>,
@@ -70,10 +70,11 @@ pub(crate) struct Logging {
 }
 
 impl Logging {
-    /// Opens the destination and starts the thread that writes to it.
+    /// Opens the destination and starts the writer thread.
     ///
     /// # Errors
-    /// The file cannot be opened, or an old one cannot be moved aside.
+    ///
+    /// The file cannot be opened, or an existing one cannot be renamed.
     pub(crate) fn start(destination: Destination, verbosity: u8) -> io::Result<Arc<Self>> {
         let output = match destination {
             Destination::Stdout => writer::LogOutput::Stdout(io::stdout()),
@@ -88,7 +89,7 @@ impl Logging {
         }))
     }
 
-    /// The subscriber that turns events into lines of this log.
+    /// Returns a `tracing` subscriber that writes to this log.
     pub(crate) fn subscriber(&self) -> impl tracing::Subscriber + Send + Sync + use<> {
         tracing_subscriber::registry().with(LineLayer::new(
             Arc::clone(&self.queue),
@@ -97,53 +98,55 @@ impl Logging {
         ))
     }
 
-    /// Makes this the log of the whole process.
+    /// Installs this log as the global `tracing` subscriber.
     ///
     /// # Errors
-    /// There is one already.
+    ///
+    /// A global subscriber is already installed.
     pub(crate) fn install(&self) -> Result<(), tracing::subscriber::SetGlobalDefaultError> {
         tracing::subscriber::set_global_default(self.subscriber())
     }
 
-    /// Moves the file aside (or only opens it anew) once every line before this call is in it.
+    /// Rotates the file (by rename or reopen) after all earlier lines have been written.
     ///
     /// # Errors
-    /// The file cannot be moved or opened, or the disk does not answer in time.
+    ///
+    /// The file cannot be renamed or opened, or the timeout expires.
     pub(crate) fn rotate(&self, patience: Duration) -> io::Result<()> {
         self.queue.rotate(patience)
     }
 
-    /// Waits until every line before this call is written; false when the disk was too slow.
+    /// Waits until all earlier lines are written. Returns false on timeout.
     pub(crate) fn flush(&self, patience: Duration) -> bool {
         self.queue.flush(patience)
     }
 
-    /// How many lines were dropped because the disk was too slow.
+    /// Returns the number of lines dropped because the queue was full.
     pub(crate) fn dropped(&self) -> u64 {
         self.queue.dropped()
     }
 
-    /// The last lines, for `getLog`.
+    /// Returns the most recent lines, for `getLog`.
     pub(crate) fn recent(&self, log: RecentLog) -> Recent {
         self.recent.of(log)
     }
 
-    /// Forgets what [`Logging::recent`] would give.
+    /// Clears the lines that [`Logging::recent`] returns.
     pub(crate) fn forget_recent(&self, log: RecentLog) {
         self.recent.clear(log);
     }
 
-    /// Sets the verbosity of everything that has none of its own.
+    /// Sets the verbosity of components that have no explicit verbosity.
     pub(crate) fn set_default_verbosity(&self, level: u8) {
         self.verbosities.set_default(level);
     }
 
-    /// Gives a component a verbosity of its own, or none.
+    /// Sets or clears a component's explicit verbosity.
     pub(crate) fn set_verbosity(&self, component: Component, level: Option<u8>) {
         self.verbosities.set(component, level);
     }
 
-    /// A component's own verbosity.
+    /// Returns a component's explicit verbosity.
     #[cfg(test)]
     pub(crate) fn verbosity(&self, component: Component) -> Option<u8> {
         self.verbosities.own(component)

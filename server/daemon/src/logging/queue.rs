@@ -1,21 +1,20 @@
-//! The queue between those who log and the thread that writes.
+//! The bounded queue between logging callers and the writer thread.
 //!
-//! Bounded in bytes: a caller never waits for the disk, and a disk that stands still costs at most
-//! [`BYTES_MAX`] of memory. Lines that find no room are counted, and the next line that does find
-//! some is preceded by one that tells the count.
+//! Callers never wait for the disk, and a stalled disk costs at most [`BYTES_MAX`] of memory. Lines
+//! that do not fit are dropped, and the count is logged before the next accepted line.
 
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Room for lines that wait for the disk.
+/// Maximum total size of queued lines.
 pub(super) const BYTES_MAX: usize = 16 << 20;
 
-/// What the writer does next.
+/// A queue entry for the writer thread.
 pub(super) enum QueuedLine {
     Line(Arc<str>),
-    /// Lines were dropped here.
+    /// This many lines were dropped at this point.
     Dropped(u64),
     Rotate(SyncSender<io::Result<()>>),
 }
@@ -24,7 +23,7 @@ pub(super) enum QueuedLine {
 struct State {
     entries: Vec<QueuedLine>,
     bytes: usize,
-    /// Entries ever taken in and ever finished, so that a flush can wait for its own.
+    /// Total entries accepted and finished, so that a flush waits only for earlier entries.
     accepted: u64,
     finished: u64,
     dropped: u64,
@@ -39,7 +38,7 @@ pub(super) struct LineQueue {
 }
 
 impl LineQueue {
-    /// Hands over a line, or counts it when there is no room.
+    /// Queues a line, or counts it as dropped if the queue is full.
     pub(super) fn push(&self, line: Arc<str>) {
         let mut state = self.state();
         if state.bytes.saturating_add(line.len()) > BYTES_MAX {
@@ -56,7 +55,7 @@ impl LineQueue {
         self.filled.notify_one();
     }
 
-    /// Asks the writer to rotate the file and waits for its answer.
+    /// Asks the writer to rotate the file and waits for the result.
     pub(super) fn rotate(&self, patience: Duration) -> io::Result<()> {
         let (answer, answered) = mpsc::sync_channel(1);
         self.state().accept(QueuedLine::Rotate(answer));
@@ -65,12 +64,12 @@ impl LineQueue {
             Ok(result) => result,
             Err(RecvTimeoutError::Timeout) => Err(io::Error::from(io::ErrorKind::TimedOut)),
             Err(RecvTimeoutError::Disconnected) => {
-                Err(io::Error::other("the log is not being written"))
+                Err(io::Error::other("the log writer thread has stopped"))
             }
         }
     }
 
-    /// Waits until everything handed over before this call is written.
+    /// Waits until all earlier entries are written. Returns false on timeout.
     pub(super) fn flush(&self, patience: Duration) -> bool {
         let deadline = Instant::now().checked_add(patience);
         let mut state = self.state();
@@ -91,7 +90,7 @@ impl LineQueue {
         self.state().dropped
     }
 
-    /// Waits for entries and takes them all.
+    /// Waits for entries and removes them all.
     pub(super) fn take(&self) -> Vec<QueuedLine> {
         let mut state = self.state();
         while state.entries.is_empty() {
@@ -100,8 +99,8 @@ impl LineQueue {
         std::mem::take(&mut state.entries)
     }
 
-    /// The writer is done with what it took: their room is free again only now, so that lines
-    /// in the hands of a slow writer still count.
+    /// Marks taken entries as written. Their bytes are released only now, so that lines held by a
+    /// slow writer count against the limit.
     pub(super) fn finish(&self, entries: usize, bytes: usize) {
         let mut state = self.state();
         state.finished = state.finished.saturating_add(entries as u64);
@@ -110,7 +109,7 @@ impl LineQueue {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing between lock and unlock can panic half way through a change.
+        // Ignore poisoning: no update under this lock can panic halfway.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -127,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_writer_that_stands_still_costs_lines_and_not_time_or_memory() {
+    fn stalled_writer_drops_lines_without_blocking() {
         let queue = LineQueue::default();
         let line: Arc<str> = "x".repeat(1 << 20).into();
         for _ in 0..20 {
@@ -139,7 +138,7 @@ mod tests {
         let taken = queue.take();
         assert_eq!(taken.len(), 16);
         queue.push(Arc::clone(&line));
-        assert_eq!(queue.dropped(), 5, "lines in the writer's hands still count");
+        assert_eq!(queue.dropped(), 5, "lines held by the writer still count");
 
         queue.finish(taken.len(), BYTES_MAX);
         queue.push(line);
@@ -150,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rotation_that_nobody_carries_out_times_out() {
+    fn rotation_without_writer_times_out() {
         let error = LineQueue::default().rotate(Duration::from_millis(1)).expect_err("no writer");
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }

@@ -1,26 +1,26 @@
-//! The last lines of the log, kept in memory for `getLog`.
+//! In-memory ring buffers of recent log lines, for `getLog`.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// What mongod keeps; tools show them all.
+/// The same limit as mongod's.
 pub(super) const LINES_MAX: usize = 1024;
 
-/// The logs that `getLog` can name.
+/// The logs that `getLog` can return.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RecentLog {
-    /// Every line.
+    /// All lines.
     Global,
-    /// Lines tagged `startupWarnings`: what an operator should know about this machine.
+    /// Lines tagged `startupWarnings`, about the host and configuration.
     StartupWarnings,
 }
 
-/// What `getLog` answers.
+/// The result of `getLog`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Recent {
-    /// Lines ever written to this log.
+    /// The total number of lines written to this log.
     pub(crate) total: u64,
-    /// The last of them, oldest first, without line ends.
+    /// The most recent lines, oldest first, without newlines.
     pub(crate) lines: Vec<Arc<str>>,
 }
 
@@ -60,7 +60,7 @@ impl RecentLines {
             RecentLog::Global => &self.global,
             RecentLog::StartupWarnings => &self.startup_warnings,
         };
-        // A ring is whole between any two statements, so a panic elsewhere leaves it usable.
+        // Ignore poisoning: a ring is consistent after every statement.
         ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

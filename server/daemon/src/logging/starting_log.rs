@@ -1,6 +1,7 @@
-//! The log at the start: opening it, and the lines that every start has.
+//! Logging at startup: opens the server log, installs the panic hook and writes the startup
+//! messages.
 //!
-//! Owns those lines; harnesses and operators look for them, so their numbers are mongod's.
+//! The messages use mongod's log ids, because test harnesses and operators search for them.
 
 use crate::logging::{Component, Destination, FileOptions, Logging, Rotation};
 use crate::process::exit::FatalError;
@@ -13,10 +14,10 @@ use quire_config::{
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Starts the log as the settings ask for it.
+/// Starts logging according to the `systemLog` settings.
 pub(crate) fn open(log: &SystemLog) -> Result<Arc<Logging>, FatalError> {
     let destination = match &log.destination {
-        // The first process of --fork reads our standard output for one word only.
+        // With `--fork`, the parent process reads standard output only for the readiness signal.
         LogDestination::Stdout => Destination::Stdout,
         LogDestination::File { path, append, rotation } => Destination::File(FileOptions {
             path: path.clone(),
@@ -45,15 +46,16 @@ pub(crate) fn open(log: &SystemLog) -> Result<Arc<Logging>, FatalError> {
     Ok(logging)
 }
 
-/// Panics since the start.
+/// Number of panics since startup.
 static DEFECTS: AtomicU64 = AtomicU64::new(0);
 
-/// How often a defect of the server ended a task.
+/// Returns the number of panics since startup.
 pub(crate) fn defects() -> u64 {
     DEFECTS.load(Ordering::Relaxed)
 }
 
-/// A panic ends one connection's task; its line must not be lost on a closed standard error.
+/// Installs a panic hook that writes to the server log. A panic only ends one task, and standard
+/// error may be closed.
 fn log_panics() {
     std::panic::set_hook(Box::new(|panic| {
         DEFECTS.fetch_add(1, Ordering::Relaxed);
@@ -65,12 +67,12 @@ fn log_panics() {
             panic = panic.payload_as_str().unwrap_or("unknown"),
             place,
             backtrace = %backtrace,
-            "A defect of the server: a task ended by a panic"
+            "Internal error: a task panicked"
         );
     }));
 }
 
-/// Tells what starts, how, and what of it the operator should know.
+/// Logs the process information, build information, options and startup warnings.
 pub(crate) fn tell(settings: &Settings, persona: Persona) {
     let ctx = "initandlisten";
     tracing::info!(
@@ -119,23 +121,23 @@ pub(crate) fn tell(settings: &Settings, persona: Persona) {
             id = 7_100_031,
             ctx,
             tag = "startupWarnings",
-            "All data is kept in memory and is gone when the server stops"
+            "Using in-memory storage: all data is lost when the server stops"
         );
     }
 }
 
-/// Tuning that changes nothing is for whoever reads the log, and bothers no shell.
+/// Logs an ignored setting. It has no `startupWarnings` tag, so shells do not display it.
 fn log_warning(warning: &Warning) {
     tracing::warn!(
         target: "CONTROL",
         id = 7_100_030,
         ctx = "initandlisten",
         warning = warning.text,
-        "A setting has no effect here"
+        "A setting is accepted for compatibility but has no effect"
     );
 }
 
-/// Clients get in from now on.
+/// Logs that the server is accepting connections.
 pub(crate) fn tell_of_port(port: u16, encrypts: bool) {
     tracing::info!(
         target: "NETWORK",

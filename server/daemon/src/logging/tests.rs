@@ -1,4 +1,4 @@
-//! The log as its readers see it: lines, files, the last lines in memory.
+//! Tests of log formatting, log files and in-memory lines.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use super::*;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A log that is written to memory.
+/// A log that writes to memory.
 struct Paper {
     log: Logging,
     bytes: Arc<Mutex<Vec<u8>>>,
@@ -45,13 +45,13 @@ impl Paper {
     fn line(&self, speak: impl FnOnce()) -> Value {
         match <[Value; 1]>::try_from(self.lines(speak)) {
             Ok([line]) => line,
-            Err(lines) => panic!("one line, not {lines:?}"),
+            Err(lines) => panic!("expected one line, got {lines:?}"),
         }
     }
 }
 
 #[test]
-fn a_line_has_the_fields_that_harnesses_wait_for() {
+fn line_has_mongod_fields() {
     let mut line = Paper::new(0).line(|| {
         tracing::info!(
             target: "NETWORK",
@@ -73,7 +73,7 @@ fn a_line_has_the_fields_that_harnesses_wait_for() {
 }
 
 #[test]
-fn the_order_of_fields_is_that_of_mongod() {
+fn field_order_matches_mongod() {
     let paper = Paper::new(0);
     paper.line(|| tracing::warn!(target: "CONTROL", tag = "startupWarnings", a = 1, "m"));
     let recent = paper.log.recent(RecentLog::Global);
@@ -95,7 +95,7 @@ fn the_order_of_fields_is_that_of_mongod() {
 }
 
 #[test]
-fn every_kind_of_value_becomes_json() {
+fn all_value_types_become_json() {
     let error = io::Error::other("gone");
     let line = Paper::new(0).line(|| {
         tracing::error!(
@@ -126,7 +126,7 @@ fn every_kind_of_value_becomes_json() {
 }
 
 #[test]
-fn no_value_can_forge_a_line_or_a_field() {
+fn values_cannot_inject_lines_or_fields() {
     let evil = "\"},\"s\":\"F\"}\n{\"t\":1}\r\u{0}\u{1b}[2J\u{9b}\u{2028}\\";
     let paper = Paper::new(0);
     let line = paper.line(|| {
@@ -147,7 +147,7 @@ fn no_value_can_forge_a_line_or_a_field() {
 }
 
 #[test]
-fn long_values_are_cut_at_a_character_and_the_line_says_so() {
+fn long_values_are_truncated_and_flagged() {
     let long = "é".repeat(20_000);
     let line = Paper::new(0).line(|| {
         tracing::info!(first = long, second = long, json.third = "{}", "{}", long);
@@ -161,7 +161,7 @@ fn long_values_are_cut_at_a_character_and_the_line_says_so() {
 }
 
 #[test]
-fn verbosity_decides_which_debug_lines_are_written() {
+fn verbosity_filters_debug_lines() {
     let speak = || {
         tracing::debug!(target: "NETWORK", "D1");
         tracing::trace!(target: "NETWORK", "D2");
@@ -175,7 +175,7 @@ fn verbosity_decides_which_debug_lines_are_written() {
         lines
             .iter()
             .map(|line| {
-                assert_eq!(line["s"], line["msg"], "the severity is what the message says");
+                assert_eq!(line["s"], line["msg"], "the severity matches the message");
                 format!("{} {}", line["c"], line["s"]).replace('"', "")
             })
             .collect()
@@ -199,7 +199,7 @@ fn verbosity_decides_which_debug_lines_are_written() {
 }
 
 #[test]
-fn every_component_of_the_settings_is_one_of_the_log() {
+fn components_match_config_crate() {
     let ours: Vec<(&str, &str)> =
         component::COMPONENTS[1..].iter().map(|(name, path, _)| (*path, *name)).collect();
     assert_eq!(ours, quire_config::LOG_COMPONENTS);
@@ -207,7 +207,7 @@ fn every_component_of_the_settings_is_one_of_the_log() {
 }
 
 #[test]
-fn the_context_is_the_task_s_name_and_else_the_thread_s() {
+fn context_is_task_or_thread_name() {
     let paper = Paper::new(0);
     let line = paper.line(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("runtime");
@@ -219,7 +219,7 @@ fn the_context_is_the_task_s_name_and_else_the_thread_s() {
 }
 
 #[test]
-fn the_last_lines_and_the_startup_warnings_are_kept() {
+fn recent_lines_and_startup_warnings_are_retained() {
     let paper = Paper::new(0);
     paper.lines(|| {
         for number in 0..LINES_MAX + 5 {
@@ -235,7 +235,7 @@ fn the_last_lines_and_the_startup_warnings_are_kept() {
     assert!(warnings.lines[0].contains("\"tags\":[\"startupWarnings\"]"));
 }
 
-/// A directory that goes away with the test.
+/// A temporary directory that is removed on drop.
 struct Directory(PathBuf);
 
 impl Directory {
@@ -279,7 +279,7 @@ fn say(log: &Logging, text: &str) {
 }
 
 #[test]
-fn a_log_that_is_in_the_way_is_moved_aside_unless_it_is_to_be_continued() {
+fn existing_log_is_renamed_unless_appending() {
     let directory = Directory::new("start");
     fs::write(directory.0.join("log"), "old\n").expect("write");
     say(&start(directory.options(true, Rotation::Rename)), "appended");
@@ -295,7 +295,7 @@ fn a_log_that_is_in_the_way_is_moved_aside_unless_it_is_to_be_continued() {
 }
 
 #[test]
-fn rotation_keeps_every_line_in_the_file_of_its_time() {
+fn rotation_loses_no_lines() {
     let directory = Directory::new("rename");
     let log = start(directory.options(false, Rotation::Rename));
     for text in ["first", "second", "third"] {
@@ -312,7 +312,7 @@ fn rotation_keeps_every_line_in_the_file_of_its_time() {
 }
 
 #[test]
-fn reopening_leaves_renaming_to_others() {
+fn reopen_rotation_does_not_rename() {
     let directory = Directory::new("reopen");
     let log = start(directory.options(true, Rotation::Reopen));
     say(&log, "first");
@@ -327,7 +327,7 @@ fn reopening_leaves_renaming_to_others() {
 }
 
 #[test]
-fn a_rotation_that_fails_leaves_the_log_running() {
+fn failed_rotation_keeps_logging() {
     let directory = Directory::new("fail");
     let log = start(directory.options(false, Rotation::Rename));
     fs::remove_file(directory.0.join("log")).expect("remove");
@@ -338,7 +338,7 @@ fn a_rotation_that_fails_leaves_the_log_running() {
 }
 
 #[test]
-fn a_log_cannot_be_a_directory_and_is_for_its_owner_alone() {
+fn log_is_private_and_rejects_bad_paths() {
     let directory = Directory::new("mode");
     let mut options = directory.options(false, Rotation::Rename);
     say(&start(options.clone()), "m");

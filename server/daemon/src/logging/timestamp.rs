@@ -1,4 +1,4 @@
-//! The time as the log tells it, always UTC: `2024-05-01T12:00:00.000+00:00`.
+//! Formats log timestamps in UTC: `2024-05-01T12:00:00.000+00:00`.
 //!
 //! Pure: the caller reads the clock.
 
@@ -6,12 +6,12 @@ use jiff::Timestamp;
 use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Appends the time of a line.
+/// Appends a timestamp in the log line format.
 pub(crate) fn push(out: &mut String, moment: SystemTime) {
     let _ = write!(out, "{}", clamped(moment).strftime("%Y-%m-%dT%H:%M:%S%.3f+00:00"));
 }
 
-/// The suffix of a file that was moved aside: `2024-05-01T12-00-00`.
+/// Returns the suffix for a rotated file: `2024-05-01T12-00-00`.
 pub(super) fn file_suffix(moment: SystemTime) -> String {
     clamped(moment).strftime("%Y-%m-%dT%H-%M-%S").to_string()
 }
@@ -27,7 +27,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn times_are_told_in_utc_to_the_millisecond() {
+    fn timestamps_are_utc_with_milliseconds() {
         let cases = [
             (0, "1970-01-01T00:00:00.000+00:00"),
             (951_782_399_999, "2000-02-28T23:59:59.999+00:00"),
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_before_1970_does_not_panic() {
+    fn time_before_1970_is_clamped() {
         let moment = UNIX_EPOCH - Duration::from_secs(5);
         assert_eq!(file_suffix(moment), "1970-01-01T00-00-00");
     }

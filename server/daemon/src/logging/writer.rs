@@ -1,4 +1,5 @@
-//! The thread that writes the log: everything that waits in one write, rotation in its turn.
+//! The log writer thread. It writes all queued lines in one batch and handles rotation requests in
+//! queue order.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use super::file::LogFile;
 use super::line;
 use super::queue::{LineQueue, QueuedLine};
 
-/// Where the bytes go.
+/// The writer's destination.
 pub(super) enum LogOutput {
     Stdout(io::Stdout),
     File(LogFile),
@@ -17,8 +18,8 @@ pub(super) enum LogOutput {
 }
 
 impl LogOutput {
-    /// A line that cannot be written is lost: there is nowhere left to say so, and the server must
-    /// not stop because its log's disk is full.
+    /// Writes bytes, ignoring errors: there is nowhere to report them, and a full log disk must not
+    /// stop the server.
     fn write(&mut self, bytes: &[u8]) {
         let _ = match self {
             LogOutput::Stdout(stdout) => stdout.write_all(bytes).and_then(|()| stdout.flush()),
@@ -38,7 +39,7 @@ impl LogOutput {
     }
 }
 
-/// Starts the thread; it lives as long as the process.
+/// Starts the writer thread, which runs until the process exits.
 pub(super) fn start(queue: Arc<LineQueue>, mut output: LogOutput) -> io::Result<()> {
     thread::Builder::new().name("log".to_owned()).spawn(move || {
         let mut bytes = Vec::new();
@@ -65,10 +66,10 @@ fn write_all(queue: &LineQueue, output: &mut LogOutput, bytes: &mut Vec<u8>) {
                 bytes.push(b'\n');
             }
             QueuedLine::Rotate(answer) => {
-                // What was said before the rotation belongs into the old file.
+                // Lines queued before the rotation belong in the old file.
                 output.write(bytes);
                 bytes.clear();
-                // Whoever asked may have lost patience.
+                // The requester may have timed out.
                 let _ = answer.send(output.rotate());
             }
         }

@@ -1,7 +1,6 @@
-//! What the last minutes were like, for the plots of the status page.
+//! Recent metric samples, for the plots on the status page.
 //!
-//! Owns the samples: the server is looked at every few seconds, and the last looks are kept. Only a server
-//! with an admin port takes any.
+//! The server is sampled every few seconds into a bounded buffer, and only if it has an admin port.
 
 use parking_lot::Mutex;
 use quire_context::Server;
@@ -11,17 +10,17 @@ use std::time::{Duration, Instant};
 
 const EVERY: Duration = Duration::from_secs(5);
 
-/// A quarter of an hour.
+/// Fifteen minutes of samples.
 const SAMPLES_MAX: usize = 180;
 
-/// The server at one moment. Counts are those since its start.
+/// A sample of server metrics. Counters are cumulative since startup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ServerSample {
     pub(crate) at: Instant,
     pub(crate) operations: u64,
     pub(crate) slow: u64,
     pub(crate) resident_bytes: u64,
-    /// How far the last of the members that are heard of is behind.
+    /// The largest replication lag among reachable members.
     pub(crate) lag_seconds: Option<u32>,
 }
 
@@ -41,7 +40,7 @@ impl ServerSample {
     }
 }
 
-/// The last samples, oldest first.
+/// The most recent samples, oldest first.
 #[derive(Default)]
 pub(crate) struct SampleHistory(Mutex<VecDeque<ServerSample>>);
 
@@ -59,7 +58,7 @@ impl SampleHistory {
     }
 }
 
-/// Takes samples for as long as it is let.
+/// Records samples until cancelled.
 pub(crate) async fn keep(history: Arc<SampleHistory>, server: Arc<Server>) {
     loop {
         history.note(ServerSample::of(&server));
@@ -67,7 +66,7 @@ pub(crate) async fn keep(history: Arc<SampleHistory>, server: Arc<Server>) {
     }
 }
 
-/// How fast a count grew between each two samples, a second.
+/// Returns a counter's per-second rate between each pair of consecutive samples.
 pub(crate) fn rates(samples: &[ServerSample], count: impl Fn(&ServerSample) -> u64) -> Vec<f64> {
     let rate = |before: &ServerSample, after: &ServerSample| {
         let seconds = after.at.saturating_duration_since(before.at).as_secs_f64();
@@ -82,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_samples_go_and_rates_are_by_the_second() {
+    fn history_is_bounded_and_rates_per_second() {
         let (history, began) = (SampleHistory::default(), Instant::now());
         for n in 0..SAMPLES_MAX as u64 + 10 {
             history.note(ServerSample {
@@ -96,7 +95,7 @@ mod tests {
         let samples = history.samples();
         assert_eq!((samples.len(), samples[0].operations), (SAMPLES_MAX, 100));
         let rates = rates(&samples, |sample| sample.operations);
-        // From ten times ten to eleven times eleven in five seconds.
+        // (121 - 100) operations in five seconds.
         assert_eq!((rates.len(), rates[0]), (SAMPLES_MAX - 1, 4.2));
     }
 }

@@ -1,4 +1,4 @@
-//! What the admin port shows: readiness, the status page, and metrics in Prometheus's text format.
+//! The content of the admin port: readiness, the status page and Prometheus metrics.
 
 mod process;
 mod replica_set;
@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use text::Page;
 
-/// The server as the admin port sees it.
+/// The server's [`AdminSource`] implementation.
 pub(crate) struct Metrics {
     pub(crate) server: Arc<Server>,
     pub(crate) shutdown: Arc<Shutdown>,
@@ -36,11 +36,11 @@ impl AdminSource for Metrics {
         let Some(set) = self.server.replica_set() else { return Ok(()) };
         match set.local_status().state {
             MemberState::Primary | MemberState::Secondary => Ok(()),
-            other => Err(format!("neither primary nor secondary, but {}", other.name())),
+            other => Err(format!("member state is {}, not PRIMARY or SECONDARY", other.name())),
         }
     }
 
-    /// Called where one may wait.
+    /// May block, so it is called on a blocking thread.
     fn admit(
         &self,
         remote: Option<SocketAddr>,
@@ -59,7 +59,7 @@ impl AdminSource for Metrics {
         let mut samples = self.history.samples();
         samples.push(ServerSample::of(&self.server));
         let page = StatusPage {
-            // The name that the others know it by, where there are others.
+            // Prefer the host name from the replica set configuration.
             address: &own.map_or_else(|| facts.address(), |own| own.host.to_string()),
             version: &format!("{} (Quire {})", facts.persona.version(), env!("CARGO_PKG_VERSION")),
             uptime: facts.started.elapsed(),
@@ -90,13 +90,13 @@ impl AdminSource for Metrics {
 
 fn encryption(page: &mut Page<'_>, status: &TlsStatus) {
     let name = "quire_tls_connections_total";
-    page.describe(name, "counter", "Encrypted connections by version of TLS.");
+    page.describe(name, "counter", "TLS connections by protocol version.");
     for (version, count) in ["1.2", "1.3"].into_iter().zip(status.connections) {
         page.labelled(name, "version", version, count);
     }
     page.gauge(
         "quire_tls_certificate_expiry_seconds",
-        "When the server's certificate expires, in seconds since 1970.",
+        "Expiry time of the server certificate, in seconds since the Unix epoch.",
         status.expires_millis / 1000,
     );
 }
@@ -106,7 +106,7 @@ fn read(counter: &AtomicU64) -> u64 {
 }
 
 impl Metrics {
-    /// `None` for a standalone, whose log is nobody's to catch up from.
+    /// Returns the oplog window, or `None` on a standalone.
     fn oplog_window(&self) -> Option<OplogWindow> {
         self.server.replica_set()?;
         let replica = self.server.groups().replicated().replica();
@@ -116,7 +116,7 @@ impl Metrics {
     fn operations(&self, page: &mut Page<'_>) {
         let counters = self.server.counters();
         let name = "quire_operations_total";
-        page.describe(name, "counter", "Operations by class.");
+        page.describe(name, "counter", "Operations by type.");
         for (class, counter) in [
             ("insert", &counters.insert),
             ("query", &counters.query),
@@ -128,18 +128,18 @@ impl Metrics {
             page.labelled(name, "class", class, read(counter));
         }
         let name = "quire_operation_seconds";
-        page.describe(name, "histogram", "How long operations took.");
+        page.describe(name, "histogram", "Operation latency in seconds.");
         page.histogram(name, "reads", &counters.reads);
         page.histogram(name, "writes", &counters.writes);
         page.histogram(name, "commands", &counters.commands);
         let name = "quire_commands_total";
-        page.describe(name, "counter", "Calls by command.");
+        page.describe(name, "counter", "Executions by command.");
         let by_command = counters.by_command.lock().clone();
         for (command, (calls, _)) in &by_command {
             page.labelled(name, "command", command, *calls);
         }
         let name = "quire_commands_failed_total";
-        page.describe(name, "counter", "Failed calls by command.");
+        page.describe(name, "counter", "Failed executions by command.");
         for (command, (_, failed)) in &by_command {
             page.labelled(name, "command", command, *failed);
         }
@@ -147,34 +147,34 @@ impl Metrics {
         page.counter("quire_slow_operations_total", "Operations slower than `slowms`.", slow);
         let cursors = self.server.cursors().counts();
         page.gauge("quire_cursors_open", "Open cursors.", cursors.open);
-        page.counter("quire_cursors_timed_out_total", "Forgotten cursors.", cursors.timed_out);
+        page.counter("quire_cursors_timed_out_total", "Cursors closed after an idle timeout.", cursors.timed_out);
     }
 
     fn connections(&self, page: &mut Page<'_>) {
         let counts = self.server.host().connections();
         page.gauge("quire_connections_current", "Open connections.", counts.current);
-        page.gauge("quire_connections_active", "Connections at work.", counts.active);
+        page.gauge("quire_connections_active", "Connections that are executing a request.", counts.active);
         page.counter("quire_connections_created_total", "Accepted.", counts.total_created);
         page.counter("quire_connections_rejected_total", "Refused.", counts.rejected);
         let ingress = self.server.ingress();
         page.counter(
             "quire_connections_rate_refused_total",
-            "Connections refused because too many came at once.",
+            "Connections rejected by the connection rate limit.",
             ingress.connections_refused(),
         );
         let name = "quire_requests_refused_total";
-        page.describe(name, "counter", "Requests refused before any work, by the limit.");
+        page.describe(name, "counter", "Requests rejected by admission control, by limit.");
         page.labelled(name, "limit", "rate", ingress.requests_refused());
         page.labelled(name, "limit", "in_flight", ingress.requests_crowded_out());
         let network = self.server.host().network();
         page.counter(
             "quire_network_received_bytes_total",
-            "Bytes read.",
+            "Bytes received from the network.",
             network.physical_bytes_in,
         );
         page.counter(
             "quire_network_sent_bytes_total",
-            "Bytes written.",
+            "Bytes sent to the network.",
             network.physical_bytes_out,
         );
         page.counter("quire_network_requests_total", "Requests.", network.requests);
@@ -183,7 +183,7 @@ impl Metrics {
         }
         page.counter(
             "quire_log_lines_dropped_total",
-            "Lines of the server's log that a slow disk lost.",
+            "Server log lines dropped because the log could not be written fast enough.",
             self.logging.dropped(),
         );
         self.request_memory(page);
@@ -192,14 +192,14 @@ impl Metrics {
     fn request_memory(&self, page: &mut Page<'_>) {
         let budget = &self.server.workspace().memory;
         let name = "quire_request_memory_max_bytes";
-        page.gauge(name, "Memory that requests may take together.", budget.bytes_max());
+        page.gauge(name, "Memory limit for all requests together.", budget.bytes_max());
         let name = "quire_request_memory_bytes";
-        page.describe(name, "gauge", "Memory that requests take, by what takes it.");
+        page.describe(name, "gauge", "Memory in use by requests, by consumer.");
         for share in budget.shares() {
             page.labelled(name, "user", share.user.name(), share.bytes as u64);
         }
         let name = "quire_request_memory_refused_total";
-        page.describe(name, "counter", "Refusals because there was no more.");
+        page.describe(name, "counter", "Allocations rejected by the request memory limit, by consumer.");
         for share in budget.shares() {
             page.labelled(name, "user", share.user.name(), share.refused);
         }
@@ -207,43 +207,43 @@ impl Metrics {
 
     fn storage(&self, page: &mut Page<'_>) {
         let stats = self.server.groups().replicated().documents.engine_stats();
-        page.gauge("quire_storage_disk_bytes", "Bytes of live files.", stats.disk_bytes);
-        page.gauge("quire_storage_memtable_bytes", "Bytes not yet flushed.", stats.memtable_bytes);
+        page.gauge("quire_storage_disk_bytes", "Size of the storage engine's live files.", stats.disk_bytes);
+        page.gauge("quire_storage_memtable_bytes", "Size of the memtables that are not yet flushed.", stats.memtable_bytes);
         page.gauge(
             "quire_storage_cache_bytes",
-            "Bytes of cached blocks, and of what is not yet flushed.",
+            "Memory used by the block cache and memtables.",
             stats.cache_bytes,
         );
         page.gauge(
             "quire_storage_pending_compaction_bytes",
-            "Bytes that wait to be compacted.",
+            "Bytes pending compaction.",
             stats.pending_compaction_bytes,
         );
         page.gauge(
             "quire_storage_write_stalled",
-            "1 while the store slows writes down.",
+            "1 while the storage engine is stalling writes, otherwise 0.",
             u8::from(stats.write_stalled),
         );
         if let Some(disk) = self.server.host().disk() {
-            page.gauge("quire_disk_free_bytes", "Free bytes under the data.", disk.free);
-            page.gauge("quire_disk_total_bytes", "The size of that disk.", disk.total);
+            page.gauge("quire_disk_free_bytes", "Free space on the data disk.", disk.free);
+            page.gauge("quire_disk_total_bytes", "Total size of the data disk.", disk.total);
         }
     }
 
     fn log(&self, page: &mut Page<'_>) {
         let stats = self.server.groups().replicated().replica().stats();
-        page.gauge("quire_log_term", "The term.", stats.term);
-        page.gauge("quire_log_first_index", "The oldest kept entry.", stats.log.first);
-        page.gauge("quire_log_last_index", "The newest entry.", stats.log.last);
+        page.gauge("quire_log_term", "Current Raft term.", stats.term);
+        page.gauge("quire_log_first_index", "Index of the oldest retained log entry.", stats.log.first);
+        page.gauge("quire_log_last_index", "Index of the newest log entry.", stats.log.last);
         page.gauge(
             "quire_log_applied_index",
-            "The newest applied entry.",
+            "Index of the last applied log entry.",
             self.server.groups().replicated().replica().applied().index,
         );
-        page.gauge("quire_log_queued", "Proposals that wait.", stats.queued);
-        page.counter("quire_log_syncs_total", "Synced writes.", stats.log.syncs);
+        page.gauge("quire_log_queued", "Proposals waiting to be appended to the log.", stats.queued);
+        page.counter("quire_log_syncs_total", "Log syncs to disk.", stats.log.syncs);
         page.counter("quire_log_appended_bytes_total", "Bytes.", stats.log.appended_bytes);
         page.counter("quire_log_groups_total", "Commits.", stats.groups);
-        page.counter("quire_log_entries_total", "Committed entries.", stats.committed_entries);
+        page.counter("quire_log_entries_total", "Committed log entries.", stats.committed_entries);
     }
 }

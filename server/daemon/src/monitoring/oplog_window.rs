@@ -1,8 +1,9 @@
-//! What time the oplog covers: how long a member may be away and still catch up from it.
+//! The oplog window: the time span of the log, which bounds how long a member can be offline and
+//! still catch up from it.
 
 use quire_log::{LogStore, Timestamp};
 
-/// The first entries of a new log were written before the set had a time.
+/// Entries to scan for the oldest timestamp, since the first entries of a new log have none.
 const ENTRIES_LOOKED_AT: u64 = 8;
 const BYTES_LOOKED_AT: usize = 64 << 10;
 
@@ -13,7 +14,8 @@ pub(crate) struct OplogWindow {
 }
 
 impl OplogWindow {
-    /// `None` where nothing with a time is kept, or it cannot be read now. Reads from the disk.
+    /// Reads the window from disk. Returns `None` if no retained entry has a timestamp or the read
+    /// fails.
     pub(crate) fn of(log: &dyn LogStore, newest: Timestamp) -> Option<OplogWindow> {
         let first = log.first_index().0;
         let range = first..=first.saturating_add(ENTRIES_LOOKED_AT);

@@ -1,6 +1,6 @@
-//! The page for people at `/` of the admin port: this server and its set at a glance.
+//! The HTML status page at `/` on the admin port: an overview of this server and its replica set.
 //!
-//! Pure: what it shows is handed in, and everything in it that came from outside is escaped.
+//! Rendering has no side effects, and all external text is escaped.
 
 mod plots;
 mod words;
@@ -14,24 +14,24 @@ use std::fmt::{self, Display};
 use std::time::{Duration, UNIX_EPOCH};
 use words::{Bytes, Escaped, Lasting};
 
-/// What the page shows.
+/// The data to render on the status page.
 pub(crate) struct StatusPage<'a> {
-    /// The name this server goes by.
+    /// This server's `host:port`.
     pub(crate) address: &'a str,
     pub(crate) version: &'a str,
     pub(crate) uptime: Duration,
     pub(crate) connections: u64,
     pub(crate) operations: usize,
-    /// Why clients should not be sent here, if so.
+    /// Why the server is not ready for clients, if it is not.
     pub(crate) trouble: Option<&'a str>,
-    /// What the data and the log take.
+    /// Total size of the data and the log.
     pub(crate) data_bytes: u64,
-    /// `None` where the data is not on a disk.
+    /// `None` for in-memory storage.
     pub(crate) disk: Option<DiskSpace>,
-    /// The last minutes, up to now.
+    /// Samples from the last few minutes, oldest first.
     pub(crate) samples: &'a [ServerSample],
     pub(crate) oplog: Option<OplogWindow>,
-    /// `None` for a standalone.
+    /// `None` for a standalone server.
     pub(crate) set: Option<&'a ReplicaSetStats>,
 }
 
@@ -40,7 +40,7 @@ const STYLE: &str = "body{font:15px sans-serif;margin:2em}table{border-collapse:
                      figure{display:inline-block;margin:0 2em 1em 0}svg{background:#f4f4f4}\
                      polyline{fill:none;stroke:#26a;stroke-width:2}";
 
-/// How often a browser that shows the page asks for it again.
+/// The page's auto-refresh interval.
 const REFRESH_SECONDS: u32 = 10;
 
 impl Display for StatusPage<'_> {
@@ -54,12 +54,12 @@ impl Display for StatusPage<'_> {
         row(out, "State", &self.state())?;
         row(
             out,
-            "Serves clients",
+            "Ready for clients",
             &self.trouble.map_or("yes".to_owned(), |why| format!("no: {why}")),
         )?;
-        row(out, "Up for", &Lasting(self.uptime))?;
+        row(out, "Uptime", &Lasting(self.uptime))?;
         row(out, "Connections", &self.connections)?;
-        row(out, "Operations running", &self.operations)?;
+        row(out, "Active operations", &self.operations)?;
         self.usage(out)?;
         if let Some(set) = self.set {
             row(out, "Replica set", &set.name)?;
@@ -68,7 +68,7 @@ impl Display for StatusPage<'_> {
         }
         if let Some(oplog) = self.oplog {
             let covered = Duration::from_secs(oplog.seconds().into());
-            row(out, "Oplog covers", &Lasting(covered))?;
+            row(out, "Oplog window", &Lasting(covered))?;
         }
         out.write_str("</table>\n")?;
         if let Some(set) = self.set {
@@ -91,11 +91,11 @@ impl StatusPage<'_> {
         if let Some(now) = self.samples.last() {
             let rates = history::rates(self.samples, |sample| sample.operations);
             let rate = rates.last().copied().unwrap_or(0.0);
-            row(out, "Operations", &format_args!("{rate:.1} a second, {} in all", now.operations))?;
+            row(out, "Operations", &format_args!("{rate:.1} per second, {} total", now.operations))?;
             row(out, "Slow operations", &now.slow)?;
             row(out, "Memory", &Bytes(now.resident_bytes))?;
         }
-        row(out, "Data and log", &Bytes(self.data_bytes))?;
+        row(out, "Data and log size", &Bytes(self.data_bytes))?;
         let Some(disk) = self.disk else { return Ok(()) };
         row(out, "Disk", &format_args!("{} free of {}", Bytes(disk.free), Bytes(disk.total)))
     }
@@ -110,7 +110,8 @@ fn members(out: &mut fmt::Formatter<'_>, set: &ReplicaSetStats) -> fmt::Result {
         return out.write_str("<p>This member has no configuration yet.</p>\n");
     }
     out.write_str(
-        "<table>\n<tr><th>Member</th><th>State</th><th>Behind</th><th>Newest entry applied</th></tr>\n",
+        "<table>\n<tr><th>Member</th><th>State</th><th>Replication lag</th><th>Last \
+         applied</th></tr>\n",
     )?;
     for member in &set.members {
         member_row(out, member, set.lag_seconds(member))?;
@@ -121,7 +122,7 @@ fn members(out: &mut fmt::Formatter<'_>, set: &ReplicaSetStats) -> fmt::Result {
 fn member_row(out: &mut fmt::Formatter<'_>, member: &MemberStats, lag: Option<u32>) -> fmt::Result {
     let host = member.host.to_string();
     let host = Escaped(&host);
-    let myself = if member.is_self { " (this one)" } else { "" };
+    let myself = if member.is_self { " (self)" } else { "" };
     let state = if member.is_up { member.state.name() } else { "not reachable" };
     let lag = lag.map_or_else(|| "unknown".to_owned(), |seconds| format!("{seconds} s"));
     write!(out, "<tr><td>{host}{myself}</td><td>{state}</td><td>{lag}</td><td>")?;

@@ -1,8 +1,7 @@
-//! One connection, from its first byte to its last.
+//! The request loop of a client connection: read a message, execute it, write the reply.
 //!
-//! Owns the order of things on a socket: read a message, run it, write its reply, and again. While a
-//! command runs the socket is watched, so that a client that went away stops it. Buffers are given
-//! back after a moment of silence: an idle connection costs little more than its task.
+//! While a command runs, the socket is watched so that a disconnect cancels the command. Buffers
+//! are released after a short idle period, so an idle connection costs little more than its task.
 
 mod unknown;
 
@@ -40,43 +39,43 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
 
-/// Silence after which buffers are given back, at the latest after twice as long.
+/// Buffers are released after an idle period of between one and two times this.
 const IDLE: Duration = Duration::from_secs(1);
 
-/// Bytes of later requests taken in while a command runs; the rest waits in the socket.
+/// Maximum bytes of pipelined requests to read while a command runs; the rest stays in the socket.
 const READ_AHEAD_MAX: usize = 64 << 10;
 
-/// The most that is read at once of a long message.
+/// Maximum size of a single read of a large message.
 const READ_STEP_MAX: usize = 1 << 20;
 
-/// The reply buffer that is kept between requests.
+/// Maximum size of the reply buffer retained between requests.
 const REPLY_BYTES_KEPT: usize = 64 << 10;
 
-/// Longer bodies are sent from where they were written, instead of being copied behind their header.
+/// Larger reply bodies are sent from their own buffer instead of being copied after the header.
 const BODY_BYTES_COPIED_MAX: usize = 8 << 10;
 
-/// How long a client may read nothing of a long reply while memory is short.
+/// How long a client may stall reading a large reply while memory is short.
 const UNREAD_MAX: Duration = Duration::from_secs(20);
 
-/// How long it may take until it is known whether a connection beyond a limit is a member's.
+/// How long a connection over the limit has to identify itself as a replica set member.
 pub(crate) const DECISION: Duration = Duration::from_secs(1);
 
-/// The bytes of a first message of a member, at most.
+/// Maximum size of a member's first message.
 const FIRST_BYTES_MAX: usize = 64 << 10;
 
-/// Why a connection ended.
+/// The reason a connection ended.
 #[derive(Debug)]
 pub(crate) enum Ended {
     PeerLeft,
-    /// A command said so, by way of a fail point.
+    /// A command or fail point closed the connection.
     HungUp,
-    /// It left its reply unread, and others need the memory.
+    /// The client stopped reading its reply while memory was short.
     ReadsNothing,
-    /// Nobody knows who it is, and it says nothing.
+    /// An unauthenticated client was idle for too long.
     SaysNothing,
     Failed(io::Error),
     ProtocolBroken(Violation),
-    /// It had to encrypt, and did not or could not.
+    /// TLS was required, but the client did not use it or the handshake failed.
     NotEncrypted(TlsRefusal),
 }
 
@@ -86,7 +85,7 @@ impl From<io::Error> for Ended {
     }
 }
 
-/// The first message of another member, and what goes on with it.
+/// The first message from another member, with the peer links that take over its connection.
 type MemberOpening = (Arc<PeerLinks>, Box<Request>);
 
 pub(crate) struct ServedConnection<S> {
@@ -94,7 +93,7 @@ pub(crate) struct ServedConnection<S> {
     server: Arc<Server>,
     client: Arc<Client>,
     traffic: Arc<Traffic>,
-    /// Takes the connection over when it is a member's; `None` outside of a replica set.
+    /// Takes over connections from other members; `None` outside a replica set.
     links: Option<Arc<PeerLinks>>,
     script_threads: Arc<ScriptThreads>,
     recorder: Option<Arc<Recorder>>,
@@ -102,11 +101,11 @@ pub(crate) struct ServedConnection<S> {
     intake: Intake,
     out: Vec<u8>,
     next_response: i32,
-    /// Rings now and then while requests come, so that not each of them needs a timer.
+    /// The idle timer. It fires periodically, which avoids resetting a timer for every request.
     silence: Option<Pin<Box<Sleep>>>,
-    /// A request that was read before its turn.
+    /// A request that was read while the connection was waiting for admission.
     held: Option<Request>,
-    /// How the next reply is to be sent, where a test has said so.
+    /// Pacing of the next reply, as requested by a test.
     pace: Option<Box<ReplyPace>>,
 }
 
@@ -140,14 +139,14 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Takes in what was read already, to see how the client speaks.
+    /// Prepends the bytes that were already read for protocol detection.
     pub(crate) fn begin_with(&mut self, first: &FirstBytes) {
         if !first.bytes().is_empty() {
             self.frames.room().extend_from_slice(first.bytes());
         }
     }
 
-    /// Serves until one side ends it.
+    /// Serves requests until either side closes the connection.
     pub(crate) async fn serve(mut self) -> Ended {
         loop {
             match self.serve_one().await {
@@ -158,7 +157,8 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Serves when the turn has come, and another member at once.
+    /// Serves a rate-limited connection once `begins` is reached. A connection from another member
+    /// is served immediately.
     pub(crate) async fn serve_in_turn(mut self, turn: QueueTurn, begins: Instant) -> Ended {
         if let Some(links) = self.links.clone() {
             match tokio::time::timeout_at(begins, self.next_request()).await {
@@ -177,7 +177,7 @@ impl<S: Socket> ServedConnection<S> {
         self.serve().await
     }
 
-    /// Serves another member, and nobody else. Gives whether there was one.
+    /// Serves the connection only if it is from another member. Returns whether it was.
     pub(crate) async fn serve_member(mut self, undecided: Undecided) -> bool {
         let Some(links) = self.links.clone() else { return false };
         let first = tokio::time::timeout(DECISION, self.first_of_member()).await;
@@ -187,7 +187,7 @@ impl<S: Socket> ServedConnection<S> {
         true
     }
 
-    /// The first message, when it is one that a member begins with.
+    /// Reads the first message and returns it if it opens a member link.
     async fn first_of_member(&mut self) -> Option<Request> {
         let message = loop {
             if let Some(message) = self.frames.next_message(FIRST_BYTES_MAX).ok()? {
@@ -199,7 +199,7 @@ impl<S: Socket> ServedConnection<S> {
         peers::opens_link(&request).then_some(request)
     }
 
-    /// Serves one request. Gives it back if it is one by which a member begins, and to whom it goes.
+    /// Serves one request. If it opens a member link, returns it for hand-over instead.
     async fn serve_one(&mut self) -> Result<Option<MemberOpening>, Ended> {
         let next = match self.held.take() {
             Some(held) => Ok(held),
@@ -214,7 +214,8 @@ impl<S: Socket> ServedConnection<S> {
                 let bytes = request.message_bytes();
                 let served =
                     if meet(self.ends(), TrafficDirection::In, bytes, &request).await.is_some() {
-                        // Only a client that is still sending could tell where it broke off.
+                        // The request has been fully received, so the cut-off position makes no
+                        // difference.
                         Err(Ended::HungUp)
                     } else {
                         self.run_all(request).await
@@ -242,7 +243,7 @@ impl<S: Socket> ServedConnection<S> {
         else {
             return self.request_within(self.limits()).await;
         };
-        // Boxed: most connections are those of clients that are known, and would have room for it too.
+        // Boxed to keep the future of authenticated connections small.
         let request = Box::pin(self.request_of_stranger(bounds));
         tokio::time::timeout(bounds.silence_max, request).await.unwrap_or(Err(Ended::SaysNothing))
     }
@@ -266,7 +267,7 @@ impl<S: Socket> ServedConnection<S> {
         Ok(Ok(request))
     }
 
-    /// What the version that is shown lets in.
+    /// Returns the message formats that the emulated version accepts.
     fn limits(&self) -> DecodeLimits {
         let persona = self.server.facts().persona;
         DecodeLimits {
@@ -276,7 +277,7 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// The client is another member: from here on this is its link.
+    /// Hands the connection over to replication as a link to another member.
     async fn hand_over(self, links: &PeerLinks, first: &Request) -> Ended {
         let ServedConnection { stream, frames, client, out, .. } = self;
         drop(out);
@@ -285,7 +286,7 @@ impl<S: Socket> ServedConnection<S> {
                 target: "ACCESS",
                 id = 7_100_246,
                 remote = client.remote_text(),
-                "A connection that would be a member's is refused: it shows no certificate of one"
+                "Rejected a replication connection that did not present a member certificate"
             );
             return Ended::PeerLeft;
         }
@@ -295,7 +296,7 @@ impl<S: Socket> ServedConnection<S> {
         Ended::PeerLeft
     }
 
-    /// The next message, or the answer to one for which there is no memory.
+    /// Receives the next message, or returns a rejection if there is no memory for it.
     async fn receive(
         &mut self,
         bytes_max: usize,
@@ -319,7 +320,7 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Reads what follows of a long message, as far as there is memory for it.
+    /// Reserves memory for the next part of a large message and reads it.
     async fn read_on(&mut self) -> Result<Result<(), MemoryRefused>, Ended> {
         let arrived = self.frames.pending_bytes();
         let step = arrived.clamp(SHORT_BYTES, READ_STEP_MAX);
@@ -340,7 +341,7 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Reads what is there, or waits for it with as little memory as possible.
+    /// Reads available data, releasing the buffers if the connection stays idle.
     async fn read(&mut self) -> Result<(), Ended> {
         let read = match self.read_unless_silent().await {
             Some(read) => read?,
@@ -357,12 +358,12 @@ impl<S: Socket> ServedConnection<S> {
         if read == 0 { Err(Ended::PeerLeft) } else { Ok(()) }
     }
 
-    /// Reads what comes; `None` after a while in which nothing came.
+    /// Reads available data, or returns `None` after an idle period.
     async fn read_unless_silent(&mut self) -> Option<io::Result<usize>> {
         let silence = self.silence.get_or_insert_with(|| Box::pin(tokio::time::sleep(IDLE)));
         let reading = self.stream.read_buf(self.frames.room());
         tokio::pin!(reading);
-        // What it has heard until it rings first was not all silence.
+        // The timer's first period may have included traffic, so wait for a second one.
         for _ in 0..2 {
             tokio::select! {
                 biased;
@@ -374,11 +375,12 @@ impl<S: Socket> ServedConnection<S> {
         None
     }
 
-    /// Runs a request and those that follow from it.
+    /// Runs a request and any follow-up requests of a legacy exhaust cursor.
     async fn run_all(&mut self, first: Request) -> Result<(), Ended> {
         let mut next = self.run_one(first).await?;
         while let Some(request) = next {
-            // Streams of old are rare; every connection would have room for one.
+            // Boxed because legacy exhaust cursors are rare and would enlarge every connection's
+            // future.
             next = Box::pin(self.run_one(*request)).await?;
         }
         Ok(())
@@ -407,8 +409,9 @@ impl<S: Socket> ServedConnection<S> {
         next
     }
 
-    /// Runs a request and answers it, more than once when it streams. One that may run scripts is
-    /// shared, so that another thread can. Gives the request that goes on with a stream of old.
+    /// Runs a request and sends its reply, or several if it streams. `shared` is set for a request
+    /// that may run scripts, which executes on another thread. Returns the follow-up request of a
+    /// legacy exhaust cursor.
     async fn run(
         &mut self,
         request: &Request,
@@ -445,7 +448,8 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Runs a request while watching for the client's end, unless a version is shown that did not.
+    /// Executes a request, cancelling it if the client disconnects (unless the emulated version
+    /// predates that).
     async fn run_once(
         &mut self,
         request: &Request,
@@ -458,13 +462,13 @@ impl<S: Socket> ServedConnection<S> {
                 None => quire_dispatch::run(server, client, request).await,
             }
         };
-        // Not a part of the connection's own task, which would be as large while it is idle.
+        // Boxed so that it does not enlarge the task of an idle connection.
         let mut work = Box::pin(work);
         // Parsing, authorising and logging a large request take long even without a checkpoint.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
         let watches = self.server.facts().persona.has(Behaviour::StopsForTheGone);
-        // Of a stranger it is enough to know that he is still there.
+        // For an unauthenticated client, read only enough to detect a disconnect.
         let bounds = stranger_bounds(self.server.security(), &self.client, true);
         let ahead_max = bounds.map_or(READ_AHEAD_MAX, |_| 1);
         loop {
@@ -481,12 +485,12 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// The largest buffer that is kept for the next request.
+    /// Returns the largest buffer size to retain for the next request.
     fn buffer_bytes_kept(&self) -> usize {
         if self.server.workspace().memory.is_tight() { SHORT_BYTES } else { REPLY_BYTES_KEPT }
     }
 
-    /// Who speaks with whom.
+    /// Returns the server and the client of this connection.
     fn ends(&self) -> (&Server, &Client) {
         (&self.server, &self.client)
     }
@@ -497,8 +501,8 @@ impl<S: Socket> ServedConnection<S> {
         id
     }
 
-    /// Writes a reply, or only what stands before its body: then that is given back, to be sent
-    /// behind it.
+    /// Serialises a reply into the output buffer. For a large body, writes only the header and
+    /// returns the body, to be sent after it.
     fn write<'a>(&mut self, reply_to: ReplyTo, id: i32, answer: &'a Answer) -> Option<&'a [u8]> {
         let open = OpenReply::begin(&mut self.out, reply_to, id, answer.more);
         let body = answer.body.as_bytes();
@@ -523,7 +527,7 @@ impl<S: Socket> ServedConnection<S> {
         body
     }
 
-    /// Answers an error instead of a reply that no message can hold.
+    /// Writes an error in place of a reply that exceeds the maximum message size.
     fn write_too_large(
         &mut self,
         reply_to: ReplyTo,
@@ -537,7 +541,7 @@ impl<S: Socket> ServedConnection<S> {
         open.finish(&mut self.out, MESSAGE_BYTES_MAX)
     }
 
-    /// Sends what was written, and a body behind it.
+    /// Sends the output buffer, followed by `body`.
     async fn send(&mut self, body: &[u8]) -> Result<(), Ended> {
         let bytes = self.out.len().saturating_add(body.len());
         if let Some(pace) = self.pace.take() {
@@ -566,14 +570,14 @@ impl<S: Socket> ServedConnection<S> {
 }
 
 impl<S: AsyncWrite + Unpin> ServedConnection<S> {
-    /// Sends what takes memory until the client has read it. Who reads nothing for a while keeps that
-    /// only as long as nobody else needs it.
+    /// Sends a large reply, which holds memory until the client has read it. A stalled client is
+    /// disconnected if memory is short.
     async fn send_long(&mut self, body: &[u8]) -> Result<(), Ended> {
         let mut rest = Buf::chain(&*self.out, body);
         loop {
             let stream = &mut self.stream;
             let writing = async {
-                // What is encrypted may not have left yet.
+                // The TLS layer may still have buffered data.
                 if !rest.has_remaining() {
                     return stream.flush().await.map(|()| None);
                 }
@@ -594,8 +598,8 @@ impl<S: AsyncWrite + Unpin> ServedConnection<S> {
     }
 }
 
-/// Takes in what comes while a command runs. Few clients send anything then, and memory is for those
-/// that do.
+/// Reads pipelined data while a command runs. Few clients send any, so the buffer is allocated only
+/// when data arrives.
 async fn read_ahead<S: AsyncRead + Unpin>(
     stream: &mut S,
     frames: &mut FrameBuffer,
@@ -611,7 +615,8 @@ async fn read_ahead<S: AsyncRead + Unpin>(
     Ok(read)
 }
 
-/// Lets the fail point `quireClientBytes` delay a message, or say after how many bytes it breaks off.
+/// Applies the `quireClientBytes` fail point: delays a message, or returns the number of bytes
+/// after which to cut it off.
 async fn meet(
     (server, client): (&Server, &Client),
     direction: TrafficDirection,

@@ -1,7 +1,7 @@
-//! The connections that are open, so that somebody other than their clients can end them.
+//! The registry of open connections, which lets the server close them.
 //!
-//! Owns the list and the word that ends one. A connection is asked to end between two steps of its
-//! task, as if its client had left; what it is doing then is dropped.
+//! A connection's task is cancelled at its next await point, as if the client had disconnected, and
+//! its current work is dropped.
 
 use parking_lot::Mutex;
 use quire_request::client::Client;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Every open connection by its number.
+/// All open connections, by id.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
     open: Mutex<BTreeMap<i64, Open>>,
@@ -21,7 +21,7 @@ struct Open {
     end: oneshot::Sender<()>,
 }
 
-/// Keeps a connection in the list.
+/// A guard that keeps a connection registered.
 pub(crate) struct Listed {
     connections: Arc<Connections>,
     id: i64,
@@ -39,7 +39,7 @@ impl Connections {
         self.open.lock().values().map(|open| open.client.clone()).collect()
     }
 
-    /// Ends those of clients; other members keep theirs.
+    /// Closes all client connections. Connections from other members stay open.
     pub(crate) fn close_all(&self) {
         let ended: Vec<Open> = {
             let mut open = self.open.lock();
@@ -48,16 +48,17 @@ impl Connections {
                 .collect()
         };
         for open in ended {
-            // One that ends by itself at this moment does not listen any more.
+            // The receiver is gone if the connection is already closing.
             let _ = open.end.send(());
         }
     }
 }
 
 impl Listed {
-    /// Completes when the connection has to end.
+    /// Completes when the connection must close.
     pub(crate) async fn ended(&mut self) {
-        // Whoever takes the sender out of the list uses it, and the list outlives this.
+        // The sender is never dropped unused: `close_all` sends on it, and the registry outlives
+        // this guard.
         let _ = (&mut self.end).await;
     }
 }
@@ -76,7 +77,7 @@ mod tests {
     use tokio::time::{Duration, timeout};
 
     #[tokio::test]
-    async fn all_connections_but_those_of_members_end_when_told_to() {
+    async fn close_all_spares_member_connections() {
         let connections = Arc::new(Connections::default());
         let (client, member) = (Arc::new(Client::new(1, None)), Arc::new(Client::new(2, None)));
         let (mut one, mut two) = (connections.list(&client), connections.list(&member));

@@ -1,9 +1,9 @@
-//! Taking in long messages.
+//! Memory accounting for incoming messages.
 //!
-//! Owns the memory that a connection has for what it reads and carries out. Who sends half a message
-//! pays for what has arrived. Where memory is short the socket waits, and one of all who wait goes on at
-//! a time, so that messages that are half there never wait for each other. Who cannot be served so is
-//! refused, and what it sent is let go.
+//! A connection is charged for the bytes that have arrived and for executing the request. When
+//! memory is short, reading pauses and one waiter at a time may exceed the budget, so that
+//! partially received messages cannot deadlock. A message that still gets no memory is discarded
+//! and rejected.
 
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryRefused, MemoryUser, Overdraft};
 use std::sync::Arc;
@@ -11,35 +11,35 @@ use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
-/// Messages up to this length are always taken in: an operator has to get through.
+/// Messages up to this size are always accepted, so that an operator can still get through.
 pub(crate) const SHORT_BYTES: usize = 16 << 10;
 
-/// How often what was sent is in memory while it is carried out: documents that are written as they came,
-/// as rows that are not applied yet, and as an entry of the log.
+/// Copies of a request's data in memory during execution: the received documents, the pending rows
+/// and the log entry.
 const COPIES: usize = 3;
 
-/// About what a connection takes that does nothing.
+/// Approximate memory use of an idle connection.
 const OWN_BYTES: usize = 4 << 10;
 
-/// How long a connection waits for memory, and how often it looks.
+/// Maximum wait for memory, and the polling interval.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// How long a message may be on its way while others need the memory that it takes.
+/// How long a message may take to arrive while memory is short.
 const ARRIVAL_MAX: Duration = Duration::from_secs(20);
 
-/// What a message of so many bytes took is not used again at once, and counts until the allocator has given
-/// it back to the system.
+/// The memory of a message this large is not reused immediately, so it stays charged until the
+/// allocator has returned it to the system.
 const LONG_BYTES: usize = 4 << 20;
 const GIVEN_BACK_AFTER: Duration = Duration::from_secs(1);
 
-/// What one connection has.
+/// The memory charged to one connection.
 pub(crate) struct Intake {
     memory: MemoryCharge,
     overdraft: Option<Overdraft>,
-    /// When the time of the message at hand is over.
+    /// The deadline for receiving the current message.
     ends: Option<Instant>,
-    /// The turn by which it was taken in, where it took one.
+    /// The large-login permit held for the current message, if any.
     turn: Option<SemaphorePermit<'static>>,
 }
 
@@ -50,7 +50,7 @@ impl Intake {
         Intake { memory, overdraft: None, ends: None, turn: None }
     }
 
-    /// Waits until there is memory for so much of a message.
+    /// Waits until `bytes` of memory are reserved for the current message.
     pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<(), MemoryRefused> {
         let wanted = bytes.saturating_add(OWN_BYTES);
         if wanted <= self.memory.bytes() || self.memory.try_hold(wanted) {
@@ -73,7 +73,7 @@ impl Intake {
         Err(self.memory.refuse())
     }
 
-    /// Waits until there is memory for carrying out a message of so many bytes.
+    /// Waits until there is memory to execute a message of this size.
     pub(crate) async fn reserve_for_work(&mut self, bytes: usize) -> Result<(), MemoryRefused> {
         match bytes <= SHORT_BYTES {
             true => Ok(()),
@@ -81,12 +81,12 @@ impl Intake {
         }
     }
 
-    /// Until when more of the message has to come.
+    /// Returns the deadline for receiving the message, starting it on the first call.
     pub(crate) fn ends(&mut self) -> Instant {
         *self.ends.get_or_insert_with(|| Instant::now() + ARRIVAL_MAX)
     }
 
-    /// The time of the message is over: it has more unless others need what it takes.
+    /// Extends an expired deadline, unless other requests need the memory.
     pub(crate) fn prolong(&mut self) -> Result<(), MemoryRefused> {
         if self.overdraft.is_some() || self.memory.budget().is_short() {
             return Err(self.memory.refuse());
@@ -95,12 +95,12 @@ impl Intake {
         Ok(())
     }
 
-    /// Others have to wait for this turn until the message is done with.
+    /// Holds a permit until the message has been processed.
     pub(crate) fn keep(&mut self, turn: SemaphorePermit<'static>) {
         self.turn = Some(turn);
     }
 
-    /// The message is done with.
+    /// Releases the memory and permit of a processed message.
     pub(crate) fn release(&mut self) {
         self.turn = None;
         let held = self.memory.bytes();
@@ -128,13 +128,13 @@ mod tests {
     use std::sync::Arc;
 
     #[tokio::test]
-    async fn of_many_half_messages_one_after_the_other_comes_to_its_end() {
+    async fn overdraft_lets_one_partial_message_finish() {
         let budget = Arc::new(MemoryBudget::new(100_000));
         let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
         assert!(first.reserve(40_000).await.is_ok() && second.reserve(40_000).await.is_ok());
-        assert!(first.reserve(80_000).await.is_ok(), "beyond the total, alone");
-        assert!(third.reserve(30_000).await.is_err(), "nobody came to an end meanwhile");
-        assert!(first.prolong().is_err(), "it has no time to lose");
+        assert!(first.reserve(80_000).await.is_ok(), "one connection may exceed the budget");
+        assert!(third.reserve(30_000).await.is_err(), "no memory was released meanwhile");
+        assert!(first.prolong().is_err(), "the deadline is not extended during an overdraft");
         first.release();
         assert!(second.reserve(80_000).await.is_ok());
         drop((first, second, third));
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_long_message_took_counts_until_the_system_has_it_back() {
+    async fn large_message_stays_charged_briefly() {
         let budget = Arc::new(MemoryBudget::new(3 * LONG_BYTES));
         let mut intake = Intake::new(&budget);
         assert!(intake.reserve(2 * LONG_BYTES).await.is_ok());
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_for_memory_gets_what_another_gives_back() {
+    async fn waiter_gets_released_memory() {
         let budget = Arc::new(MemoryBudget::new(120_000));
         let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
         assert!(first.reserve(80_000).await.is_ok() && second.reserve(50_000).await.is_ok());

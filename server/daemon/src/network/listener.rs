@@ -1,9 +1,8 @@
-//! Accepting connections.
+//! Listening sockets and connection admission.
 //!
-//! Owns the bound sockets, the bound on how many connections there may be, and who gets in beyond it:
-//! an operator over the Unix socket or from a named address, and other members of the set, whose links
-//! are known by their first message. Sockets are bound before any data is touched, so a taken port
-//! costs nothing.
+//! Enforces the connection limit. Exempt from it are operators on the Unix socket or at configured
+//! addresses, and replica set members, which are recognised by their first message. Sockets are
+//! bound before the data is opened, so a port conflict changes nothing on disk.
 
 use crate::cluster::peers::PeerLinks;
 use crate::logging::in_context;
@@ -37,24 +36,24 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, UnixListener, lookup_host};
 use tokio::time::{Instant, timeout_at};
 
-/// Connections that wait to be accepted, unless the settings say otherwise.
+/// The default listen backlog.
 const BACKLOG: u32 = 1024;
 
-/// Connections over the Unix socket that are served beyond the limit: an operator has to get in, and
-/// opening the socket takes the rights of the server's own user.
+/// Extra Unix socket connections allowed over the limit, so that an operator can always connect.
+/// The socket requires the permissions of the server's user.
 const RESERVED_FOR_OPERATORS: u64 = 16;
 
-/// Connections beyond a limit that are listened to at one time, since a member may have opened them.
+/// Maximum number of over-limit connections kept open at once to see whether they are from members.
 const UNDECIDED_MAX: u64 = 64;
 
-/// The bound sockets.
+/// The bound TCP and Unix sockets.
 pub(crate) struct Listeners {
     tcp: Vec<TcpListener>,
     unix: Vec<(PathBuf, UnixListener)>,
     pub(crate) port: u16,
 }
 
-/// What every accepted connection shares.
+/// The state shared by all accepted connections.
 #[derive(Clone)]
 pub(crate) struct Accepting {
     pub(crate) server: Arc<Server>,
@@ -63,24 +62,24 @@ pub(crate) struct Accepting {
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) connections_max: u64,
     pub(crate) quiet: bool,
-    /// `None` outside of a replica set.
+    /// `None` outside a replica set.
     pub(crate) links: Option<Arc<PeerLinks>>,
     pub(crate) script_threads: Arc<ScriptThreads>,
-    /// `None` when nobody encrypts.
+    /// `None` if TLS is disabled.
     pub(crate) tls: Option<Arc<TlsContext>>,
     pub(crate) recorder: Option<Arc<Recorder>>,
 }
 
-/// Both ends of a connection over TCP.
+/// The addresses of a TCP connection.
 #[derive(Clone, Copy)]
 struct TcpEnds {
     remote: SocketAddr,
-    /// Ours, unless the client has gone already.
+    /// The local address; `None` if the client has already disconnected.
     reached: Option<SocketAddr>,
 }
 
 impl Listeners {
-    /// Binds everything the settings name.
+    /// Binds all configured addresses and Unix sockets.
     pub(crate) async fn bind(net: &Net) -> Result<Listeners, FatalError> {
         let mut tcp = Vec::new();
         let mut port = net.port;
@@ -88,7 +87,7 @@ impl Listeners {
             for resolved in resolve(address, port, net.ipv6).await? {
                 let listener = bind_tcp(resolved, net.listen_backlog.unwrap_or(BACKLOG))
                     .map_err(|error| taken(&resolved.to_string(), &error))?;
-                // Asked for any port, the first address picks it for all.
+                // With port 0, the first bind chooses the port for all addresses.
                 port = listener.local_addr().map_or(port, |bound| bound.port());
                 tcp.push(listener);
             }
@@ -105,7 +104,7 @@ impl Listeners {
         Ok(Listeners { tcp, unix, port })
     }
 
-    /// Where this machine finds the server, if no other one can.
+    /// Returns the first bound address if the server listens only on loopback addresses.
     pub(crate) fn loopback(&self) -> Option<SocketAddr> {
         let bound = self.tcp.iter().map(|listener| listener.local_addr().ok());
         let bound: Vec<SocketAddr> = bound.collect::<Option<_>>()?;
@@ -113,7 +112,7 @@ impl Listeners {
         bound.first().copied().filter(|_| is_local)
     }
 
-    /// Accepts until the process goes down.
+    /// Spawns the accept loops, which run until shutdown.
     pub(crate) fn accept(self, accepting: &Accepting) -> Vec<tokio::task::JoinHandle<()>> {
         let mut tasks = Vec::new();
         for listener in self.tcp {
@@ -160,7 +159,7 @@ fn bind_tcp(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
     socket.listen(backlog)
 }
 
-/// A socket file nobody listens on is a leftover and is replaced.
+/// Binds a Unix socket, replacing a stale socket file that has no listener.
 fn bind_unix(path: &Path, permissions: u32) -> io::Result<UnixListener> {
     if path.exists() && std::os::unix::net::UnixStream::connect(path).is_err() {
         std::fs::remove_file(path)?;
@@ -197,7 +196,8 @@ async fn accept_tcp(listener: TcpListener, accepting: Accepting) {
         };
         match accepted {
             Ok((stream, remote)) => {
-                // Without it a small reply may wait for the acknowledgement of the one before.
+                // Disable Nagle's algorithm, which would delay a small reply until the previous one
+                // is acknowledged.
                 let _ = stream.set_nodelay(true);
                 let ends = TcpEnds { remote, reached: stream.local_addr().ok() };
                 accepting.start(SharedSocket::from(stream), Some(ends));
@@ -221,7 +221,8 @@ async fn accept_unix(path: PathBuf, listener: UnixListener, accepting: Accepting
     let _ = std::fs::remove_file(path);
 }
 
-/// Out of file descriptors, most likely: trying again at once would spin.
+/// Logs an accept error and pauses. The likely cause is file descriptor exhaustion, so retrying
+/// immediately would busy-loop.
 async fn refused(error: &io::Error) {
     tracing::warn!(
         target: "NETWORK",
@@ -234,7 +235,8 @@ async fn refused(error: &io::Error) {
 }
 
 impl Accepting {
-    /// True when connections stay out of the log; a parameter can say so at any time.
+    /// Returns whether connection logging is suppressed. The `quiet` parameter can change at run
+    /// time.
     fn is_quiet(&self) -> bool {
         self.quiet || self.server.parameters().quiet()
     }
@@ -277,7 +279,7 @@ impl Accepting {
         }));
     }
 
-    /// Whether a connection is served although there are too many.
+    /// Returns whether a connection is exempt from the connection limit.
     fn may_exceed(&self, current: u64, remote: Option<SocketAddr>) -> bool {
         match remote {
             None => current <= self.connections_max.saturating_add(RESERVED_FOR_OPERATORS),
@@ -285,7 +287,7 @@ impl Accepting {
         }
     }
 
-    /// A connection beyond the limit: refused, unless another member has opened it.
+    /// Handles a connection over the limit: rejects it unless it is from another member.
     fn start_beyond<S>(
         &self,
         stream: S,
@@ -316,7 +318,7 @@ impl Accepting {
         });
     }
 
-    /// A place among the connections that may prove to be a member's.
+    /// Reserves a slot for a connection that may turn out to be from a member.
     fn undecided(&self) -> Option<Undecided> {
         self.links.as_ref()?;
         let undecided = Undecided { traffic: self.traffic.clone() };
@@ -334,7 +336,7 @@ impl Accepting {
         ServedConnection::new(stream, server, client, traffic, links, script_threads, recorder)
     }
 
-    /// The connection, once it is known how its client speaks.
+    /// Detects TLS, performs the handshake if needed, and returns the connection.
     async fn greet<S: Socket>(
         &self,
         stream: S,
@@ -343,7 +345,7 @@ impl Accepting {
         let Some(tls) = &self.tls else {
             return Ok(self.connection(MaybeTlsStream::Plain(stream), client.clone()));
         };
-        // Boxed, so that every connection's task need not have room for it.
+        // Boxed to keep every connection's task small.
         let caller = client.remote.map(|remote| remote.ip());
         let greeting = Box::pin(tls.greet(stream, caller));
         let greeted = match stranger_bounds(self.server.security(), client, false) {
@@ -371,7 +373,7 @@ impl Accepting {
                 Ok(connection) => connection.serve().await,
                 Err(ended) => ended,
             },
-            // Boxed, as above.
+            // Boxed to keep every connection's task small.
             ConnectionVerdict::Queued(turn) => {
                 Box::pin(self.admit_in_turn(stream, client, turn)).await
             }
@@ -382,8 +384,9 @@ impl Accepting {
         }
     }
 
-    /// Greets a connection while it waits for its turn. One that has said nothing by then gives up its place in the
-    /// queue all the same: others could not get in any more if enough of them were silent.
+    /// Performs the handshake while the connection waits in the admission queue. A client that is
+    /// still silent at its start time leaves the queue anyway, so that silent clients cannot fill
+    /// it.
     async fn admit_in_turn<S: Socket>(
         &self,
         stream: S,
@@ -405,7 +408,7 @@ impl Accepting {
         }
     }
 
-    /// Serves a connection if another member has opened it, and nobody else. Gives whether one has.
+    /// Serves the connection only if it is from another member. Returns whether it was.
     async fn serve_member<S: Socket>(
         &self,
         stream: S,
@@ -432,13 +435,13 @@ impl Accepting {
                 target: "NETWORK",
                 id = 7_100_240,
                 remote = client.remote_text(),
-                "Closing a connection that does not read its reply: memory is short"
+                "Closing a connection that is not reading its reply while memory is short"
             ),
             Ended::SaysNothing => tracing::debug!(
                 target: "NETWORK",
                 id = 7_100_241,
                 remote = client.remote_text(),
-                "Closing a connection that does not say who it is, nor anything else"
+                "Closing an idle unauthenticated connection"
             ),
             Ended::Failed(error) => tracing::debug!(
                 target: "NETWORK",
@@ -453,7 +456,7 @@ impl Accepting {
                 error = %violation,
                 code = violation.code().number(),
                 remote = client.remote_text(),
-                "Closing a connection that breaks the protocol"
+                "Closing a connection after a wire protocol violation"
             ),
             Ended::NotEncrypted(refusal) => tracing::info!(
                 target: "NETWORK",
@@ -475,7 +478,8 @@ impl Accepting {
         }
     }
 
-    /// Too many came at once: it is closed without a word, unless another member has opened it.
+    /// Closes a connection that exceeds the connection rate limit, unless it is from another
+    /// member.
     async fn refuse<S>(&self, stream: S, client: &Arc<Client>)
     where
         S: Socket,
@@ -489,13 +493,13 @@ impl Accepting {
                 target: "NETWORK",
                 id = 7_100_047,
                 remote = client.remote_text(),
-                "Connection refused because too many came at once"
+                "Connection refused because the connection rate limit was exceeded"
             );
         }
     }
 }
 
-/// Counts a connection beyond a limit until it is known who has opened it.
+/// A guard that counts an over-limit connection until it is known whether it is from a member.
 pub(crate) struct Undecided {
     traffic: Arc<Traffic>,
 }
@@ -506,7 +510,7 @@ impl Drop for Undecided {
     }
 }
 
-/// Counts a connection for as long as it lives, however it ends.
+/// A guard that counts an open connection.
 struct OpenConnection {
     traffic: Arc<Traffic>,
 }

@@ -1,8 +1,9 @@
-//! `--record`: what clients ask and are answered, into a file that `quired replay` and `quired lint` read.
+//! Traffic recording (`--record`): writes client requests and replies to a file for `quired replay`
+//! and `quired lint`.
 //!
-//! Owns the file, and what never gets into it: logins, commands that carry passwords, documents with what is kept of
-//! passwords, and what members say to each other. An exchange is written before its client hears the answer, so what
-//! follows from it stands behind it. One is in memory at a time; a client that asks meanwhile waits.
+//! Authentication commands, commands with passwords, documents with stored credentials, and traffic
+//! between members are never recorded. An exchange is written before its reply is sent, so the file
+//! preserves causal order. Only one exchange is buffered at a time; other clients wait.
 
 use crate::process::exit::FatalError;
 use crate::runtime::compute_threads::work_on;
@@ -21,12 +22,12 @@ use quire_request::redaction::{has_credentials, has_secrets};
 use std::fs::File;
 use std::io::{self, Write};
 
-/// The memory that is kept for the next exchange.
+/// Maximum capacity of the buffer that is retained between exchanges.
 const BUFFER_BYTES_KEPT: usize = 64 << 10;
 
-/// See the module.
+/// Appends exchanges to the recording file.
 pub(crate) struct Recorder {
-    /// `None` once it is full, or cannot be written.
+    /// `None` once the file is full or a write has failed.
     file: Mutex<Option<RecordingFile>>,
 }
 
@@ -37,14 +38,14 @@ struct RecordingFile {
 }
 
 impl Recorder {
-    /// Begins a file of its own in the directory.
+    /// Creates a new recording file in the configured directory.
     pub(crate) fn begin(
         setting: &RecordingSetting,
         parameters: &Parameters,
         (persona, port, at_millis): (Persona, u16, i64),
     ) -> Result<Recorder, FatalError> {
         if !parameters.test_commands_enabled() {
-            let why = "recording.path (--record) needs --setParameter enableTestCommands=1";
+            let why = "recording.path (--record) requires --setParameter enableTestCommands=1";
             return Err(FatalError::new(BAD_OPTIONS, why));
         }
         let path = setting.directory.join(format!("{at_millis}-{port}.bson"));
@@ -65,14 +66,15 @@ impl Recorder {
             ctx = "initandlisten",
             tag = "startupWarnings",
             path = %path.display(),
-            "What clients ask and are answered is recorded, their data included"
+            "Traffic recording is enabled: client requests and replies, including user data, are \
+             written to disk"
         );
         let bytes_left = setting.bytes_max.saturating_sub(start.len() as u64);
         let file = RecordingFile { file, bytes_left, buffer: Vec::new() };
         Ok(Recorder { file: Mutex::new(Some(file)) })
     }
 
-    /// Records what a client has asked and is about to hear.
+    /// Records a request and the response that is about to be sent.
     pub(crate) fn note(
         &self,
         (server, client): (&Server, &Client),
@@ -110,13 +112,13 @@ impl Recorder {
             Ok(false) => tracing::warn!(
                 target: "CONTROL",
                 id = 7_100_261,
-                "The recording is full, and nothing more is recorded; see --recordSizeMB"
+                "Recording stopped: the file reached its size limit; see --recordSizeMB"
             ),
             Err(error) => tracing::error!(
                 target: "CONTROL",
                 id = 7_100_262,
                 error = %error,
-                "The recording cannot be written, and nothing more is recorded"
+                "Recording stopped: failed to write to the file"
             ),
         }
         *open = None;
@@ -124,7 +126,7 @@ impl Recorder {
 }
 
 impl RecordingFile {
-    /// Writes an exchange, unless there is no room for it any more.
+    /// Writes an exchange. Returns `false` if the size limit is reached.
     fn append(&mut self, exchange: &ServedExchange<'_>) -> io::Result<bool> {
         let mut bytes = exchange.write(std::mem::take(&mut self.buffer));
         let has_room = match has_credentials(&bytes) {

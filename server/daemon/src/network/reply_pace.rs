@@ -1,23 +1,23 @@
-//! `proxyTest`: a reply that comes late and in pieces, as the proxy sends it that the drivers' own tests have.
+//! The `proxyTest` command field: sends a reply late and in pieces, like the proxy in the drivers'
+//! specification tests.
 //!
-//! Owns that field of a command, for which there is no proxy here: with test commands on the server does what it says,
-//! and the command never sees it. `actions` are done one after the other, and what they leave of the reply follows.
+//! With test commands enabled, the server handles the field itself and removes it from the command.
+//! The `actions` run in order, and the rest of the reply is sent afterwards.
 //!
-//! | an action's field | meaning |
+//! | action field | meaning |
 //! |---|---|
-//! | `delayMs` | wait so long first |
-//! | `sendBytes` | then send so many bytes |
-//! | `sendAll` | or all that is left |
+//! | `delayMs` | wait this long first |
+//! | `sendBytes` | then send this many bytes |
+//! | `sendAll` | or send all remaining bytes |
 
 use quire_bson::{Number, RawDoc, RawValue};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
-/// The field's name.
 pub(crate) const FIELD: &str = "proxyTest";
 
-/// See the module.
+/// The delays and piece sizes with which to send one reply.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ReplyPace(Vec<PaceStep>);
 
@@ -28,7 +28,7 @@ struct PaceStep {
 }
 
 impl ReplyPace {
-    /// Reads the document that has the field; `None` where it makes no sense.
+    /// Parses the `proxyTest` field of a command. Returns `None` if it is missing or invalid.
     pub(crate) fn read(given: RawDoc<'_>) -> Option<ReplyPace> {
         let actions = given.get(FIELD)?.as_document()?.get("actions")?.as_array()?;
         let steps = actions.iter().map(|action| PaceStep::read(action.value().as_document()?));
@@ -46,7 +46,7 @@ impl ReplyPace {
             }
             let (piece, rest) = reply.split_at(bytes.min(reply.len()));
             stream.write_all(piece).await?;
-            // What is encrypted would wait for more.
+            // Flush, or TLS would buffer the piece.
             stream.flush().await?;
             reply = rest;
         }
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn actions_say_when_how_much_is_sent() {
+    fn actions_parse_into_delays_and_sizes() {
         let steps = [(0, 1), (200, 0), (5, usize::MAX)];
         let steps = steps.map(|(delay, bytes)| {
             let delay = Duration::from_millis(delay);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_no_pace() {
+    fn invalid_actions_are_ignored() {
         for actions in [
             bson!(1),
             bson!([1]),

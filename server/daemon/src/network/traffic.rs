@@ -1,21 +1,21 @@
-//! Connections and traffic, counted where they happen.
+//! Connection and network traffic counters for `serverStatus`.
 //!
-//! Owns the counters alone. Bytes are counted twice: as they went over the socket, and as they would
-//! have without compression.
+//! Bytes are counted both as sent on the wire and uncompressed.
 
 use quire_protocol::{Compression, Compressor, HEADER_BYTES};
 use quire_request::host::{CompressionCounts, NetworkCounts, Recoded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Everything that is counted.
+/// The process's connection, request and byte counters.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
     pub(crate) current: AtomicU64,
     pub(crate) created: AtomicU64,
     pub(crate) rejected: AtomicU64,
     pub(crate) active: AtomicU64,
-    /// Connections beyond a limit that may prove to be a member's.
+    /// Connections above the limit that are tolerated until it is known whether they come from a
+    /// member.
     pub(crate) undecided: AtomicU64,
     requests: AtomicU64,
     received: Bytes,
@@ -29,7 +29,7 @@ struct Bytes {
     plain: AtomicU64,
 }
 
-/// What one compressor was given and what it made of it.
+/// Input and output byte counts of one compressor.
 #[derive(Debug, Default)]
 struct Codec {
     compressed: Flow,
@@ -55,13 +55,13 @@ impl Flow {
 }
 
 impl Traffic {
-    /// Counts a request as active for as long as the guard lives, be it cut off.
+    /// Counts a request as active until the guard is dropped.
     pub(crate) fn begin(self: Arc<Self>) -> Active {
         self.active.fetch_add(1, Ordering::Relaxed);
         Active(self)
     }
 
-    /// A message was read.
+    /// Counts a received message.
     pub(crate) fn received(&self, bytes: usize, compression: Option<Compression>) {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.received.on_the_wire.fetch_add(bytes as u64, Ordering::Relaxed);
@@ -71,7 +71,7 @@ impl Traffic {
         }
     }
 
-    /// A reply is ready, and goes out.
+    /// Counts a reply that has been encoded for sending.
     pub(crate) fn wrote(&self, bytes: usize, compression: Option<Compression>) {
         self.sent.plain.fetch_add(plain_bytes(bytes, compression), Ordering::Relaxed);
         if let Some((codec, made)) = compression.and_then(|made| Some((self.codec(made)?, made))) {
@@ -79,7 +79,7 @@ impl Traffic {
         }
     }
 
-    /// So much of it did go out.
+    /// Counts bytes written to the socket.
     pub(crate) fn sent(&self, bytes: usize) {
         self.sent.on_the_wire.fetch_add(bytes as u64, Ordering::Relaxed);
     }
@@ -98,7 +98,7 @@ impl Traffic {
         }
     }
 
-    /// What the compressor of a name did.
+    /// Returns the counters of the named compressor.
     pub(crate) fn compression(&self, name: &str) -> CompressionCounts {
         let compressor = Compressor::from_name(name);
         let codec = compressor.and_then(|found| self.compressors.get(usize::from(found.id())));
@@ -109,12 +109,12 @@ impl Traffic {
     }
 }
 
-/// The bytes of a message had it not been compressed.
+/// Returns the uncompressed size of a message.
 fn plain_bytes(bytes: usize, compression: Option<Compression>) -> u64 {
     compression.map_or(bytes, |made| made.plain_bytes.saturating_add(HEADER_BYTES)) as u64
 }
 
-/// A request at work.
+/// A guard that counts one active request.
 pub(crate) struct Active(Arc<Traffic>);
 
 impl Drop for Active {

@@ -1,9 +1,9 @@
-//! How the process ends early: one clear line and mongod's exit code.
+//! Fatal errors: one message on standard error and a mongod-compatible exit code.
 
 use std::io::Write;
 use std::process::ExitCode;
 
-/// Why the server cannot start or go on.
+/// An error that prevents the server from starting or continuing.
 #[derive(Debug)]
 pub(crate) struct FatalError {
     pub(crate) code: i32,
@@ -15,7 +15,7 @@ impl FatalError {
         FatalError { code, message: message.into() }
     }
 
-    /// Writes the line where supervisors look for it.
+    /// Prints the message to standard error and returns the exit code.
     pub(crate) fn report(self) -> ExitCode {
         let _ = writeln!(std::io::stderr(), "{}", self.message);
         ExitCode::from(u8::try_from(self.code).unwrap_or(1))
@@ -28,7 +28,7 @@ impl From<quire_config::InvalidConfig> for FatalError {
     }
 }
 
-/// Writes to the standard output, whoever listens there.
+/// Prints to standard output, ignoring errors such as a closed pipe.
 pub(crate) fn print(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = out.write_all(text.as_bytes());

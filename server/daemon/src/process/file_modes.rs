@@ -1,7 +1,7 @@
-//! Who may read what this process writes: its owner alone, unless an operator says otherwise.
+//! File permissions: by default, only the owner can access the files that this process creates.
 //!
-//! Owns the process's umask, and closing what was made before it was set. The engine makes its files by
-//! itself, so that nothing less than the umask reaches all of them.
+//! Sets the umask, which is the only way to cover the files that the storage engine creates, and
+//! tightens the permissions of existing data files.
 
 use rustix::fs::Mode;
 use rustix::process::umask;
@@ -10,27 +10,28 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// What group and others may do with a file.
+/// The permission bits for group and others.
 const SHARED_BITS: u32 = 0o077;
 
-/// What this server keeps in a data directory. The directory itself is its operator's.
+/// The server's entries in a data directory. The directory's own permissions are left to the
+/// operator.
 const KEPT: [&str; 5] = ["data", "log", "discarded", "oplog.bson", "mongod.lock"];
 
-/// The umask that the process was started with.
+/// The umask that the process inherited.
 #[derive(Clone, Copy)]
 pub(crate) struct Inherited(Mode);
 
-/// Closes everything that is made from now on to group and others.
+/// Sets the umask so that new files are inaccessible to group and others.
 pub(crate) fn close() -> Inherited {
     let shared = Mode::from_raw_mode(SHARED_BITS);
-    // It can only be read by setting it.
+    // The umask can be read only by setting it.
     let inherited = umask(shared);
     umask(inherited | shared);
     Inherited(inherited)
 }
 
 impl Inherited {
-    /// Takes for group and others what the operator says, or what the system said.
+    /// Sets the umask for group and others to the configured mask, or restores the inherited one.
     pub(crate) fn change(self, mask: Option<u32>) {
         let owner = self.0 & Mode::RWXU;
         umask(mask.map_or(self.0, |mask| owner | Mode::from_raw_mode(mask)));
@@ -54,7 +55,8 @@ pub(crate) fn close_data(directory: &Path, mask: Option<u32>) {
                 tag = "startupWarnings",
                 path = %path.display(),
                 error = %error,
-                "Other users of this machine can read files of the data, and that could not be changed"
+                "Data files are readable by other users of this machine, and their permissions \
+                 could not be changed"
             );
         }
     }
@@ -64,16 +66,18 @@ pub(crate) fn close_data(directory: &Path, mask: Option<u32>) {
             id = 7_100_081,
             ctx = "initandlisten",
             closed,
-            "Files of the data could be read by other users of this machine; now only by their owner"
+            "Restricted data files that were readable by other users of this machine to their \
+             owner"
         );
     }
 }
 
-/// A directory that is closed already keeps others from all that is in it, and is not looked into.
+/// Restricts permissions recursively. A directory that is already restricted protects its contents
+/// and is skipped.
 fn close_tree(path: &Path, closed: &mut u64) -> io::Result<()> {
     let metadata = match fs::metadata(path) {
         Ok(metadata) => metadata,
-        // Compactions take files away at any time.
+        // Compactions may delete files at any time.
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
     };

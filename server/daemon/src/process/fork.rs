@@ -1,30 +1,30 @@
-//! `--fork`: going on in the background.
+//! `--fork`: runs the server in the background.
 //!
-//! Starts this program again as a process of its own, detached from the terminal, and waits until it
-//! is ready or has failed, so that whoever started us knows which.
+//! Re-executes this program as a child process detached from the terminal, and waits until the
+//! child is ready or has failed, so that the exit code reflects the outcome.
 
 use crate::process::exit::{self, FatalError};
 use quire_config::exit::ABRUPT;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 
-/// Tells the second process that it is one.
+/// The environment variable that marks the child process.
 const CHILD_MARK: &str = "_QUIRED_BACKGROUND";
 
-/// What the second process writes once it accepts connections.
+/// The line that the child prints once it accepts connections.
 const READY: &str = "ready";
 
 pub(crate) fn is_child() -> bool {
     std::env::var_os(CHILD_MARK).is_some()
 }
 
-/// Leaves the session, so that the end of the terminal is not the end of the server.
+/// Starts a new session, so that closing the terminal does not stop the server.
 pub(crate) fn detach() {
-    // Refused only to the leader of a process group, which a second process is not.
+    // This fails only for a process group leader, which the child is not.
     let _ = rustix::process::setsid();
 }
 
-/// Starts the second process and waits for its word.
+/// Starts the child process and waits until it is ready or exits.
 pub(crate) fn launch() -> Result<(), FatalError> {
     exit::print("about to fork child process, waiting until server is ready for connections.\n");
     let failed = |error: std::io::Error| FatalError::new(ABRUPT, format!("cannot fork: {error}"));
@@ -34,7 +34,8 @@ pub(crate) fn launch() -> Result<(), FatalError> {
         .env(CHILD_MARK, "1")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        // Not ours to pass on: whoever waits for the end of our output would wait for the server's.
+        // Not inherited: a caller that waits for the end of our output would otherwise wait for the
+        // server to exit.
         .stderr(Stdio::piped())
         .spawn()
         .map_err(failed)?;
@@ -55,7 +56,7 @@ pub(crate) fn launch() -> Result<(), FatalError> {
     Err(FatalError::new(code, format!("{said}ERROR: child process failed, exited with {code}")))
 }
 
-/// Tells the first process that connections are accepted.
+/// Notifies the parent process that the server accepts connections.
 pub(crate) fn announce_ready() {
     exit::print(&format!("{READY}\n"));
 }

@@ -1,4 +1,4 @@
-//! Facts about the machine and this process, read from the operating system.
+//! Host and process information, read from the operating system.
 
 mod host_info;
 
@@ -8,31 +8,31 @@ use quire_request::host::{DiskSpace, HostProcessUsage, MemoryUse};
 use std::path::Path;
 use std::time::Duration;
 
-/// In what the system counts reads and writes of a process.
+/// The block size in which process I/O counts are reported.
 const BLOCK_BYTES: u64 = 512;
 
-/// The name of this machine.
 pub(crate) fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
-/// Tells this machine from others until it starts anew, in containers too; `None` where the system does not say.
+/// Returns an id that is unique to this machine until it reboots, even inside containers, or `None`
+/// if unavailable.
 pub(crate) fn boot_id() -> Option<String> {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     let (first, _) = id.split_once('-')?;
     Some(first.to_owned())
 }
 
-/// Descriptors that the stores and the log need besides the connections.
+/// File descriptors reserved for storage and the log.
 const DESCRIPTORS_OF_OUR_OWN: u64 = 1500;
 
-/// Allows this process as many descriptors as the system lets it have, and gives the number of
-/// connections that leaves room for.
+/// Raises the file descriptor limit to the hard limit, and returns `wanted` capped at the number of
+/// connections that it allows.
 pub(crate) fn connections_possible(wanted: u64) -> u64 {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    // Refused, what we have already stays.
+    // On failure, the current limit stays in effect.
     let _ = setrlimit(Resource::Nofile, limit);
     match getrlimit(Resource::Nofile).current {
         Some(descriptors) => wanted.min(descriptors.saturating_sub(DESCRIPTORS_OF_OUR_OWN).max(64)),
@@ -40,13 +40,13 @@ pub(crate) fn connections_possible(wanted: u64) -> u64 {
     }
 }
 
-/// How many descriptors this process has open, and may have; `None` where there is no limit.
+/// Returns the number of open file descriptors and the limit (`None` if unlimited).
 pub(crate) fn descriptors() -> (u64, Option<u64>) {
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, |open| open.count() as u64);
     (open, rustix::process::getrlimit(rustix::process::Resource::Nofile).current)
 }
 
-/// Memory of this process.
+/// Returns the process's resident and virtual memory size.
 pub(crate) fn memory() -> MemoryUse {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let kib = |name: &str| {
@@ -59,7 +59,7 @@ pub(crate) fn memory() -> MemoryUse {
     }
 }
 
-/// What this process has used of the machine since its start.
+/// Returns the process's resource usage since startup.
 pub(crate) fn process_use() -> HostProcessUsage {
     let of_process =
         |name: &str| std::fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
@@ -68,7 +68,7 @@ pub(crate) fn process_use() -> HostProcessUsage {
         let line = text.lines().find_map(|line| line.strip_prefix(name))?;
         line.split_whitespace().next()?.parse::<u64>().ok()
     };
-    // What stands in brackets is a name and may have anything in it; behind it comes the third field.
+    // The parenthesised command name may contain any character; field 3 follows the last `)`.
     let fields = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
     let field = |number: usize| {
         fields.split_whitespace().nth(number.saturating_sub(3))?.parse::<u64>().ok()
@@ -92,7 +92,7 @@ pub(crate) fn process_use() -> HostProcessUsage {
     }
 }
 
-/// Space on the disk under `path`.
+/// Returns the free and total space of the file system that contains `path`.
 pub(crate) fn disk(path: &Path) -> Option<DiskSpace> {
     let space = rustix::fs::statvfs(path).ok()?;
     Some(DiskSpace {
@@ -101,7 +101,8 @@ pub(crate) fn disk(path: &Path) -> Option<DiskSpace> {
     })
 }
 
-/// The memory that this process may take: that of the machine, or less where its group has a limit.
+/// Returns the memory available to this process: the machine's total, or the cgroup limit if that
+/// is lower.
 pub(crate) fn memory_bytes() -> u64 {
     let own = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let group = own.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();

@@ -1,27 +1,25 @@
-//! Random bits of the operating system, drawn a handful at a time.
+//! Random numbers from the operating system, buffered per thread.
 //!
-//! Owns a small store of them for each thread. Every write takes some, and a system call for each
-//! took 1.5 % of a small insert's processor time. No bits are handed out twice; what a thread leaves
-//! over goes with it.
+//! Every write needs random bits, and one system call per write cost 1.5 % of a small insert's CPU
+//! time. No value is returned twice.
 
 use std::cell::RefCell;
 use std::time::SystemTime;
 
-/// What one system call draws: 256 bytes are never cut short.
+/// Numbers fetched per system call. `getrandom` never returns a short read for up to 256 bytes.
 const DRAWN: usize = 32;
 
 thread_local! {
     static STORE: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
 }
 
-/// 64 bits that nobody else was given.
+/// Returns 64 fresh random bits.
 pub(crate) fn bits() -> u64 {
     STORE.with_borrow_mut(|store| {
         if store.is_empty() {
             draw(store);
         }
-        // Without the system's random numbers an id is only unlikely to repeat, which is all it has
-        // to be.
+        // Fall back to the clock if the generator fails: ids only need to be unlikely to repeat.
         store.pop().unwrap_or_else(nanos_since_the_epoch)
     })
 }
@@ -45,7 +43,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn no_bits_are_handed_out_twice_within_a_thread_or_among_threads() {
+    fn values_are_unique_across_threads() {
         let take = || (0..3 * DRAWN + 1).map(|_| bits()).collect::<Vec<u64>>();
         let others = std::thread::spawn(take).join().unwrap();
         let all: HashSet<u64> = take().into_iter().chain(others).collect();

@@ -1,7 +1,7 @@
-//! How much memory the requests of all clients may take together.
+//! The memory budget shared by all client requests.
 //!
-//! Owns what holds when the settings say nothing: a quarter of the machine's memory, no more than the
-//! cache where that was set, and enough for a few large requests in any case.
+//! The default is a quarter of the machine's memory, capped at the cache size if one is configured,
+//! and at least 256 MiB.
 
 use crate::process::machine;
 use quire_config::Settings;
@@ -27,7 +27,7 @@ mod tests {
     use super::usual;
 
     #[test]
-    fn a_small_server_on_a_large_machine_stays_small() {
+    fn default_budget_is_capped_by_cache_size() {
         const GIB: u64 = 1 << 30;
         assert_eq!(usual(64 * GIB, None), 16 * GIB);
         assert_eq!(usual(64 * GIB, Some(GIB)), GIB);

@@ -1,6 +1,4 @@
-//! Going down in order.
-//!
-//! Owns the one flag that says so, who set it, and the signals that set it.
+//! Graceful shutdown: the shutdown flag, the grace period, and the signals that trigger it.
 
 use parking_lot::Mutex;
 use quire_request::host::ShutdownRequest;
@@ -9,10 +7,10 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-/// How long running commands may take to end when a signal asks for the second time.
+/// Grace period for running commands after a second shutdown signal.
 const HURRY: Duration = Duration::from_secs(1);
 
-/// Whether and how the process is going down.
+/// The shutdown state of the process.
 pub(crate) struct Shutdown {
     request: Mutex<Option<ShutdownRequest>>,
     begun: watch::Sender<bool>,
@@ -28,7 +26,7 @@ impl Shutdown {
         }
     }
 
-    /// Begins to go down. A later request cannot lengthen the patience of an earlier one.
+    /// Starts the shutdown. A later request can shorten the grace period but not extend it.
     pub(crate) fn begin(&self, request: ShutdownRequest) {
         let mut current = self.request.lock();
         match &mut *current {
@@ -42,45 +40,45 @@ impl Shutdown {
         *self.begun.borrow()
     }
 
-    /// How long running commands may still take.
+    /// Returns how long running commands may take to finish.
     pub(crate) fn patience(&self) -> Duration {
         self.request.lock().map_or(Duration::ZERO, |request| request.timeout)
     }
 
-    /// Begins to go down when standard input ends. Whoever has its other end need not write anything, and however he
-    /// ends, his system closes it.
+    /// Starts the shutdown when standard input is closed. The operating system closes the pipe
+    /// however the parent process exits.
     pub(crate) fn end_with_input(self: &Arc<Shutdown>) -> std::io::Result<()> {
         let shutdown = Arc::clone(self);
         let listen = move || {
-            // An input that cannot be read has ended too.
+            // Treat a read error as end of input.
             let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
-            tracing::info!(target: "CONTROL", id = 7_100_112, "Standard input has ended");
+            tracing::info!(target: "CONTROL", id = 7_100_112, "Standard input was closed; shutting down");
             shutdown.begin(ShutdownRequest { force: false, timeout: Duration::ZERO });
         };
         std::thread::Builder::new().name("input".to_owned()).spawn(listen).map(|_| ())
     }
 
-    /// Completes when the process begins to go down.
+    /// Completes when the shutdown starts.
     pub(crate) async fn begun(&self) {
         let mut begun = self.begun.subscribe();
-        // The sender lives as long as self, so this ends only by the value.
+        // `wait_for` cannot fail, because `self` owns the sender.
         let _ = begun.wait_for(|begun| *begun).await;
     }
 
-    /// No client is let in from now on.
+    /// Stops accepting new connections.
     pub(crate) fn close_doors(&self) {
         self.doors_closed.send_replace(true);
     }
 
-    /// Completes when no client is let in any more.
+    /// Completes when the server stops accepting new connections.
     pub(crate) async fn doors_closed(&self) {
         let mut closed = self.doors_closed.subscribe();
-        // As above.
+        // `wait_for` cannot fail, because `self` owns the sender.
         let _ = closed.wait_for(|closed| *closed).await;
     }
 
-    /// Begins to go down when a signal asks for it; `patience` tells how long the first one waits for
-    /// running commands.
+    /// Starts the shutdown on SIGTERM or SIGINT. The closure returns the grace period for the first
+    /// signal.
     pub(crate) async fn watch(
         &self,
         mut signals: Signals,
@@ -103,8 +101,8 @@ impl Shutdown {
     }
 }
 
-/// The signals that ask the process to end. From the moment this exists they wait to be heard
-/// instead of ending the process at once.
+/// Handlers for SIGTERM and SIGINT. Once they are installed, these signals no longer terminate the
+/// process immediately.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -118,7 +116,7 @@ impl Signals {
         })
     }
 
-    /// Completes with the name of the next one.
+    /// Waits for the next signal and returns its name.
     async fn next(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",

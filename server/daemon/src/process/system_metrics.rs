@@ -1,14 +1,14 @@
-//! What the machine does beside this process, as mongod's diagnostic data tell it.
+//! Host metrics from `/proc`, in the format of the `systemMetrics` section of mongod's diagnostic
+//! data (FTDC).
 //!
-//! Owns reading the kernel's tables under the names that collectors of these data know. A table that is
-//! not there, as in some containers, gives no section.
+//! A section is omitted if its kernel file is missing, as in some containers.
 
 use crate::process::machine;
 use quire_bson::{Bson, Document, doc};
 use std::fs;
 use std::path::Path;
 
-/// How the kernel's table of memory names what is told of it.
+/// The fields reported from `/proc/meminfo`.
 const MEMORY: [&str; 14] = [
     "MemTotal",
     "MemFree",
@@ -26,7 +26,7 @@ const MEMORY: [&str; 14] = [
     "Active(file)",
 ];
 
-/// In the order of the columns of the processors' time.
+/// Names of the CPU time columns of `/proc/stat`, in order.
 const PROCESSOR_TIMES: [&str; 10] = [
     "user_ms",
     "nice_ms",
@@ -40,11 +40,11 @@ const PROCESSOR_TIMES: [&str; 10] = [
     "guest_nice_ms",
 ];
 
-/// Other lines of the same table.
+/// Other counters reported from `/proc/stat`.
 const PROCESSOR_COUNTS: [&str; 5] =
     ["ctxt", "btime", "processes", "procs_running", "procs_blocked"];
 
-/// In the order of the columns behind a disk's name.
+/// Names of the `/proc/diskstats` columns after the device name, in order.
 const DISK: [&str; 11] = [
     "reads",
     "reads_merged",
@@ -61,7 +61,7 @@ const DISK: [&str; 11] = [
 
 const PAGES: [&str; 4] = ["pgfault", "pgmajfault", "pswpin", "pswpout"];
 
-/// All sections; `data` is where the data is, if it is on a disk.
+/// Reads all sections. `data` is the data directory, or `None` for in-memory storage.
 pub(crate) fn read(data: Option<&Path>) -> Document {
     let text = |path| fs::read_to_string(path).unwrap_or_default();
     let ticks_per_second = rustix::param::clock_ticks_per_second().max(1);
@@ -86,7 +86,7 @@ fn number(text: &str) -> Option<Bson> {
     text.parse().ok().map(Bson::Int64)
 }
 
-/// Lines of a name and a number, of which these are told.
+/// Parses lines of the form `name number`, keeping those in `names`.
 fn named(text: &str, names: &[&str]) -> Document {
     let pair = |line: &str| {
         let (name, rest) = line.split_once(' ')?;
@@ -120,7 +120,7 @@ fn memory(text: &str) -> Document {
     text.lines().filter_map(pair).collect()
 }
 
-/// Whole disks only: their parts would count everything twice.
+/// Parses `/proc/diskstats`. Partitions are skipped, because they would be counted twice.
 fn disks(text: &str, is_disk: impl Fn(&str) -> bool) -> Document {
     let disk = |line: &str| {
         let mut columns = line.split_whitespace().skip(2);
@@ -144,7 +144,8 @@ fn mount(data: &Path) -> Document {
     doc! { data.to_string_lossy(): figures }
 }
 
-/// Tables of two lines each: a name with those of its columns, and the same name with their values.
+/// Parses network tables that consist of line pairs: a table name with column names, then the same
+/// name with values.
 fn network(tables: &[String]) -> Document {
     let mut shown = Document::new();
     for table in tables {
@@ -167,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn processors_are_counted_and_their_times_are_in_milliseconds() {
+    fn cpu_count_and_times_in_milliseconds() {
         let text = "cpu  100 0 50 2000 7 0 1 0 0 0\ncpu0 50 0 25 1000 3 0 1 0 0 0\n\
                     cpu1 50 0 25 1000 4 0 0 0 0 0\nintr 9 1 2\nctxt 42\nbtime 5\nprocs_running 3\n";
         let shown = processors(text, 100);
@@ -180,20 +181,20 @@ mod tests {
     }
 
     #[test]
-    fn memory_disks_and_network_go_by_the_names_that_collectors_know() {
+    fn memory_disk_network_use_ftdc_names() {
         let shown = memory("MemTotal:  100 kB\nMemFree: 7 kB\nHugepagesize: 2048 kB\n");
         assert_eq!(shown, doc! { "MemTotal_kb": 100_i64, "MemFree_kb": 7_i64 });
         let table = "   8  0 sda 1 2 3 4 5 6 7 8 9 10 11 0 0\n   8  1 sda1 1 2 3 4 5 6 7 8 9 10 11\n\
                      1 0 ram0 0 0 0 0 0 0 0 0 0 0 0\n";
         let shown = disks(table, |name| name != "sda1");
-        assert_eq!(shown.keys().collect::<Vec<_>>(), ["sda"], "no parts, and nobody idle");
+        assert_eq!(shown.keys().collect::<Vec<_>>(), ["sda"], "partitions and idle disks are skipped");
         assert_eq!(shown.get_document("sda").unwrap().get_i64("io_queued_ms").unwrap(), 11);
         let shown = network(&["Tcp: ActiveOpens InErrs\nTcp: 4 -1\nUdp: A\n".to_owned()]);
         assert_eq!(shown, doc! { "Tcp:ActiveOpens": 4_i64, "Tcp:InErrs": -1_i64 });
     }
 
     #[test]
-    fn this_machine_tells_something_of_itself() {
+    fn host_reports_cpu_memory_and_mounts() {
         let metrics = read(Some(Path::new("/")));
         for section in ["cpu", "memory", "mounts"] {
             assert!(metrics.contains_key(section), "{section}: {metrics}");

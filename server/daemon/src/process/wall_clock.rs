@@ -1,6 +1,6 @@
-//! The wall clock of this process, which tests may set.
+//! The process-wide wall clock, which tests can set.
 //!
-//! Owns the one dial that all parts of the process look at: what is served, the log's time, and the set's.
+//! Commands, log timestamps and the replica set all read this clock.
 
 use quire_execution::Clock;
 use quire_request::clock_dial::{ClockDial, ClockSetting};
@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 static DIAL: ClockDial = ClockDial::new();
 
-/// See the module.
+/// The system time, as adjusted by tests.
 pub(crate) struct WallClock;
 
 impl WallClock {

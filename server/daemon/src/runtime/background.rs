@@ -1,10 +1,9 @@
-//! What the server does unasked.
+//! Periodic background tasks.
 //!
-//! Owns the periodic work: watching the disk, making applied state durable so that a restart is
-//! short, forgetting what nobody came back for, ending transactions that nobody ends, deleting expired documents, what is too much in
-//! capped collections and old records of sessions, collections that were left half filled, index
-//! builds that lost their builder, the order of older documents, moving the time of a set on to
-//! which nobody writes, telling change streams what concerns them, and knowing the keys of identity providers.
+//! These monitor disk space, write checkpoints, expire cursors, sessions, transactions and TTL
+//! documents, trim capped collections, drop orphaned temporary collections, resume index builds,
+//! backfill the insertion-order index, write periodic no-ops, wake change streams, and refresh
+//! identity provider keys.
 
 use crate::process::shutdown::Shutdown;
 use quire_bson::doc;
@@ -17,54 +16,54 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the disk is looked at while there is plenty of space.
+/// Disk space polling interval when space is plentiful.
 const DISK_EVERY: Duration = Duration::from_millis(200);
 
-/// How often it is looked at when it may soon be full: fast disks take gigabytes in a second.
+/// Polling interval when the disk is nearly full; a fast disk can fill gigabytes per second.
 const NEARLY_FULL_EVERY: Duration = Duration::from_millis(20);
 
-/// Space above the reserve below which the disk may soon be full.
+/// The disk counts as nearly full when less than this is free above the reserve.
 const NEARLY_FULL_BYTES: u64 = 2 << 30;
 
-/// Free space below which writes are refused, besides room for what is not flushed yet: compactions
-/// need it.
+/// Free space reserved for compactions, in addition to space for unflushed data. Below the reserve,
+/// writes are rejected.
 const RESERVE_BYTES: u64 = 256 << 20;
 
-/// What is held in memory goes to disk as data, and once more when that is compacted; the log of it is
-/// there already.
+/// Disk space needed per unflushed byte: one copy for the flush and one for its compaction. The log
+/// already holds its own copy.
 const UNFLUSHED_COPIES: u64 = 2;
 
-/// The part of the reserve that deletions may take, so that space can come from them.
+/// Deletes are still allowed down to the reserve divided by this, so that users can free space.
 const RESERVE_FOR_DELETIONS: u64 = 2;
 
-/// On small disks the reserve is a part of the whole.
+/// On small disks, the reserve is capped at the total size divided by this.
 const RESERVE_PARTS: u64 = 10;
 
-/// How often applied state becomes durable, which bounds what a restart replays.
+/// Checkpoint interval, which bounds how much log a restart replays.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(30);
 
-/// How often on a full disk: what was deleted takes space until then.
+/// Checkpoint interval on a full disk, since deleted data occupies space until the next checkpoint.
 const CHECKPOINT_WHEN_FULL: Duration = Duration::from_secs(1);
 
-/// When storing sessions is tried again after it failed.
+/// Retry delay after a failure to persist sessions.
 const SESSIONS_AGAIN: Duration = Duration::from_secs(5);
 
-/// After which a pass that failed is tried again.
+/// Retry delay after a failed pass.
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
-/// The least time between two looks at what was left half done.
+/// Minimum interval between checks for orphaned index builds and collections.
 const TEND_EVERY: Duration = Duration::from_secs(1);
 
-/// How often it is looked whether the order of older documents has to be noted.
+/// Interval between checks for insertion-order index backfills.
 const SETTLE_EVERY: Duration = Duration::from_secs(10);
 
-/// How often it is looked whether the time of open transactions is up.
+/// Interval between checks for expired transactions.
 const TRANSACTIONS_LOOK: Duration = Duration::from_secs(1);
 
-/// How often it is looked whether entries without effect are wanted again.
+/// Interval between checks of whether periodic no-ops have been re-enabled.
 const NOOPS_LOOK: Duration = Duration::from_secs(1);
 
-/// Starts everything; the tasks end when the process goes down.
+/// Starts all background tasks. They end at shutdown.
 pub(crate) fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
     spawn(shutdown, watch_disk(server.clone()));
     spawn(shutdown, make_durable(server.clone()));
@@ -84,7 +83,7 @@ pub(crate) fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
     }
 }
 
-/// Does something until the process goes down.
+/// Spawns a task that is cancelled at shutdown.
 pub(crate) fn spawn(shutdown: &Arc<Shutdown>, work: impl Future<Output = ()> + Send + 'static) {
     let shutdown = shutdown.clone();
     tokio::spawn(async move {
@@ -126,7 +125,8 @@ async fn watch_disk(server: Arc<Server>) {
     }
 }
 
-/// Whatever is acknowledged and still in memory must find its place on the disk.
+/// Returns the free space to reserve, including enough to flush all acknowledged writes that are
+/// still in memory.
 fn reserve(server: &Server, space: DiskSpace) -> u64 {
     let unflushed = server.groups().replicated().documents.engine_stats().memtable_bytes;
     RESERVE_BYTES
@@ -152,20 +152,20 @@ fn note_disk(server: &Server, space: DiskSpace, reserve: u64) {
             id = 7_100_010,
             freeBytes = space.free,
             reserveBytes = reserve,
-            "The disk is full: writes but deletions are refused until space returns"
+            "The disk is full; all writes except deletes are rejected until space is freed"
         );
     } else if was_full && !full {
         tracing::info!(
             target: "STORAGE",
             id = 7_100_011,
             freeBytes = space.free,
-            "Space has returned: writes are accepted again"
+            "Disk space is available again; writes are accepted"
         );
     }
 }
 
 async fn make_durable(server: Arc<Server>) {
-    // By the position of the log among those that are open.
+    // The last checkpointed index of each Raft group, keyed by the group's position.
     let mut durable = BTreeMap::from([(0, server.groups().replicated().replica().applied().index)]);
     loop {
         let mut waited = Duration::ZERO;
@@ -188,7 +188,7 @@ async fn make_durable(server: Arc<Server>) {
                     target: "STORAGE",
                     id = 7_100_012,
                     reason = fatal.reason,
-                    "Applied state could not be made durable; the log keeps it"
+                    "Checkpoint failed; the data remains recoverable from the log"
                 ),
                 Err(_) => return,
             }
@@ -210,7 +210,7 @@ async fn expire_transactions(server: Arc<Server>) {
     }
 }
 
-/// Also at once when another member tells of its sessions.
+/// Persists sessions periodically, and immediately when another member reports its sessions.
 async fn refresh_sessions(server: Arc<Server>) {
     let mut pause = server.parameters().session_refresh_interval();
     let mut seen = server.sessions().told_of.generation();
@@ -220,7 +220,7 @@ async fn refresh_sessions(server: Arc<Server>) {
             () = server.sessions().told_of.changed_since(seen) => {}
         }
         pause = server.parameters().session_refresh_interval();
-        // Read first: what is told while these are stored is stored next.
+        // Read the generation first, so that a report that arrives meanwhile triggers another pass.
         seen = server.sessions().told_of.generation();
         if let Err(error) = server.session_upkeep().refresh_sessions().await {
             pause = pause.min(SESSIONS_AGAIN);
@@ -228,7 +228,7 @@ async fn refresh_sessions(server: Arc<Server>) {
                 target: "CONTROL",
                 id = 7_100_071,
                 error = %error,
-                "Sessions could not be stored; the next time tries again"
+                "Failed to persist sessions; will retry"
             );
         }
     }
@@ -243,7 +243,7 @@ async fn delete_expired(server: Arc<Server>) {
     }
 }
 
-/// Also goes on with what a primary before this one has left.
+/// Trims oversized capped collections, including work that a previous primary left.
 async fn trim_capped(server: Arc<Server>) {
     loop {
         let seen = server.groups().surplus_seen();
@@ -262,18 +262,18 @@ async fn forget_sessions(server: Arc<Server>) {
     }
 }
 
-/// Also finishes the builds that the last end of the process interrupted.
+/// Adopts orphaned index builds, including those that a restart interrupted.
 async fn tend_index_builds(server: Arc<Server>) {
     loop {
         let seen = server.builder_wanted_seen();
         server.tend_index_builds().await;
-        // A build that fails for a lasting reason is not tried at once again.
+        // Avoid a tight retry loop on a build that keeps failing.
         tokio::time::sleep(TEND_EVERY).await;
         server.builder_wanted(seen).await;
     }
 }
 
-/// Also drops what the last end of the process left.
+/// Drops orphaned temporary collections, including those that a restart left.
 async fn drop_orphans(server: Arc<Server>) {
     loop {
         let seen = server.orphans_left_seen();
@@ -293,10 +293,10 @@ async fn settle_arrivals(server: Arc<Server>) {
     }
 }
 
-/// A primary that nobody writes to writes an entry without effect now and then: drivers take the age
-/// of the last one for how far a member is behind.
+/// Writes periodic no-op entries on an idle primary, because drivers estimate a member's staleness
+/// from its last write.
 async fn write_noops(server: Arc<Server>) {
-    // Nobody is behind a server of its own.
+    // A single-node replica set has no secondaries.
     let Some(set) = server.replica_set().cloned().filter(|set| !set.is_lone()) else { return };
     loop {
         let seen = set.operation_time();
@@ -306,7 +306,7 @@ async fn write_noops(server: Arc<Server>) {
             set.operation_time() == seen && server.groups().replicated().sequencer.holds() == 0;
         if interval.is_some() && is_idle && server.groups().takes_writes() {
             let note = doc! { "msg": "periodic noop" };
-            // A member that is primary no more has nothing to keep going.
+            // Ignore failure: the member may have just stepped down.
             let _ = set.write_note(note).await;
         }
     }

@@ -1,12 +1,12 @@
-//! Threads for requests that compute for long.
+//! The thread pool for CPU-intensive requests.
 //!
-//! Owns that no request keeps a thread of the runtime from the connections it serves, and how many
-//! compute at once: as many as there are processors, in turns, so that whoever serves connections
-//! finds one soon. A thread of the runtime that is in the middle of a computation cannot be left by
-//! it. So it is the runtime that leaves, to a fresh thread, and the old one belongs to the pool until
-//! the computation waits for something or ends.
+//! It keeps long computations from starving the connections of an async runtime worker, and limits
+//! concurrent computations to one permit per CPU. A running computation cannot move to another
+//! thread, so the worker moves instead: it continues on a new thread, and the old thread belongs to
+//! the pool until the computation blocks or ends.
 //!
-//! Computations hear of time by a thread that wakes every few milliseconds while there are any.
+//! While computations are running, a ticker thread wakes every few milliseconds to signal that time
+//! has passed.
 
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
@@ -27,39 +27,39 @@ use tokio::task::block_in_place;
 /// to a bounded depth. Only the pages that are touched take memory.
 pub(crate) const STACK_BYTES: usize = 32 << 20;
 
-/// How often computations are asked whether they go on.
+/// Interval at which computations check for interruption.
 const TICK: Duration = Duration::from_millis(2);
 
-/// Ticks that a computation may keep a thread of the runtime. Leaving it takes some tens of
+/// Ticks for which a computation may occupy a runtime worker. Handing the worker off takes tens of
 /// microseconds.
 const TICKS_SERVING: u32 = 4;
 
-/// Ticks after which a computation gives its turn away when others wait for theirs. Those that can wait
-/// without a thread do so before.
+/// Ticks after which a computation yields its permit if others are waiting. Computations that can
+/// wait without a thread yield earlier.
 const TICKS_OF_TURN: u32 = 20;
 
-/// How often a computation that waits for its turn is asked whether it still wants it.
+/// How often a computation that waits for a permit checks for interruption.
 const ASKED_EVERY: Duration = Duration::from_millis(20);
 
-/// Ticks without any computation after which nobody counts them.
+/// Idle ticks after which the ticker thread parks.
 const TICKS_IDLE: u32 = 100;
 
-/// Computations in the middle of which threads are held, those that wait for their turn included.
-/// The runtime has room for twice as many.
+/// Maximum number of threads held by unfinished computations, including those waiting for a permit.
+/// The runtime allows twice as many blocking threads.
 const HELD_MAX: usize = 256;
 
-/// Bytes that may be decoded, searched or compressed between serving two connections.
+/// Maximum number of bytes to decode, scan or compress directly on a runtime worker.
 const BYTES_SERVING_MAX: usize = 512 << 10;
 
 pub(crate) struct ComputeThreads {
     turns: Arc<Semaphore>,
     places: Arc<Semaphore>,
-    /// How many wait for a turn, with a thread or without one.
+    /// Number of computations waiting for a permit, with or without a thread.
     queued: Arc<AtomicUsize>,
     ticker: Ticker,
 }
 
-/// A place in the queue for a turn.
+/// A guard that counts one waiter for a permit.
 struct Queued(Arc<AtomicUsize>);
 
 impl Queued {
@@ -75,12 +75,12 @@ impl Drop for Queued {
     }
 }
 
-/// What a thread computes.
+/// The state of the computation on the current thread.
 #[derive(Default)]
 struct Computation {
-    /// The tick at which it began, or its turn did.
+    /// The tick at which the computation started or last acquired a permit.
     since: u32,
-    /// Only on a thread of the pool.
+    /// The CPU permit, held only on a pool thread.
     turn: Option<ComputeTurn>,
     place: Option<OwnedSemaphorePermit>,
 }
@@ -101,7 +101,8 @@ impl ComputeThreads {
         })
     }
 
-    /// Whether this computation may hold its thread from here on, whatever it waits for.
+    /// Tries to reserve one of the `HELD_MAX` thread slots. Returns whether this computation has
+    /// one, and so may block its thread.
     fn holds_thread(&self) -> bool {
         COMPUTATION.with_borrow_mut(|own| {
             if own.place.is_none() {
@@ -111,9 +112,9 @@ impl ComputeThreads {
         })
     }
 
-    /// Waits on this thread, which nobody else has use for.
+    /// Blocks the current thread, which is no longer a runtime worker, until a permit is available.
     fn wait_for_turn(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
-        // The runtime's own limit on how much a task does at once does not count here.
+        // `block_in_place` also disables Tokio's cooperative scheduling budget.
         let turn = block_in_place(|| wait(self.turn(), check))?;
         COMPUTATION.with_borrow_mut(|own| {
             own.turn = Some(turn);
@@ -123,7 +124,7 @@ impl ComputeThreads {
     }
 }
 
-/// Wakes a thread that waits for its turn.
+/// A waker that unparks a thread.
 struct Unpark(Thread);
 
 impl Wake for Unpark {
@@ -132,7 +133,7 @@ impl Wake for Unpark {
     }
 }
 
-/// Waits until the turn comes or `check` fails.
+/// Blocks until the permit is granted or `check` fails.
 fn wait(
     mut turn: BoxedFuture<'static, ComputeTurn>,
     check: &dyn Fn() -> Result<()>,
@@ -182,7 +183,7 @@ impl ComputePool for ComputeThreads {
     fn blocked(&self) {
         let was_in_pool =
             COMPUTATION.with_borrow_mut(|own| own.turn.take().is_some() || own.place.is_some());
-        // Without a place the next checkpoint fails the request.
+        // Without a thread slot, the next checkpoint fails the request.
         if !self.holds_thread() {
             return;
         }
@@ -199,7 +200,7 @@ impl ComputePool for ComputeThreads {
     fn turn(&self) -> BoxedFuture<'static, ComputeTurn> {
         let (turns, queued) = (self.turns.clone(), Queued::among(&self.queued));
         Box::pin(async move {
-            // It fails when the semaphore is closed, which nobody does.
+            // This fails only if the semaphore is closed, which never happens.
             let turn = turns.acquire_owned().await;
             drop(queued);
             Box::new(turn) as ComputeTurn
@@ -216,25 +217,25 @@ impl ComputePool for ComputeThreads {
     }
 }
 
-/// Lets the runtime serve the connections of this thread from another one, in the middle of a
-/// computation.
+/// Hands this thread's runtime worker to another thread in the middle of a computation.
 fn leave_runtime() {
-    // The runtime takes this thread back if it has found no other one by the end of the block. So that
-    // waits for a task which stood in this thread's own queue, however long a busy machine takes.
+    // Tokio returns the worker to this thread if no other thread has taken it when the block ends.
+    // So wait until a task from this worker's own queue has run, however long that takes.
     let (is_served, served) = sync_channel(1);
     tokio::spawn(async move { is_served.send(()) });
     block_in_place(|| {
-        // Nobody answers when the runtime shuts down.
+        // This fails if the runtime is shutting down.
         let _ = served.recv();
     });
 }
 
-/// Does work on bytes of which there may be many without keeping other connections waiting.
+/// Runs work on `bytes` bytes of data, using `block_in_place` if that is enough to delay other
+/// connections.
 pub(crate) fn work_on<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     if bytes <= BYTES_SERVING_MAX { work() } else { block_in_place(work) }
 }
 
-/// Tells computations that time passes.
+/// A thread that periodically signals the passage of time to computations.
 struct Ticker {
     state: Arc<TickerState>,
     thread: Thread,
@@ -242,7 +243,7 @@ struct Ticker {
 
 #[derive(Default)]
 struct TickerState {
-    /// Somebody has computed since the last tick.
+    /// A computation has run since the last tick.
     wanted: AtomicBool,
     stopped: AtomicBool,
     ticks: AtomicU32,
@@ -301,14 +302,14 @@ mod tests {
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::time::{Duration, Instant};
 
-    /// However busy the machine is.
+    /// Generous enough for a heavily loaded machine.
     const PATIENCE: Duration = Duration::from_secs(120);
 
-    /// A computation that nobody stops.
+    /// A supervisor that never interrupts its computation.
     struct Endless {
         threads: Arc<ComputeThreads>,
         ticks: AtomicUsize,
-        /// How many have computed for so long that they had a turn.
+        /// Number of computations that ran long enough to hold a permit.
         had_turns: Arc<AtomicUsize>,
     }
 
@@ -333,7 +334,7 @@ mod tests {
         }
     }
 
-    /// Computes without a pause until `is_over`.
+    /// Computes without yielding until `is_over` returns true.
     fn compute(
         threads: &Arc<ComputeThreads>,
         had_turns: &Arc<AtomicUsize>,
@@ -344,14 +345,14 @@ mod tests {
         let began = Instant::now();
         supervised(&mut Some(Arc::new(endless) as Arc<dyn Supervisor>), || {
             while !is_over() {
-                assert!(began.elapsed() < PATIENCE, "nobody else comes to run");
+                assert!(began.elapsed() < PATIENCE, "other tasks were starved");
                 checkpoint().unwrap();
             }
         });
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn the_runtime_serves_others_while_its_only_thread_computes() {
+    async fn long_computation_does_not_starve_runtime() {
         let threads = Arc::new(ComputeThreads::start().unwrap());
         let served = Arc::new(AtomicBool::new(false));
         let is_served = served.clone();
@@ -364,7 +365,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn computations_take_turns() {
+    async fn computations_share_cpu_permits() {
         let threads = Arc::new(ComputeThreads::start().unwrap());
         let count = threads.turns.available_permits() * 3;
         let had_turns = Arc::new(AtomicUsize::new(0));

@@ -1,8 +1,7 @@
-//! Threads for requests that run scripts.
+//! Dedicated threads for requests that run server-side JavaScript.
 //!
-//! Owns that a script never runs on a thread of the runtime, which serves many connections, and that
-//! no more than so many run at once. The connection goes on watching its socket: when it ends, the
-//! client's operations are told to stop, and the script is interrupted.
+//! A script never blocks a runtime worker, and the number of concurrent scripts is limited. The
+//! connection keeps watching its socket, and a disconnect interrupts the script.
 
 use crate::logging::in_context;
 use crate::runtime::compute_threads::STACK_BYTES;
@@ -18,7 +17,8 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 
-/// How many run at once; the others wait. Each may take its engine's limit of memory.
+/// Maximum number of concurrent scripts; further requests wait. Each script may use the engine's
+/// full memory limit.
 const RUNNING_MAX: usize = 64;
 
 pub(crate) struct ScriptThreads {
@@ -30,7 +30,7 @@ impl ScriptThreads {
         ScriptThreads { permits: Arc::new(Semaphore::new(RUNNING_MAX)) }
     }
 
-    /// Runs a request on a thread of its own. Dropping the future stops its operation.
+    /// Runs a request on a new thread. Dropping the future interrupts the operation.
     pub(crate) async fn run(
         &self,
         server: &Arc<Server>,
@@ -61,7 +61,7 @@ impl ScriptThreads {
         let (server, client, request) = (server.clone(), client.clone(), request.clone());
         let runtime = Handle::current();
         let run = move || {
-            // Kept until the script has come to its end, whoever still waits for it.
+            // Hold the permit until the script ends, even if the caller has stopped waiting.
             let _permit = permit;
             let work = quire_dispatch::run(&server, &client, &request);
             let _ = answer.send(runtime.block_on(in_context(client.name().into(), work)));
@@ -69,15 +69,15 @@ impl ScriptThreads {
         let thread = std::thread::Builder::new().name("script".to_owned()).stack_size(STACK_BYTES);
         thread
             .spawn(run)
-            .map_err(|error| CommandError::internal(format!("no thread for a script: {error}")))?;
+            .map_err(|error| CommandError::internal(format!("failed to start a script thread: {error}")))?;
         let response =
-            answered.await.map_err(|_| CommandError::internal("a script's thread gave up"))?;
+            answered.await.map_err(|_| CommandError::internal("the script thread exited without a result"))?;
         watch.over = true;
         Ok(response)
     }
 }
 
-/// Stops the client's operations, unless they are done.
+/// Interrupts the client's operations when dropped, unless the request has finished.
 struct Watch {
     server: Arc<Server>,
     client: Arc<Client>,
@@ -92,7 +92,7 @@ impl Drop for Watch {
     }
 }
 
-/// The time that the request has, waiting for a thread included.
+/// Returns the request's `maxTimeMS`, which includes the wait for a thread.
 fn time_limit(request: &Request) -> Option<Duration> {
     let millis = as_exact_i64(request.body().get("maxTimeMS")?)?;
     u64::try_from(millis).ok().filter(|millis| *millis > 0).map(Duration::from_millis)

@@ -1,7 +1,8 @@
-//! What a new server begins with: a user, and what the scripts beside it set up.
+//! First-start initialisation: creates the first user and runs the init scripts.
 //!
-//! Owns when that is done: while there is nothing yet. A server of its own does it before it lets anybody in, or
-//! does not start; in a set it is for the first primary, and the user can log in before there is one.
+//! This happens only while the server has no users or data. A server without peers does it before
+//! accepting connections, and fails to start on error. In a replica set the first primary does it,
+//! and the user can log in even before then.
 
 mod scripts;
 
@@ -21,13 +22,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often a member looks whether it is the one to do it.
+/// How often a member checks whether it has become primary.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// After which it is tried again when it failed.
+/// Retry delay after a failed initialisation.
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
-/// A file that is there while a server is set up, and stays when that does not come to its end.
+/// A marker file that exists during initialisation and remains if it does not complete.
 const UNFINISHED: &str = "initializing";
 
 struct Beginning {
@@ -37,7 +38,8 @@ struct Beginning {
     scripts: Arc<InitScripts>,
 }
 
-/// Does it, or sees to it that it will be done.
+/// Initialises the server now or, in a replica set, starts a task that does so on the first
+/// primary.
 pub(crate) async fn provide(
     server: &Arc<Server>,
     shutdown: &Arc<Shutdown>,
@@ -66,14 +68,15 @@ pub(crate) async fn provide(
 }
 
 impl Beginning {
-    /// What is half set up would look well at the next start, so there is none.
+    /// Initialises a server without peers. After an incomplete initialisation the server refuses to
+    /// start, since it would otherwise look healthy.
     async fn make_alone(&self, data: Option<&Path>) -> Result<(), String> {
         let Some(note) = data.map(|data| data.join(UNFINISHED)) else { return self.make().await };
         let failed = |error: std::io::Error| format!("{}: {error}", note.display());
         if note.exists() {
             return Err(format!(
-                "The scripts that set up this server did not come to their end: begin again with an \
-                 empty directory, or remove {}",
+                "A previous run of the init scripts did not complete. Start again with an empty \
+                 data directory, or remove {}",
                 note.display()
             ));
         }
@@ -94,7 +97,8 @@ impl Beginning {
                     target: "CONTROL",
                     id = 7_100_103,
                     error = why,
-                    "The set cannot be given what it is to begin with yet"
+                    "Failed to initialise the replica set with the first user and init scripts; \
+                     will retry"
                 );
                 tokio::time::sleep(AGAIN_AFTER).await;
             } else if !self.lacks_user() {
@@ -107,7 +111,7 @@ impl Beginning {
         self.user.is_some() && lacks_first_user(self.server.security()).unwrap_or(true)
     }
 
-    /// Whether there is nothing but what servers keep for themselves, and scripts to change that.
+    /// Returns whether there are init scripts and no user databases exist yet.
     fn lacks_data(&self) -> bool {
         let catalog = self.server.groups().metadata().documents.catalog();
         let is_own = |database: &str| ["admin", "config", "local"].contains(&database);
@@ -132,7 +136,7 @@ impl Beginning {
         let client = own_client();
         let Response::Answer(answer) = quire_dispatch::run(&self.server, &client, &request).await
         else {
-            return Err("The first user cannot be created: no answer".to_owned());
+            return Err("The first user cannot be created: createUser returned no reply".to_owned());
         };
         if let Some(why) = answer.body.as_raw().get("errmsg").and_then(RawValue::as_str) {
             return Err(format!("The first user cannot be created: {why}"));
@@ -142,7 +146,7 @@ impl Beginning {
     }
 }
 
-/// The server as a client of its own, who may do everything.
+/// Returns an internal client with all privileges.
 fn own_client() -> Arc<Client> {
     let client = Arc::new(Client::new(0, None));
     client.login.enter_as_server();

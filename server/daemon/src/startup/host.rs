@@ -1,6 +1,5 @@
-//! The process as commands see it.
-//!
-//! Implements [`Host`] over the runtime, the log, the counters and the operating system.
+//! The [`Host`] implementation, which gives commands access to the runtime, the log, network
+//! counters and the operating system.
 
 use crate::cluster::asking::{self, MemberLogin};
 use crate::logging::{Component, Logging, RecentLog, starting_log};
@@ -26,21 +25,20 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
-/// How long a rotation may wait for a slow disk.
+/// How long a log rotation waits for a slow disk.
 const ROTATION_PATIENCE: Duration = Duration::from_secs(10);
 
-/// This process.
 pub(crate) struct ProcessHost {
     pub(crate) logging: Arc<Logging>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) connections_max: u64,
-    /// `None` when nothing is kept on disk.
+    /// The data directory; `None` for in-memory storage.
     pub(crate) data: Option<PathBuf>,
-    /// `None` when nothing is encrypted.
+    /// `None` if TLS is disabled.
     pub(crate) tls: Option<Arc<TlsContext>>,
-    /// By which other members know this one.
+    /// The credentials for authenticating to other members.
     pub(crate) login: Option<MemberLogin>,
 }
 
@@ -154,14 +152,14 @@ impl Host for ProcessHost {
 
     fn disk(&self) -> Option<DiskSpace> {
         let directory = self.data.as_deref()?;
-        // It may be a disk of its own. One of the log's that is full is found out by writing.
+        // `data` may be a separate mount. A full log disk is detected when a write fails.
         machine::disk(&directory.join("data")).or_else(|| machine::disk(directory))
     }
 
     fn beside(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
         let working = tokio::task::spawn_blocking(work);
         Box::pin(async move {
-            // What it panicked of was told.
+            // A panic has already been logged.
             let _ = working.await;
         })
     }

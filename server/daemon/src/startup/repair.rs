@@ -1,9 +1,8 @@
-//! `--repair`: recovers what the log holds, reads and checks everything, and ends.
+//! `--repair`: recovers from the log, validates every collection and exits.
 //!
-//! Repairs nothing by guessing: a log that was cut short is recovered by opening it, and damage
-//! beyond that is told, because a server that dropped what it cannot read would lose acknowledged
-//! writes in silence. Only `--discardLogFrom` gives anything up: the end of the log, from an entry that
-//! cannot be applied.
+//! Opening the log removes an incomplete last entry. Any other corruption is reported, not
+//! repaired, because dropping unreadable data would silently lose acknowledged writes. Only
+//! `--discardLogFrom` discards data: the log from an entry that cannot be applied onwards.
 
 use crate::cluster::{own_group, standalone};
 use crate::process::exit::FatalError;
@@ -25,10 +24,10 @@ use std::sync::Arc;
 /// The file in the data directory that names the entry being applied. It remains if that kills the process.
 const POSITION_FILE: &str = "repair.position";
 
-/// How much of the log is read at once.
+/// Maximum size of one log read.
 const READ_BYTES: usize = 4 << 20;
 
-/// Checks every collection; fails when one of them is damaged.
+/// Validates every collection, and fails if any is corrupt.
 pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
     let mut damaged = check_stores(storage)?;
     let own = own_group::storage_within(storage);
@@ -40,20 +39,20 @@ pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
             target: "STORAGE",
             id = 7_100_037,
             ctx = "initandlisten",
-            "All data was recovered and checked"
+            "Recovered and validated all data"
         );
         return Ok(());
     }
     Err(FatalError::new(
         ABRUPT,
         format!(
-            "the data of {} is damaged and cannot be repaired in place; restore a backup",
+            "the data of {} is corrupt and cannot be repaired in place; restore a backup",
             damaged.join(", ")
         ),
     ))
 }
 
-/// The names of those collections that are damaged.
+/// Recovers and validates one store. Returns the names of its corrupt collections.
 fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
     let retention = oplog_size::decide_alone(&Oplog::default(), storage.on_disk());
     let clock = Arc::new(WallClock);
@@ -78,7 +77,7 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
                     ctx = "initandlisten",
                     namespace = %collection.namespace,
                     documents,
-                    "A collection is whole"
+                    "Collection is valid"
                 );
             }
             Ok(report) => {
@@ -94,7 +93,7 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
         }
     }
     let flushed = stores.group.replica().shut_down();
-    flushed.map_err(|fatal| FatalError::new(ABRUPT, format!("the last flush failed: {fatal}")))?;
+    flushed.map_err(|fatal| FatalError::new(ABRUPT, format!("the final flush failed: {fatal}")))?;
     Ok(damaged)
 }
 
@@ -166,7 +165,7 @@ fn replay(
     Ok(std::fs::remove_file(path).map_err(LogError::from)?)
 }
 
-/// The error is why the collection could not be read to its end.
+/// Validates a collection. Returns an error if it could not be read completely.
 fn check(view: &ReadView, collection: &Collection) -> Result<ValidationReport, String> {
     let rules = rules_of(collection).map_err(|error| error.to_string())?;
     let member = |index: &quire_documents::Index, doc: quire_bson::RawDoc<'_>| {
@@ -183,6 +182,6 @@ fn note_damage(collection: &Collection, index: Option<&str>, finding: &str) {
         namespace = %collection.namespace,
         index,
         finding,
-        "A collection is damaged"
+        "Collection is corrupt"
     );
 }

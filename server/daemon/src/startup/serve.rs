@@ -1,7 +1,7 @@
-//! From settings to a serving server, and back down again.
+//! Server startup and shutdown.
 //!
-//! Owns the order of starting (log, sockets, stores, clients) and of stopping (no new clients, running
-//! commands, the log, the stores). Only constructs; what the parts do is theirs.
+//! Startup order: logging, sockets, stores, clients. Shutdown order: stop accepting clients, wait
+//! for running commands, flush the log, close the stores.
 
 use crate::cluster::asking::{MemberLogin, MemberProof};
 use crate::cluster::key_file::KeyFile;
@@ -55,16 +55,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
-/// How long a primary waits for a successor before it goes down.
+/// How long a primary waits for another member to take over during shutdown.
 const LEAVE_PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long the last lines of the log may take to be written.
+/// Timeout for flushing or rotating the server log.
 const LOG_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Runs the server until it is told to stop.
+/// Runs the server until shutdown.
 pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
     let started = Instant::now();
-    // No file may be open to others for a moment, and no thread makes one yet.
+    // Restrict the umask before any thread can create a file that other users could read.
     let umask = file_modes::close();
     let logging = starting_log::open(&settings.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -97,14 +97,14 @@ async fn run(
     let persona = persona(&settings)?;
     starting_log::tell(&settings, persona);
     if settings.storage.repair {
-        // Before signals are heard: whoever gives up on the check ends the process with one.
+        // Run before signal handlers are installed, so that a signal can abort the repair.
         return repair::run(&settings.storage);
     }
     let shutdown = Arc::new(Shutdown::new());
     let serving = Arc::new(OnceLock::new());
     serve_signals(&shutdown, &logging, &serving)?;
     if settings.process.ends_with_input {
-        let failed = |error| FatalError::new(ABRUPT, format!("cannot listen to input: {error}"));
+        let failed = |error| FatalError::new(ABRUPT, format!("cannot watch standard input: {error}"));
         shutdown.end_with_input().map_err(failed)?;
     }
     let parameters = parameters(&settings, persona)?;
@@ -119,7 +119,7 @@ async fn run(
     let mut facts = facts(&settings, persona, listeners.port, started);
     let member = (keys.as_ref(), tls.clone());
     let (stores, replication) = open_stores(&settings, &parameters, &facts, member)?;
-    // A server of its own takes writes from the start, unless its data are a set's.
+    // A single-node server is writable from the start, unless its data belongs to a replica set.
     facts.read_only = replication.is_none() && !stores.group.replica().is_writable();
     let host =
         process_host(&settings, &stores, (&logging, &shutdown), (keys.as_ref(), tls.clone()));
@@ -195,11 +195,11 @@ async fn bind_admin(
 ) -> Result<Option<AdminServer>, FatalError> {
     let Some(address) = net.admin else { return Ok(None) };
     let bound = AdminServer::bind(address, AdminLimits::default(), tls).await;
-    let failed = |error| FatalError::new(NET_ERROR, format!("the admin port {address}: {error}"));
+    let failed = |error| FatalError::new(NET_ERROR, format!("cannot listen on admin address {address}: {error}"));
     bound.map(Some).map_err(failed)
 }
 
-/// Opens what is kept, and what makes this process a member where it is to be one.
+/// Opens the stores, and sets up replication if a replica set is configured.
 fn open_stores(
     settings: &Settings,
     parameters: &Parameters,
@@ -240,7 +240,7 @@ fn open_stores(
     Ok((stores, replication))
 }
 
-/// What members prove to each other.
+/// Returns the keys for authenticating peer links, according to the cluster authentication mode.
 fn keys_of_links(settings: &Settings, keys: Option<&KeyFile>) -> Keys {
     let keys = keys.map_or(&[][..], KeyFile::keys);
     match (settings.security.cluster_auth, settings.security.access) {
@@ -269,7 +269,7 @@ fn process_host(
     }
 }
 
-/// How this member logs in at others.
+/// Returns the credentials with which this member authenticates to other members.
 fn login(settings: &Settings, keys: Option<&KeyFile>) -> Option<MemberLogin> {
     let proof = match settings.security.cluster_auth.needs_certificates() {
         true => MemberProof::Certificate,
@@ -279,14 +279,14 @@ fn login(settings: &Settings, keys: Option<&KeyFile>) -> Option<MemberLogin> {
     Some(MemberLogin { proof, is_optional })
 }
 
-/// Who has to say who he is.
+/// Builds the access control state: whether clients must authenticate, and the member keys.
 fn access(settings: &Settings, keys: Option<&KeyFile>) -> AccessControl {
     let is_enforced = settings.security.access == AccessMode::Enforced;
     let keys = keys.filter(|_| settings.security.cluster_auth != ClusterAuth::X509);
     AccessControl::new(is_enforced, MemberKeys::new(keys.map_or(&[], KeyFile::keys)))
 }
 
-/// What requests may take together.
+/// Builds the memory budget and spill directory shared by all requests.
 fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalError> {
     let disk = match &stores.directory {
         None => DiskUse::NoDisk,
@@ -294,7 +294,7 @@ fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalErr
             let path = directory.path();
             let files = SpillDirectory::open(path, settings.spill_bytes).map_err(|error| {
                 let path = path.display();
-                FatalError::new(UNCAUGHT, format!("no temporary files in {path}: {error}"))
+                FatalError::new(UNCAUGHT, format!("cannot create the directory for temporary files in {path}: {error}"))
             })?;
             DiskUse::Allowed(Arc::new(files))
         }
@@ -302,19 +302,20 @@ fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalErr
     Ok(Workspace { memory: Arc::new(request_memory::budget(settings)), disk })
 }
 
-/// Tells whoever started the process that it serves.
+/// Signals readiness: writes the PID file and, with `--fork`, notifies the parent process.
 fn announce(settings: &Settings, logging: &Logging) -> Result<(), FatalError> {
     write_pid_file(settings)?;
     if fork::is_child() {
-        // Whoever hears the word looks into the log next.
+        // Flush first: a script may read the log as soon as the parent exits.
         logging.flush(LOG_PATIENCE);
         fork::announce_ready();
     }
     Ok(())
 }
 
-/// The order of the end: no new clients, what runs finishes or is stopped, everything is flushed. A
-/// member of a set lets clients in as long as it waits for what runs, and tells them that it goes.
+/// Shuts down: stops accepting clients, waits for running operations or interrupts them, and
+/// flushes all data. In quiesce mode a replica set member keeps accepting connections while it
+/// waits, and reports that it is shutting down.
 async fn go_down(
     server: &Arc<Server>,
     shutdown: &Shutdown,
@@ -322,7 +323,8 @@ async fn go_down(
     replication: Option<&Replication>,
 ) -> Result<(), FatalError> {
     if let Some(replication) = replication {
-        // Another member takes over while clients are still connected, and hear of it at once.
+        // Step down while clients are still connected, so that they learn of the new primary
+        // immediately.
         replication.set.leave(shutdown.patience().min(LEAVE_PATIENCE)).await;
     }
     let since = Instant::now();
@@ -340,17 +342,17 @@ async fn go_down(
     server.operations().stop_all(Stop::ShuttingDown);
     let stopped = server.clone();
     let flush = move || {
-        // One that is being begun is awaited, and none is begun any more.
+        // Wait for a concurrent open of the local group, and prevent new ones.
         stopped.groups().all_settled().try_for_each(|group| group.replica().shut_down())
     };
     match tokio::task::spawn_blocking(flush).await {
         Ok(Ok(())) => {}
-        // Everything acknowledged is in the log; the next start replays it.
+        // Every acknowledged write is in the log, which the next startup replays.
         Ok(Err(fatal)) => tracing::error!(
             target: "STORAGE",
             id = 7_100_020,
             reason = fatal.reason,
-            "The last flush failed"
+            "The final flush failed"
         ),
         Err(error) => return Err(FatalError::new(ABRUPT, error.to_string())),
     }
@@ -390,7 +392,7 @@ fn server_parts(
     })
 }
 
-/// What runs the scripts of queries: nothing where an operator wants none.
+/// Returns the JavaScript engine, or `None` if server-side scripting is disabled.
 fn script_engine(settings: &Settings, memory: &Arc<MemoryBudget>) -> Option<Arc<dyn ScriptEngine>> {
     let memory = memory.clone();
     settings
@@ -399,11 +401,12 @@ fn script_engine(settings: &Settings, memory: &Arc<MemoryBudget>) -> Option<Arc<
         .then(|| Arc::new(JavaScript::sandboxed(memory)) as Arc<dyn ScriptEngine>)
 }
 
-/// The parameters that settings of their own give, too.
+/// Server parameters that can also be set through dedicated settings.
 const CONNECTIONS_OVERRIDE: &str = "maxIncomingConnectionsOverride";
 const HIDE_CLIENT_DATA: &str = "redactClientLogData";
 
-/// Read before anything is opened: what is refused here has touched nothing.
+/// Parses the server parameters. Runs before anything is opened, so an invalid value has no side
+/// effects.
 fn parameters(settings: &Settings, persona: Persona) -> Result<Parameters, FatalError> {
     let mut given = settings.parameters.clone();
     if !settings.net.connections_override.is_empty() {
@@ -427,7 +430,7 @@ fn parameters(settings: &Settings, persona: Persona) -> Result<Parameters, Fatal
     Ok(parameters)
 }
 
-/// The keys that members prove themselves with.
+/// Loads the keys for authentication between members from the key file or the inline key.
 fn key_file(settings: &Settings) -> Result<Option<KeyFile>, FatalError> {
     let security = &settings.security;
     let read = match (&security.key_file, &security.key) {
@@ -436,7 +439,7 @@ fn key_file(settings: &Settings) -> Result<Option<KeyFile>, FatalError> {
         (None, None) => return Ok(None),
     };
     let keys = read.keys().len();
-    tracing::info!(target: "ACCESS", id = 7_100_039, ctx = "initandlisten", keys, "Key file read");
+    tracing::info!(target: "ACCESS", id = 7_100_039, ctx = "initandlisten", keys, "Loaded the key file");
     Ok(Some(read))
 }
 
@@ -450,14 +453,14 @@ fn profiling(settings: &Settings) -> Profiling {
     Profiling::starting(slow_millis, level, settings.profiling.sample_rate)
 }
 
-/// The version that the settings ask for.
+/// Returns the emulated MongoDB version that the settings select.
 fn persona(settings: &Settings) -> Result<Persona, FatalError> {
     let asked = &settings.emulate_version;
     Persona::named(asked).ok_or_else(|| {
         let known = Persona::names();
         FatalError::new(
             BAD_OPTIONS,
-            format!("Bad value for compatibility.emulateVersion: {asked}; it is one of {known}"),
+            format!("Bad value for compatibility.emulateVersion: {asked}; expected one of {known}"),
         )
     })
 }
@@ -486,7 +489,7 @@ fn facts(settings: &Settings, persona: Persona, port: u16, started: Instant) -> 
     }
 }
 
-/// A tree of settings as a document.
+/// Converts a settings tree to a BSON document.
 fn document(tree: &Tree) -> Document {
     match value(tree) {
         Bson::Document(doc) => doc,
@@ -510,19 +513,19 @@ fn value(tree: &Tree) -> Bson {
     }
 }
 
-/// Signals are heard from here on: one that came unheard would end the process at once.
+/// Installs the signal handlers for shutdown and log rotation. Until then, a signal terminates the
+/// process immediately.
 fn serve_signals(
     shutdown: &Arc<Shutdown>,
     logging: &Arc<Logging>,
     serving: &Arc<OnceLock<Arc<Server>>>,
 ) -> Result<(), FatalError> {
     use tokio::signal::unix::{SignalKind, signal};
-    let failed = |error: std::io::Error| FatalError::new(ABRUPT, format!("no signals: {error}"));
+    let failed = |error: std::io::Error| FatalError::new(ABRUPT, format!("cannot install signal handlers: {error}"));
     let ends = Signals::listen().map_err(failed)?;
     let watched = shutdown.clone();
     let (serving, audited) = (serving.clone(), serving.clone());
-    // Asked when the first signal comes. Before there is a server nothing runs that would have to be waited
-    // for.
+    // Evaluated on the first signal. Before the server exists, there are no operations to wait for.
     let patience = move || {
         let Some(server) = serving.get() else { return Duration::ZERO };
         server

@@ -1,4 +1,4 @@
-//! Stops a server that cannot apply its log and has no other member to copy the data from.
+//! Stops a server that cannot apply its log and has no other member to resynchronise from.
 
 use crate::process::exit::FatalError;
 use quire_config::exit::ABRUPT;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// What an operator can do about a corruption error from applying the log.
+/// Operator advice for a corruption error while applying the log.
 pub(crate) const ADVICE: &str = "The entry was not skipped. Restore a backup, or see 'A log entry \
     cannot be applied' in the runbook for --repair --discardLogFrom";
 

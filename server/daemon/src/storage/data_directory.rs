@@ -1,4 +1,4 @@
-//! The directory that holds the data: found, writable, and ours alone.
+//! The data directory (`--dbpath`): validation and exclusive locking.
 
 use crate::process::exit::FatalError;
 use quire_config::exit::UNCAUGHT;
@@ -6,23 +6,23 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// The file that is locked for as long as a server has the directory, and names its process. MongoDB's
-/// tools and packages know it by this name.
+/// The lock file, which contains the server's process id. MongoDB's tools and packages expect this
+/// name.
 pub(crate) const LOCK_FILE: &str = "mongod.lock";
 
-/// Files that only mongod creates: WiredTiger's, and the name of the storage engine.
+/// Files that only mongod creates: WiredTiger's files and the storage engine metadata.
 const MONGOD_FILES: [&str; 5] =
     ["WiredTiger", "WiredTiger.turtle", "WiredTiger.wt", "_mdb_catalog.wt", "storage.bson"];
 
-/// The data directory, locked for as long as this lives.
+/// The data directory, locked until this value is dropped.
 pub(crate) struct DataDirectory {
     path: PathBuf,
     lock: File,
 }
 
 impl DataDirectory {
-    /// Takes the directory. Fails without touching anything when it is missing, not writable, in
-    /// use, or mongod's.
+    /// Locks the directory. Fails without modifying anything if it is missing, read-only, in use,
+    /// or belongs to mongod.
     pub(crate) fn take(path: &Path) -> Result<DataDirectory, FatalError> {
         let shown = path.display();
         if !path.is_dir() {
@@ -82,7 +82,7 @@ impl DataDirectory {
 }
 
 impl Drop for DataDirectory {
-    /// An empty lock file says that the last shutdown was clean.
+    /// Empties the lock file, which marks a clean shutdown.
     fn drop(&mut self) {
         let _ = self.lock.set_len(0);
     }

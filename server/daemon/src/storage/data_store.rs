@@ -4,19 +4,19 @@ use quire_engine::{Engine, EngineError, MemoryFileSystem, RocksEngine, RocksOpti
 use std::path::Path;
 use std::sync::Arc;
 
-/// The data store's key spaces, in the order of their numbers.
+/// The key spaces of the data store, in numeric order.
 const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 
-/// Opens what is in a data directory, or begins an empty store in memory.
+/// Opens the store in a data directory, or creates an empty in-memory store if there is none.
 pub(crate) fn open(
     directory: Option<&Path>,
     cache_bytes: Option<u64>,
 ) -> Result<Arc<dyn Engine>, EngineError> {
     let root = directory.unwrap_or(Path::new("/quire"));
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
-    // A row is looked up by its key before every write of it, and by finds.
+    // Rows get point lookups before every write and in finds.
     options.looked_up = &["rows"];
-    // The position in the log, counts and the records of sessions change with every write.
+    // The log position, counts and session records are overwritten by every write.
     options.rewritten = &["meta", "sessions"];
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);

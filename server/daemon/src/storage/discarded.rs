@@ -1,7 +1,7 @@
-//! Log entries that a forced configuration or `--discardLogFrom` gives up, kept beside the data.
+//! Saves the log entries that a forced reconfiguration or `--discardLogFrom` discards.
 //!
-//! Owns the files: one for each time it happens, BSON documents one after the other, each an entry
-//! with its position, its term, its time, and what it would have done.
+//! Each occurrence creates one file of concatenated BSON documents, with the index, term, timestamp
+//! and payload of each entry.
 
 use parking_lot::Mutex;
 use quire_bson::{Bson, DocBuf, doc};
@@ -12,7 +12,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Where files of what was given up go, under the data directory.
+/// The subdirectory of the data directory that holds these files.
 const FOLDER: &str = "discarded";
 
 pub(crate) struct Discarded {
@@ -48,7 +48,7 @@ impl Discarded {
             target: "REPL",
             id = 7_200_060,
             file = %path.display(),
-            "Entries of the log are given up; they are kept in a file"
+            "Discarding log entries and saving them to a file"
         );
         OpenOptions::new().create(true).append(true).open(path)
     }
@@ -81,7 +81,7 @@ impl Keeper for Discarded {
                 target: "REPL",
                 id = 7_200_061,
                 error = %error,
-                "Entries that are given up could not be kept"
+                "Failed to save discarded log entries"
             );
         }
     }
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_together_is_in_one_file() {
+    fn consecutive_entries_share_one_file() {
         let root = std::env::temp_dir().join(format!("quire-discarded-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&root);
         let discarded = Discarded::beside(&root);

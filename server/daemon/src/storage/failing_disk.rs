@@ -44,9 +44,9 @@ impl FailingDisk {
                 std::thread::sleep(delay);
                 Ok(())
             }
-            Some(DiskFault::Fail) => Err(io::Error::other("a test lets the disk fail")),
+            Some(DiskFault::Fail) => Err(io::Error::other("I/O error injected by the quireDisk fail point")),
             Some(DiskFault::Full) => {
-                Err(io::Error::new(ErrorKind::StorageFull, "a test lets the disk be full"))
+                Err(io::Error::new(ErrorKind::StorageFull, "disk full, injected by the quireDisk fail point"))
             }
         }
     }
@@ -94,21 +94,21 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_takes_nothing_and_shows_what_it_had_until_it_is_not_full() {
+    fn full_disk_fails_writes_but_allows_reads() {
         let points = Arc::new(FailPoints::default());
         let memory: Arc<dyn Engine> = Arc::new(MemoryEngine::new(1));
         let data = FailingDisk::wrap_engine(memory.clone(), Some(&points));
         put(data.as_ref(), 1).expect("no fault yet");
         let full = DocBuf::from(&doc! { "target": "data", "action": "full" });
-        let point = points.find("quireDisk").expect("the point");
-        point.configure(FailPointMode::Times(2), full.as_raw()).expect("a fault");
+        let point = points.find("quireDisk").expect("the fail point exists");
+        point.configure(FailPointMode::Times(2), full.as_raw()).expect("the fail point is configured");
         assert!(matches!(put(data.as_ref(), 2), Err(EngineError::NoSpace(_))));
         assert!(matches!(data.flush(), Err(EngineError::NoSpace(_))));
         assert_eq!(data.get(SPACE, b"key").expect("readable"), Some(vec![1]));
-        put(data.as_ref(), 3).expect("there is space again");
+        put(data.as_ref(), 3).expect("the fail point has expired");
         let of_the_log = DocBuf::from(&doc! { "target": "log", "action": "full" });
-        point.configure(FailPointMode::AlwaysOn, of_the_log.as_raw()).expect("a fault");
-        put(data.as_ref(), 4).expect("the other disk");
+        point.configure(FailPointMode::AlwaysOn, of_the_log.as_raw()).expect("the fail point is configured");
+        put(data.as_ref(), 4).expect("a data store fault does not affect the log");
         assert_eq!(memory.get(SPACE, b"key").expect("readable"), Some(vec![4]));
     }
 
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_on_a_full_disk_takes_nothing_and_shows_what_it_had_until_it_is_not_full() {
+    fn full_disk_fails_appends_but_allows_reads() {
         let directory = tempfile::tempdir().expect("a directory");
         let points = Arc::new(FailPoints::default());
         let files = DiskFiles::open(&directory.path().join("log")).expect("files");
@@ -131,16 +131,16 @@ mod tests {
         let log = SegmentLog::open(files, 64 << 10).expect("a log");
         log.append(&[entry(1)], None).expect("no fault yet");
         let full = DocBuf::from(&doc! { "target": "log", "action": "full" });
-        let point = points.find("quireDisk").expect("the point");
-        point.configure(FailPointMode::Times(2), full.as_raw()).expect("a fault");
+        let point = points.find("quireDisk").expect("the fail point exists");
+        point.configure(FailPointMode::Times(2), full.as_raw()).expect("the fail point is configured");
         assert!(matches!(log.append(&[entry(2)], None), Err(LogError::NoSpace(_))));
         assert!(matches!(log.reopen(LogIndex(1)), Err(LogError::NoSpace(_))));
         assert_eq!(log.read(1..=9, usize::MAX).expect("readable"), [entry(1)]);
-        log.reopen(LogIndex(1)).expect("there is space again");
-        log.append(&[entry(2)], None).expect("there is space again");
+        log.reopen(LogIndex(1)).expect("the fail point has expired");
+        log.append(&[entry(2)], None).expect("the fail point has expired");
         let of_data = DocBuf::from(&doc! { "target": "data", "action": "full" });
-        point.configure(FailPointMode::AlwaysOn, of_data.as_raw()).expect("a fault");
-        log.append(&[entry(3)], None).expect("the other disk");
+        point.configure(FailPointMode::AlwaysOn, of_data.as_raw()).expect("the fail point is configured");
+        log.append(&[entry(3)], None).expect("a data store fault does not affect the log");
         assert_eq!(log.last_index(), LogIndex(3));
     }
 }

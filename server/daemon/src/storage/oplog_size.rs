@@ -1,9 +1,8 @@
-//! How much of its log this process keeps, from one start to the next.
+//! The oplog size and minimum retention period, persisted in `oplog.bson` in the data directory.
 //!
-//! Owns the file beside the data that remembers it, and what holds when there is none: what the
-//! settings say, else a part of the free disk, as MongoDB has it. A size that was chosen once stays
-//! until somebody changes it by command; the least time is what was said last. A file that cannot be
-//! read is left as it is, for somebody who can, until there is such a command.
+//! Without that file, the size comes from the settings or, as in MongoDB, from a share of the free
+//! disk space. Once stored, the size changes only through `replSetResizeOplog`, while the retention
+//! period follows the latest setting. An unreadable file is left untouched until the next resize.
 
 use crate::process::machine;
 use quire_bson::{DocBuf, DocumentLimits, RawDoc, RawValue, doc};
@@ -18,26 +17,27 @@ const NEW_FILE: &str = "oplog.bson.new";
 
 const MEGABYTE: u64 = 1 << 20;
 
-/// The part of the free disk, and its bounds.
+/// The default size is the free disk space divided by this, within the bounds below.
 const DISK_PARTS: u64 = 20;
 const LEAST_BYTES: u64 = 990 * MEGABYTE;
 const MOST_BYTES: u64 = 50 << 30;
 
-/// Where nothing is on disk, the log takes memory.
+/// The default size with in-memory storage.
 const IN_MEMORY_BYTES: u64 = 50 * MEGABYTE;
 
-/// What the log of a server without a set keeps: enough not to begin a file for every few entries, and for
-/// change streams whose clients were away for a moment.
+/// The default retention without `--replSet`: enough to avoid frequent segment switches and to let
+/// change streams resume after a short disconnect.
 const ALONE: Retention = Retention::Size { bytes: 64 * MEGABYTE, seconds: 0 };
 
-/// What the file says.
+/// The content of `oplog.bson`.
 enum Kept {
     Nothing,
     Size { bytes: u64, seconds: u64 },
     Unreadable,
 }
 
-/// What this process keeps of its log; `data` is where its data is, if that is on disk.
+/// Determines the log retention from the settings and the stored file. `data` is the data
+/// directory, or `None` for in-memory storage.
 pub(crate) fn decide(asked: &Oplog, data: Option<&Path>) -> Retention {
     let kept = data.map_or(Kept::Nothing, read);
     let (kept_bytes, kept_seconds) = match kept {
@@ -53,7 +53,8 @@ pub(crate) fn decide(asked: &Oplog, data: Option<&Path>) -> Retention {
             id = 7_200_070,
             keptBytes = kept,
             askedBytes = asked,
-            "The oplog has a size already, which stays; replSetResizeOplog changes it"
+            "Ignoring the configured oplog size because a size is already stored; use \
+             replSetResizeOplog to change it"
         );
     }
     let bytes = kept_bytes.or(asked_bytes).unwrap_or_else(|| usual(data));
@@ -70,13 +71,14 @@ pub(crate) fn decide(asked: &Oplog, data: Option<&Path>) -> Retention {
             target: "REPL",
             id = 7_200_071,
             error = %error,
-            "The size of the oplog could not be kept for the next start"
+            "Failed to persist the oplog size"
         );
     }
     Retention::Size { bytes, seconds }
 }
 
-/// The same for a server without a set, whose log no member has need of: little, unless somebody has chosen.
+/// Determines the log retention without `--replSet`. No other member needs the log, so it is small
+/// unless configured.
 pub(crate) fn decide_alone(asked: &Oplog, data: Option<&Path>) -> Retention {
     let is_chosen = data.is_some_and(|data| data.join(FILE).exists());
     match *asked == Oplog::default() && !is_chosen {
@@ -85,7 +87,7 @@ pub(crate) fn decide_alone(asked: &Oplog, data: Option<&Path>) -> Retention {
     }
 }
 
-/// Keeps what a command asks for.
+/// Persists the retention that `replSetResizeOplog` set.
 pub(crate) fn keep(data: &Path, retention: Retention) -> io::Result<()> {
     match retention {
         Retention::Size { bytes, seconds } => write(data, bytes, seconds),
@@ -106,7 +108,7 @@ fn read(data: &Path) -> Kept {
             let valid = quire_bson::validate(&bytes, DocumentLimits::default());
             match valid.ok().and_then(understand) {
                 Some((bytes, seconds)) => return Kept::Size { bytes, seconds },
-                None => "it does not say what it should".to_owned(),
+                None => "the file is malformed".to_owned(),
             }
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Kept::Nothing,
@@ -117,8 +119,8 @@ fn read(data: &Path) -> Kept {
         id = 7_200_072,
         file = %path.display(),
         reason = why,
-        "The size of the oplog that was kept cannot be read; it is decided anew for this run, and the \
-         file stays as it is until replSetResizeOplog"
+        "Failed to read the stored oplog size; using the configured or default size, and leaving \
+         the file unchanged until replSetResizeOplog"
     );
     Kept::Unreadable
 }
@@ -131,7 +133,7 @@ fn understand(kept: RawDoc<'_>) -> Option<(u64, u64)> {
     Some((number("bytes")?, number("minRetentionSeconds")?))
 }
 
-/// Whole or not at all, and there after a power cut.
+/// Writes the file atomically and durably.
 fn write(data: &Path, bytes: u64, seconds: u64) -> io::Result<()> {
     let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     let kept = doc! { "bytes": number(bytes), "minRetentionSeconds": number(seconds) };
@@ -154,35 +156,35 @@ mod tests {
     }
 
     #[test]
-    fn a_size_that_was_chosen_stays_until_it_is_changed() {
+    fn stored_size_persists_until_resized() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
         let decide = |size, seconds| match decide(&asked(size, seconds), Some(path)) {
             Retention::Size { bytes, seconds } => (bytes / MEGABYTE, seconds),
-            Retention::Entries(_) => panic!("nobody asks for entries"),
+            Retention::Entries(_) => panic!("unexpected entry-count retention"),
         };
         assert_eq!(decide(Some(40), Some(60)), (40, 60));
-        assert_eq!(decide(Some(80), None), (40, 60), "the first word on the size counts");
-        assert_eq!(decide(None, Some(5)), (40, 5), "the last word on the time counts");
+        assert_eq!(decide(Some(80), None), (40, 60), "the stored size wins over the setting");
+        assert_eq!(decide(None, Some(5)), (40, 5), "the latest retention period wins");
         keep(path, Retention::Size { bytes: 2_000 * MEGABYTE, seconds: 7 }).unwrap();
         assert_eq!(decide(None, None), (2_000, 7));
     }
 
     #[test]
-    fn a_server_without_a_set_keeps_little_until_somebody_wants_more() {
+    fn single_node_defaults_to_small_oplog() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
         let nothing = asked(None, None);
         assert_eq!(decide_alone(&nothing, Some(path)), ALONE);
-        assert!(!path.join(FILE).exists(), "a member chooses for itself later");
+        assert!(!path.join(FILE).exists(), "the default is not stored, so a later replica set member chooses its own");
         assert_eq!(decide_alone(&nothing, None), ALONE);
         let chosen = Retention::Size { bytes: 40 * MEGABYTE, seconds: 60 };
         assert_eq!(decide_alone(&asked(Some(40), Some(60)), Some(path)), chosen);
-        assert_eq!(decide_alone(&nothing, Some(path)), chosen, "as it was chosen");
+        assert_eq!(decide_alone(&nothing, Some(path)), chosen, "the configured size is stored");
     }
 
     #[test]
-    fn a_file_that_cannot_be_read_counts_for_nothing_and_stays_until_there_is_a_new_size() {
+    fn unreadable_file_is_ignored_and_preserved() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
         let of = |bytes, seconds| Retention::Size { bytes: bytes * MEGABYTE, seconds };
@@ -193,7 +195,7 @@ mod tests {
         }
         keep(path, of(60, 3)).unwrap();
         assert_eq!(decide(&asked(Some(50), None), Some(path)), of(60, 3));
-        // Nor is one that only this process, or this moment, cannot read.
+        // A file that fails with an I/O error is not replaced either.
         std::fs::remove_file(path.join(FILE)).unwrap();
         std::fs::create_dir(path.join(FILE)).unwrap();
         assert_eq!(decide(&asked(Some(50), None), Some(path)), of(50, 0));
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_oplog_that_nobody_sizes_takes_a_part_of_the_disk() {
+    fn default_size_is_share_of_disk() {
         let directory = tempfile::tempdir().unwrap();
         let first = decide(&asked(None, None), Some(directory.path()));
         let Retention::Size { bytes, seconds: 0 } = first else { panic!("{first:?}") };

@@ -1,8 +1,9 @@
-//! Temporary files of queries, in a directory of their own beside the data.
+//! Spill files: temporary files for queries that exceed their memory, in a subdirectory of the data
+//! directory.
 //!
-//! Owns their names and their end. A file goes with whoever had it made; what a crash leaves goes at the
-//! next start, before anybody is served. No file is kept open: idle cursors may have thousands. They
-//! never take the last of the disk, which writes need.
+//! A file is removed when its owner drops it, and files left by a crash are removed at startup.
+//! Files are not kept open, because idle cursors may own thousands. Spilling stops before the disk
+//! is full, to leave space for writes.
 
 use crate::process::machine;
 use quire_errors::{Code, CommandError, Result};
@@ -16,14 +17,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 const DIRECTORY: &str = "_tmp";
 
-/// Free space below which nothing more is written, and the part of small disks that is.
+/// Spilling stops when free space falls below this size or a fifth of the disk, whichever is
+/// smaller.
 const RESERVE_BYTES: u64 = 1 << 30;
 const RESERVE_PARTS: u64 = 5;
 
 /// By default, all files together may use this fraction of the disk.
 const QUOTA_PARTS: u64 = 4;
 
-/// The directory.
+/// The directory that holds the spill files.
 #[derive(Debug)]
 pub(crate) struct SpillDirectory {
     path: Arc<Path>,
@@ -61,7 +63,7 @@ impl Quota {
 }
 
 impl SpillDirectory {
-    /// An empty directory below that of the data.
+    /// Creates an empty spill directory inside the data directory, removing any previous contents.
     pub(crate) fn open(data: &Path, bytes_max: Option<u64>) -> io::Result<SpillDirectory> {
         let path = data.join(DIRECTORY);
         match fs::remove_dir_all(&path) {
@@ -89,7 +91,7 @@ struct NamedFile {
     directory: Arc<Path>,
     path: PathBuf,
     quota: Arc<Quota>,
-    /// Its share of the quota.
+    /// The bytes that this file has charged to the quota.
     bytes: u64,
 }
 
@@ -125,7 +127,7 @@ impl SpillFile for NamedFile {
 
 impl Drop for NamedFile {
     fn drop(&mut self) {
-        // What stays goes at the next start.
+        // If removal fails, the next startup removes the file.
         let _ = fs::remove_file(&self.path);
         self.quota.give_back(self.bytes);
     }
@@ -143,14 +145,14 @@ fn check_room(directory: &Path) -> Result<()> {
 fn no_space() -> CommandError {
     CommandError::new(
         Code::OutOfDiskSpace,
-        "there is not enough memory for the query, nor enough free space on the disk",
+        "the query ran out of memory, and there is not enough free disk space to spill to",
     )
 }
 
 fn failure(error: io::Error) -> CommandError {
     match error.kind() {
         ErrorKind::StorageFull => no_space(),
-        _ => CommandError::internal(format!("a temporary file of a query failed: {error}")),
+        _ => CommandError::internal(format!("I/O error on a temporary query file: {error}")),
     }
 }
 
@@ -161,7 +163,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn files_go_with_their_owner_and_after_a_crash_at_the_next_start() {
+    fn files_are_removed_on_drop_and_restart() {
         let data = tempfile::tempdir().unwrap();
         let names = || fs::read_dir(data.path().join(DIRECTORY)).unwrap().count();
         let directory = SpillDirectory::open(data.path(), None).unwrap();

@@ -1,7 +1,7 @@
-//! Opening what is kept: the data, the log, and the replica over both.
+//! Opens the data store, the log and the Raft replica on top of them.
 //!
-//! Owns the layout of the data directory: `data/` and `log/`, two stores of their own, because a
-//! synced log write must not wait for the data's compactions.
+//! The data directory has separate `data/` and `log/` stores, so that a log sync never waits for a
+//! compaction of the data.
 
 use crate::process::exit::FatalError;
 use crate::process::random;
@@ -23,17 +23,16 @@ use quire_log::{
 use std::path::Path;
 use std::sync::Arc;
 
-/// Everything that is open.
+/// The open stores of one Raft group.
 pub(crate) struct Stores {
     pub(crate) group: RaftGroup,
-    /// Held for the lock; `None` for a store in memory.
+    /// Holds the directory lock. `None` for in-memory storage.
     pub(crate) directory: Option<DataDirectory>,
 }
 
 impl Stores {
-    /// Opens the stores and recovers what the log holds above the data. `start` makes the replica, a
-    /// set of one or a member of many, as `belonging` says. There are fail points only where test
-    /// commands are.
+    /// Opens the stores and replays unapplied log entries. `start` creates the replica, either
+    /// single-node or as a replica set member. `points` is set only if test commands are enabled.
     pub(crate) fn open(
         storage: &Storage,
         belonging: Start,
@@ -60,7 +59,8 @@ impl Stores {
                 UNCAUGHT,
                 &format!(
                     "{error}. Nothing was changed. Restore a backup, or delete the file \
-                     'log.acknowledged' in the data directory to go on without what is missing"
+                     'log.acknowledged' in the data directory to start without the missing \
+                     entries"
                 ),
             ),
             RecoveryError::Apply(fatal) if fatal.kind == FatalKind::Corruption => {
@@ -74,7 +74,7 @@ impl Stores {
     }
 }
 
-/// The number by which this data directory is known among the voters: drawn once, and kept.
+/// Returns the data directory's Raft node id, generating and persisting a random one on first use.
 pub(crate) fn node_of(log: &dyn LogStore) -> Result<u64, LogError> {
     if let Some(node) = log.identity() {
         return Ok(node);
@@ -84,7 +84,8 @@ pub(crate) fn node_of(log: &dyn LogStore) -> Result<u64, LogError> {
     Ok(node)
 }
 
-/// The log, in files of its own: on a disk, which are quicker to sync than an engine is, or in memory.
+/// Opens the log, on disk or in memory. It uses plain segment files, which sync faster than the
+/// storage engine.
 fn open_log(
     directory: Option<&Path>,
     belonging: Start,
@@ -109,8 +110,9 @@ fn open_log(
             id = 7_100_076,
             ctx = "initandlisten",
             damage,
-            "The log is damaged. Other members have what it held, so another one is begun; its files \
-             are in the directory 'damaged' of the log and may be deleted once the set is whole"
+            "The log is corrupt. Starting with an empty log and recovering from the other \
+             members. The old files were moved to the log's 'damaged' directory and can be \
+             deleted once the replica set is healthy"
         );
     }
     Ok(Arc::new(log))
@@ -119,13 +121,13 @@ fn open_log(
 fn log_failure(error: &LogError) -> FatalError {
     match error {
         LogError::Newer(_) => refused(NEED_DOWNGRADE, &error.to_string()),
-        // Going on without what is damaged might lose what was acknowledged, and nobody would know.
+        // Skipping corrupt entries could silently lose acknowledged writes.
         LogError::Corruption(_) => refused(
             UNCAUGHT,
             &format!(
-                "{error}; acknowledged writes may be affected, so nothing was changed. A member of \
-                 a replica set can be started on an empty data directory and copies everything \
-                 from the others; otherwise restore a backup"
+                "{error}; acknowledged writes may be affected, so nothing was changed. Restart a \
+                 replica set member on an empty data directory to run an initial sync; otherwise \
+                 restore a backup"
             ),
         ),
         LogError::NoSpace(_) | LogError::Io(_) | LogError::Compacted(_) => {

@@ -1,5 +1,5 @@
-//! `--checkHealth`: asking the server of the same settings whether it is alive, for whoever watches a
-//! container that has no other program in it.
+//! `--checkHealth`: probes the `/healthz` endpoint of a server with the same settings, for
+//! containers that have no HTTP client.
 
 use crate::process::exit::FatalError;
 use quire_config::exit::{BAD_OPTIONS, FAILURE};
@@ -7,28 +7,28 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Whoever watches has a shorter one.
+/// Connect and read timeout. A supervisor's own timeout is usually shorter.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Far more than a status takes.
+/// Maximum length of the HTTP status line.
 const LINE_BYTES_MAX: u64 = 1024;
 
-/// Fails unless the server that has this port for HTTP says that it is well.
+/// Succeeds only if the server at this HTTP address reports that it is healthy.
 pub(crate) fn run(http: Option<SocketAddr>) -> Result<(), FatalError> {
     let address = http.map(within_this_machine).ok_or_else(|| {
-        let message = "--checkHealth needs the port where the server tells: --httpPort";
+        let message = "--checkHealth requires --httpPort";
         FatalError::new(BAD_OPTIONS, message)
     })?;
     let status = status(address).map_err(|error| {
-        FatalError::new(FAILURE, format!("no server tells of its health at {address}: {error}"))
+        FatalError::new(FAILURE, format!("health check request to {address} failed: {error}"))
     })?;
     if status.contains(" 200 ") {
         return Ok(());
     }
-    Err(FatalError::new(FAILURE, format!("the server at {address} says '{status}'")))
+    Err(FatalError::new(FAILURE, format!("health check failed: the server at {address} returned '{status}'")))
 }
 
-/// A server that listens on all addresses listens on this one.
+/// Replaces an unspecified address (`0.0.0.0` or `::`) with loopback.
 fn within_this_machine(mut address: SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
@@ -38,7 +38,7 @@ fn within_this_machine(mut address: SocketAddr) -> SocketAddr {
     address
 }
 
-/// The first line of the answer.
+/// Requests `/healthz` and returns the status line.
 fn status(address: SocketAddr) -> io::Result<String> {
     let mut server = TcpStream::connect_timeout(&address, PATIENCE)?;
     server.set_read_timeout(Some(PATIENCE))?;

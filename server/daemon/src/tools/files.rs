@@ -1,7 +1,6 @@
-//! Recordings as files.
+//! Finds and opens recording files.
 //!
-//! Owns that a directory stands for all recordings in it, in the order in which they began, and what is said about
-//! files that cannot be read to their end.
+//! A directory stands for all recordings in it, ordered by start time.
 
 use crate::process::exit::{self, FatalError};
 use quire_config::exit::FAILURE;
@@ -12,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 pub(super) type OpenRecording = RecordingReader<BufReader<File>>;
 
-/// The files that these paths stand for.
+/// Expands directories to the recording files in them.
 pub(super) fn list(paths: &[PathBuf]) -> Result<Vec<PathBuf>, FatalError> {
     let mut files = Vec::new();
     for path in paths {
@@ -22,14 +21,14 @@ pub(super) fn list(paths: &[PathBuf]) -> Result<Vec<PathBuf>, FatalError> {
         }
         let found = recordings_in(path).map_err(|error| failed(path, &error))?;
         if found.is_empty() {
-            return Err(failed(path, &"there is no recording in it"));
+            return Err(failed(path, &"the directory contains no recordings"));
         }
         files.extend(found);
     }
     Ok(files)
 }
 
-/// The recordings of a directory. Their names begin with the time.
+/// Lists a directory's recordings by start time, which is the prefix of their names.
 pub(super) fn recordings_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory)? {
@@ -47,13 +46,13 @@ pub(super) fn open(path: &Path) -> Result<OpenRecording, FatalError> {
     RecordingReader::open(BufReader::new(file)).map_err(|fault| failed(path, &fault))
 }
 
-/// Tells what a recording that was played lacks.
+/// Prints a warning if a replayed recording was incomplete.
 pub(super) fn tell_of_gaps(recording: &OpenRecording) {
     if recording.left_out > 0 {
-        exit::print(&format!("{} exchanges cannot be read.\n", recording.left_out));
+        exit::print(&format!("{} exchanges could not be read.\n", recording.left_out));
     }
     if recording.is_full {
-        exit::print("The recording was full before its clients were done; see --recordSizeMB.\n");
+        exit::print("The recording is incomplete because it reached its size limit; see --recordSizeMB.\n");
     }
 }
 

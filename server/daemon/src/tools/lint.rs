@@ -1,7 +1,7 @@
-//! `quired lint`: which questions of a recording other versions answer differently.
+//! `quired lint`: finds the requests in a recording whose replies differ between MongoDB versions.
 //!
-//! Owns how versions are compared: all of them are asked the same side by side, so what is told is theirs, and neither
-//! the recorded server's nor its clients' doing.
+//! The recording is replayed against a fresh server for each version, so differences come from the
+//! versions and not from the recorded server or its clients.
 
 use super::own_server::OwnServer;
 use super::{files, versions};
@@ -19,11 +19,12 @@ pub(super) fn run(recordings: &[PathBuf], given: &[String]) -> Result<(), FatalE
     }
     match differ {
         0 => Ok(()),
-        _ => Err(FatalError::new(FAILURE, format!("{differ} answers change with the version"))),
+        _ => Err(FatalError::new(FAILURE, format!("{differ} replies differ between versions"))),
     }
 }
 
-/// Tells what other versions answer otherwise than the `first`, and gives how many questions these are.
+/// Prints the replies that differ between version `first` and each of `others`, and returns their
+/// number.
 pub(super) fn compare(path: &Path, first: &str, others: &[String]) -> Result<usize, FatalError> {
     let others: Vec<&str> =
         others.iter().map(String::as_str).filter(|version| *version != first).collect();

@@ -1,7 +1,8 @@
-//! `quired matrix`: a test suite against one version after another, or against all at once.
+//! `quired matrix`: runs a test suite against several emulated versions, sequentially or in
+//! parallel.
 //!
-//! Owns how the suite finds its server, and where its questions are kept meanwhile. A suite that starts servers itself
-//! need not be told: whatever starts this program with the suite's environment gets the version, and is recorded.
+//! The suite finds its server through environment variables. A suite that starts `quired` itself
+//! inherits the version and the recording settings in the same way.
 
 use super::{files, lint, own_server::OwnServer, versions};
 use crate::process::exit::{self, FatalError};
@@ -12,10 +13,10 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
-/// The variables in which suites look for their server.
+/// The environment variables from which test suites read the connection string.
 const ADDRESSES: [&str; 3] = ["MONGODB_URI", "MONGO_URI", "MONGO_URL"];
 
-/// What a suite said that ran beside others.
+/// The file that captures a suite's output in a parallel run.
 const OUTPUT: &str = "output.txt";
 
 pub(super) fn run(setting: &MatrixSetting) -> Result<(), FatalError> {
@@ -42,7 +43,7 @@ fn run_in(
         true => std::thread::scope(|scope| {
             let runs: Vec<_> =
                 versions.iter().map(|version| scope.spawn(move || run(version))).collect();
-            let gave_up = |_| Err(FatalError::new(ABRUPT, "a run gave up"));
+            let gave_up = |_| Err(FatalError::new(ABRUPT, "a test suite thread panicked"));
             runs.into_iter().map(|run| run.join().unwrap_or_else(gave_up)).collect()
         }),
     };
@@ -67,12 +68,12 @@ fn run_in(
     match failed.is_empty() {
         true => Ok(()),
         false => {
-            Err(FatalError::new(FAILURE, format!("the suite fails with {}", failed.join(", "))))
+            Err(FatalError::new(FAILURE, format!("the test suite failed on these versions: {}", failed.join(", "))))
         }
     }
 }
 
-/// Runs the suite against a server of this version, and gives how it ended.
+/// Runs the suite against a server that emulates `version`, and returns its exit status.
 fn run_suite(
     recordings: &Path,
     version: &str,
@@ -81,7 +82,7 @@ fn run_suite(
     let failed = |what: &Path, error: &io::Error| {
         FatalError::new(FAILURE, format!("{}: {error}", what.display()))
     };
-    // What another run has left there would be taken for this one's.
+    // Require a new directory, so that recordings of an earlier run are not mixed in.
     let parent = recordings.parent().unwrap_or(recordings);
     let made = fs::create_dir_all(parent).and_then(|()| fs::create_dir(recordings));
     made.map_err(|error| failed(recordings, &error))?;
@@ -93,7 +94,7 @@ fn run_suite(
     };
     let running = OwnServer::start(&server)?;
     let Some((program, words)) = setting.command.split_first() else {
-        return Err(FatalError::new(FAILURE, "there is no suite"));
+        return Err(FatalError::new(FAILURE, "no test suite command was given"));
     };
     let address = format!("mongodb://{}/", running.address());
     let mut suite = Command::new(program);
@@ -112,8 +113,8 @@ fn run_suite(
     suite.status().map_err(|error| failed(Path::new(program), &error))
 }
 
-/// Asks the first version what the suite has asked each other one. That tells more than comparing what two runs asked:
-/// a suite makes ids and times anew, and goes other ways where it is answered differently.
+/// Replays each other version's recordings against the first version. Comparing two runs directly
+/// would not work: a suite generates new ids and timestamps, and branches on the replies.
 fn compare(directory: &Path, versions: &[String]) -> Result<(), FatalError> {
     let Some((first, others)) = versions.split_first() else { return Ok(()) };
     for version in others {

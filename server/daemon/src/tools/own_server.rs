@@ -1,7 +1,7 @@
-//! A server of this very program, for as long as a tool needs it.
+//! A temporary `quired` child process for the recording tools.
 //!
-//! Owns the process. It shows one version, keeps what it has in memory, and ends with the tool, however that ends. A
-//! process takes a tenth of a second and answers exactly as clients are answered; connections, too, differ by version.
+//! It emulates one version, stores data in memory, and exits with the tool. A separate process
+//! starts in about 100 ms, and also reproduces the version's connection-level behaviour.
 
 use crate::process::exit::FatalError;
 use crate::process::random;
@@ -12,27 +12,27 @@ use quire_recordings::{AnsweringServer, Player, SocketServer};
 use std::io::{self, BufRead, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-/// The line of the log that says that clients may come, and where.
+/// Identifies the "Waiting for connections" log message, which contains the port.
 const WAITING_FOR_CONNECTIONS: &str = "\"id\":23016,";
 
-/// `$sample` and `$rand` choose alike on all servers that are compared.
+/// A fixed seed, so that `$sample` and `$rand` give the same results on all compared servers.
 const SEED: i32 = 42;
 
-/// See the module.
+/// A child server process, which is killed on drop.
 pub(super) struct OwnServer {
     child: Child,
     port: u16,
 }
 
 impl OwnServer {
-    /// One to which recordings are played.
+    /// Starts a server to replay recordings against.
     pub(super) fn of_version(version: &str) -> Result<OwnServer, FatalError> {
         OwnServer::start(&TestServer { version: version.to_owned(), port: 0, recordings: None })
     }
 
     pub(super) fn start(server: &TestServer) -> Result<OwnServer, FatalError> {
         let failed = |why: String| {
-            FatalError::new(FAILURE, format!("no server of version {}: {why}", server.version))
+            FatalError::new(FAILURE, format!("cannot start a server for version {}: {why}", server.version))
         };
         let program = std::env::current_exe().map_err(|error| failed(error.to_string()))?;
         let mut command = Command::new(program);
@@ -44,23 +44,23 @@ impl OwnServer {
         }
         let mut child = command.spawn().map_err(|error| failed(error.to_string()))?;
         let port = child.stdout.take().and_then(port_of);
-        // Whatever it is, it ends when this is dropped.
+        // Wrap the child first, so that it is also killed on failure.
         let server = OwnServer { child, port: port.unwrap_or_default() };
         match port {
             Some(_) => Ok(server),
-            None => Err(failed("it has ended".to_owned())),
+            None => Err(failed("it exited during startup".to_owned())),
         }
     }
 
-    /// `host:port`
+    /// Returns the server's `host:port`.
     pub(super) fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// The server with nobody else on it.
+    /// Seeds the server's randomness and returns a player connected to it.
     pub(super) fn player(&self) -> Player<SocketServer> {
         let mut server = SocketServer::at(self.address());
-        // Should it not be there, the first question tells.
+        // If the server is down, the first replayed request reports it.
         let _ = server.ask(None, "admin", &doc! { "quireSeed": SEED });
         Player::new(server, random::bits())
     }
@@ -73,7 +73,8 @@ impl Drop for OwnServer {
     }
 }
 
-/// Reads a server's log until it says where it listens, and has somebody read on: a server waits for whoever does not.
+/// Reads the server's log until it reports its port. A thread then discards the rest, because a
+/// full pipe would block the server.
 fn port_of(log: ChildStdout) -> Option<u16> {
     let mut log = BufReader::new(log);
     let mut line = String::new();

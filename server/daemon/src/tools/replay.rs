@@ -1,4 +1,5 @@
-//! `quired replay`: asks a server what a recording has asked, and tells what it answers differently.
+//! `quired replay`: sends the requests of a recording to a server, and reports the replies that
+//! differ.
 
 use super::files;
 use super::own_server::OwnServer;
@@ -16,7 +17,7 @@ pub(super) fn run(recordings: &[PathBuf], against: &ReplayedAgainst) -> Result<(
     }
     match differ {
         0 => Ok(()),
-        _ => Err(FatalError::new(FAILURE, format!("{differ} questions are answered differently"))),
+        _ => Err(FatalError::new(FAILURE, format!("{differ} replies differ from the recording"))),
     }
 }
 
@@ -33,7 +34,7 @@ fn play(path: &Path, against: &ReplayedAgainst) -> Result<Findings, FatalError> 
             let version = version.as_ref().unwrap_or(&recorded);
             let server = OwnServer::of_version(version)?;
             let found = replay(&mut recording, &mut server.player());
-            (found, format!("this program as {version}"))
+            (found, format!("quired emulating {version}"))
         }
     };
     let found = found.map_err(|fault| files::failed(path, &fault))?;

@@ -1,7 +1,7 @@
-//! `--shutdown`: ending the server that runs on a data directory.
+//! `--shutdown`: stops the server that is running on a data directory.
 //!
-//! Owns finding its process by the lock file, asking it to end, and waiting until it has. A process
-//! that only has the number of one that is gone is left alone: the lock tells them apart.
+//! Reads the PID from the lock file, sends SIGTERM and waits for the process to exit. The file lock
+//! must be held, so a process that reuses a stale PID is never signalled.
 
 use crate::process::exit::{self, FatalError};
 use quire_config::Storage;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// Asks the server of this data directory to end, and returns once it has.
+/// Sends SIGTERM to the server of this data directory, and returns once it has exited.
 pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
     let path = storage.db_path.join(crate::storage::data_directory::LOCK_FILE);
     let nobody = || {
@@ -27,7 +27,7 @@ pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
     }
     drop(lock);
     let pid = process_of(&path).ok_or_else(|| {
-        FatalError::new(FAILURE, format!("{} names no process to end", path.display()))
+        FatalError::new(FAILURE, format!("{} does not contain a valid process id", path.display()))
     })?;
     exit::print(&format!("killing process with pid: {}\n", pid.as_raw_nonzero()));
     kill_process(pid, Signal::TERM).map_err(|error| {
@@ -42,21 +42,22 @@ pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Whether a process has not ended yet. One that nobody has asked for its end stays in the list.
+/// Returns whether the process is still running. A zombie counts as exited.
 fn runs(pid: Pid) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero()));
-    // What stands in brackets is a name and may have anything in it; behind it comes the state.
+    // The command name in parentheses may contain any character; the state follows the last `)`.
     let state = stat.ok().and_then(|stat| Some(stat.rsplit_once(") ")?.1.starts_with('Z')));
     state == Some(false)
 }
 
-/// Whether a server has the lock. Asked once only: to ask is to have it for a moment, when none has.
+/// Returns whether a server holds the lock. Call it only once: if the lock is free, the check
+/// briefly acquires it.
 fn is_held(lock: &File) -> Result<bool, FatalError> {
     match lock.try_lock_shared() {
         Ok(()) => Ok(false),
         Err(TryLockError::WouldBlock) => Ok(true),
         Err(TryLockError::Error(error)) => {
-            Err(FatalError::new(FAILURE, format!("cannot look at the lock file: {error}")))
+            Err(FatalError::new(FAILURE, format!("cannot check the lock file: {error}")))
         }
     }
 }

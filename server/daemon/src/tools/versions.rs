@@ -1,10 +1,11 @@
-//! Versions as people name them to a tool.
+//! Parses the MongoDB version arguments of the recording tools.
 
 use crate::process::exit::FatalError;
 use quire_compat::persona::Persona;
 use quire_config::exit::BAD_OPTIONS;
 
-/// The versions that were named, each once; all there are if none was.
+/// Returns the requested versions without duplicates, or all supported versions if none was
+/// requested.
 pub(super) fn known(given: &[String]) -> Result<Vec<String>, FatalError> {
     let all = Persona::names();
     if given.is_empty() {
@@ -13,7 +14,7 @@ pub(super) fn known(given: &[String]) -> Result<Vec<String>, FatalError> {
     let mut versions = Vec::new();
     for name in given {
         let Some(persona) = Persona::named(name) else {
-            let why = format!("there is no version {name} to be had; it is one of {all}");
+            let why = format!("unsupported version {name}; expected one of {all}");
             return Err(FatalError::new(BAD_OPTIONS, why));
         };
         let version = persona.feature_compatibility_version();
@@ -29,7 +30,7 @@ mod tests {
     use super::known;
 
     #[test]
-    fn versions_are_known_by_any_of_their_names_and_come_once() {
+    fn versions_are_normalised_and_deduplicated() {
         let named =
             |names: &[&str]| known(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
         assert_eq!(named(&["9.0", "4.2.24", "9.0"]).unwrap(), ["9.0", "4.2"]);

@@ -1,8 +1,7 @@
-//! A client's socket.
+//! Client sockets that support disconnect detection and moving to another runtime.
 //!
-//! Owns that it can be looked at from elsewhere while its connection is busy with a command: a client
-//! that went away must not be computed for. The two directions are the runtime's own halves, so that
-//! reading and writing cost what they did. And that another runtime can go on with it.
+//! A running operation can check whether its client has disconnected while the connection task is
+//! busy. The socket is split into Tokio's owned halves, so reads and writes stay cheap.
 
 use parking_lot::Mutex;
 use quire_request::client::RemoteEnd;
@@ -16,10 +15,10 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream, tcp, unix};
 
-/// What a client or another member is connected by.
+/// A stream socket connected to a client or another member.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Unpin + Send + 'static {
-    /// Has the runtime of the caller watch the socket, in place of the one that accepted it. What is given
-    /// back keeps the connection open, and has to live as long.
+    /// Registers the socket with the caller's runtime instead of the one that accepted it. The
+    /// returned value must be retained for as long as the connection is in use.
     fn settle_here(&mut self) -> io::Result<Box<dyn Send>>;
 }
 
@@ -39,10 +38,10 @@ impl Socket for SharedSocket<unix::OwnedReadHalf, unix::OwnedWriteHalf> {
     }
 }
 
-/// A connected socket of any kind.
+/// A connected TCP or Unix socket whose write half is shared for disconnect detection.
 pub(crate) struct SharedSocket<R, W> {
     reader: R,
-    /// Shared with those who look whether it is still connected.
+    /// Shared with the handles that check for a disconnect.
     writer: Arc<Mutex<W>>,
 }
 
@@ -60,7 +59,7 @@ impl From<UnixStream> for SharedSocket<unix::OwnedReadHalf, unix::OwnedWriteHalf
     }
 }
 
-/// One direction of a socket, as the runtime gives it.
+/// The read or write half of a Tokio socket.
 pub(crate) trait SocketHalf: Unpin + Send + 'static {
     fn descriptor(&self) -> BorrowedFd<'_>;
 }
@@ -96,7 +95,8 @@ impl<R: SocketHalf, W> AsFd for SharedSocket<R, W> {
 }
 
 impl<R, W: SocketHalf> SharedSocket<R, W> {
-    /// For looking at the client's end. Does not keep the socket open.
+    /// Returns a handle for checking whether the client has disconnected. It does not keep the
+    /// socket open.
     pub(crate) fn remote_end(&self) -> Box<dyn RemoteEnd> {
         Box::new(Watched(Arc::downgrade(&self.writer)))
     }
@@ -167,7 +167,7 @@ mod tests {
     use tokio::net::UnixStream;
 
     #[tokio::test]
-    async fn who_looks_at_a_socket_sees_its_client_go_whatever_was_sent_before() {
+    async fn disconnect_is_detected_despite_unread_data() {
         let (mut client, served) = UnixStream::pair().unwrap();
         let socket = SharedSocket::from(served);
         let end = socket.remote_end();
@@ -176,6 +176,6 @@ mod tests {
         drop(client);
         assert!(end.has_hung_up());
         drop(socket);
-        assert!(end.has_hung_up(), "and it is closed when its connection is over");
+        assert!(end.has_hung_up(), "a dropped socket counts as disconnected");
     }
 }

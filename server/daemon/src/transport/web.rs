@@ -1,6 +1,6 @@
-//! Asking servers of the web, over HTTP and HTTPS.
+//! A minimal HTTP and HTTPS client, for fetching OIDC keys and OCSP responses.
 //!
-//! Owns one question and its answer, which have a connection of their own: there are a few in an hour.
+//! Each request uses a new connection, since there are only a few per hour.
 
 use crate::transport::tls::connector_to_the_web;
 use bytes::Bytes;
@@ -18,13 +18,13 @@ use tokio::time::timeout;
 
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// Far more than keys take, or what an authority says of a certificate.
+/// Maximum response size; far larger than a key set or an OCSP response.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// What went wrong on the way.
+/// An HTTP, TLS or connection error.
 pub(crate) type WebFailure = Box<dyn std::error::Error + Send + Sync>;
 
-/// What stands at an address.
+/// Sends a GET request and returns the response body.
 pub(crate) async fn fetch(address: String) -> Result<Vec<u8>, String> {
     let asked = async {
         let uri: Uri = address.parse()?;
@@ -33,24 +33,24 @@ pub(crate) async fn fetch(address: String) -> Result<Vec<u8>, String> {
     };
     match timeout(ANSWER_MAX, asked).await {
         Ok(answer) => answer.map_err(|error: WebFailure| format!("{address}: {error}")),
-        Err(_) => Err(format!("{address}: no answer")),
+        Err(_) => Err(format!("{address}: the request timed out")),
     }
 }
 
-/// What a request to a server names: all that is behind its host.
+/// Returns the path and query of a URI.
 pub(crate) fn path_of(address: &Uri) -> &str {
     address.path_and_query().map_or("/", |path| path.as_str())
 }
 
-/// Sends a request to the server of an address, and gives what it answers.
+/// Sends a request to the host of `address` and returns the response body.
 pub(crate) async fn ask(
     address: &Uri,
     mut request: Request<Full<Bytes>>,
 ) -> Result<Vec<u8>, WebFailure> {
-    let host = address.host().ok_or("it has no host")?;
+    let host = address.host().ok_or("the URL has no host")?;
     let name = address.authority().map_or(host, |authority| authority.as_str());
     request.headers_mut().insert(HOST, name.parse()?);
-    // An address of IPv6 stands between brackets.
+    // Strip the brackets of an IPv6 address.
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let encrypts = address.scheme_str() == Some("https");
     let port = address.port_u16().unwrap_or(if encrypts { 443 } else { 80 });
@@ -68,7 +68,8 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // It may have ended before its answer is read; if there is none, whoever waits for it is told.
+    // The connection may end before the response is read. If there is no response, `receive`
+    // reports the error.
     let driven = async {
         let _ = connection.await;
         std::future::pending::<Infallible>().await
@@ -85,7 +86,7 @@ async fn receive(
 ) -> Result<Vec<u8>, WebFailure> {
     let response = sender.send_request(request).await?;
     if response.status() != StatusCode::OK {
-        return Err(format!("it says {}", response.status()).into());
+        return Err(format!("unexpected HTTP status {}", response.status()).into());
     }
     let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await?;
     Ok(body.to_bytes().to_vec())
@@ -98,7 +99,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     #[tokio::test]
-    async fn a_page_is_asked_for_by_its_path_at_its_host() {
+    async fn fetch_sends_path_and_host_header() {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a port");
         let port = listener.local_addr().expect("bound").port();
         let serving = tokio::spawn(async move {
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_address_is_told_by_its_name() {
+    async fn invalid_url_is_named_in_error() {
         let refused = fetch("no address".to_owned()).await.expect_err("nothing");
         assert!(refused.starts_with("no address: "), "{refused}");
         assert_eq!(path_of(&"http://a".parse().expect("an address")), "/");

@@ -1,7 +1,6 @@
-//! The numbers that clients give to commands of a session: to send them again, or to tell that they belong to a
-//! transaction.
+//! Validates `txnNumber`: which commands may be retryable writes or run in a transaction.
 //!
-//! Owns which commands may have one. Nobody has begun or ended anything yet when a command is refused here.
+//! A rejection here neither starts nor aborts a transaction.
 
 use quire_bson::RawDoc;
 use quire_context::Server;
@@ -11,7 +10,7 @@ use quire_request::generic::GenericArguments;
 use quire_transactions::labels::TransactionRole;
 use quire_transactions::transactions;
 
-/// Refuses a number where there are none, and commands that cannot have one.
+/// Rejects a `txnNumber` on a standalone server or on a command that does not support it.
 pub(super) fn check(
     server: &Server,
     command: &CommandProperties,
@@ -51,12 +50,12 @@ pub(super) fn check(
     }
 }
 
-/// Whether clients may number their commands here. Drivers that know the server for a standalone do not try.
+/// Returns whether this server accepts transaction numbers. Drivers send none to a standalone.
 fn takes_numbers(server: &Server) -> bool {
     server.replica_set().is_some()
 }
 
-/// Refuses what cannot be a statement of a transaction.
+/// Rejects commands and namespaces that are not allowed in a transaction.
 fn check_statement(
     command: &CommandProperties,
     generic: &GenericArguments,
@@ -78,7 +77,8 @@ fn check_statement(
             "Cannot run killCursors as the first operation in a multi-document transaction.",
         ));
     }
-    // A cursor was refused when it was to be opened there, and the statements of `bulkWrite` have their own.
+    // A cursor's namespace was checked when it was opened, and `bulkWrite` checks each of its
+    // operations.
     let is_of_cursors = matches!(command.data_use, DataUse::ReadsOn | DataUse::None);
     if is_of_cursors || command.scope == DatabaseScope::Admin {
         return Ok(());

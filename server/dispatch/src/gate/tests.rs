@@ -12,8 +12,7 @@ fn with_preference(mut command: Document) -> Document {
     command
 }
 
-/// A find of whatever is allowed to be read, a find that names no preference, an insert, and a
-/// command about the process.
+/// Returns the error codes of a `secondaryPreferred` find, a primary find, an insert and a ping.
 fn codes(rig: &Rig) -> [i32; 4] {
     let code = |command: Document| rig.run("db", command).get_i32("code").unwrap_or(0);
     [
@@ -25,7 +24,7 @@ fn codes(rig: &Rig) -> [i32; 4] {
 }
 
 #[test]
-fn each_state_takes_what_it_can_serve() {
+fn member_state_determines_allowed_commands() {
     let rig = Rig::without_configuration();
     assert_eq!(codes(&rig), [13436, 13435, 10107, 0]);
     rig.ok("admin", doc! {"replSetInitiate": {}});
@@ -37,7 +36,7 @@ fn each_state_takes_what_it_can_serve() {
 }
 
 #[test]
-fn every_change_of_data_needs_the_primary() {
+fn writes_require_primary() {
     let rig = Rig::secondary();
     let commands = [
         doc! {"insert": "c", "documents": [{}]},
@@ -59,7 +58,7 @@ fn every_change_of_data_needs_the_primary() {
 }
 
 #[test]
-fn what_each_member_has_of_its_own_is_read_anywhere() {
+fn local_database_is_readable_on_secondary() {
     let rig = Rig::secondary();
     rig.ok("local", READ());
     assert_eq!(rig.refused("local", doc! {"insert": "c", "documents": [{}]}).0, 10107);
@@ -71,14 +70,14 @@ fn marks(rig: &Rig) -> Vec<Document> {
 }
 
 #[test]
-fn a_member_writes_to_its_own_database_whatever_its_state() {
+fn local_database_is_writable_in_any_state() {
     let rig = Rig::with_own_group();
     assert!(marks(&rig).is_empty());
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
     assert_eq!(rig.refused("db", doc! {"insert": "c", "documents": [{}]}).0, 10107);
 
     rig.ok("admin", doc! {"replSetInitiate": {}});
-    // Drivers number their writes, and ask for a majority.
+    // Drivers send a `txnNumber` and `w: "majority"` even for `local`.
     let lsid = doc! {"id": quire_bson::Binary {
         subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![7; 16],
     }};
@@ -101,7 +100,7 @@ fn a_member_writes_to_its_own_database_whatever_its_state() {
     let past = quire_bson::DateTime::from_millis(0);
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 3, "at": past}]});
     quire_rig::block_on(rig.server.ttl_pass());
-    assert_eq!(marks(&rig).len(), 2, "what has expired is gone");
+    assert_eq!(marks(&rig).len(), 2, "the expired document must be deleted");
     let set = doc! {"q": {"_id": 2}, "u": {"$set": {"a": 5}}};
     rig.ok("local", doc! {"update": "marks", "updates": [set]});
     rig.ok("local", doc! {"delete": "marks", "deletes": [{"q": {"_id": 1}, "limit": 1}]});
@@ -112,14 +111,14 @@ fn a_member_writes_to_its_own_database_whatever_its_state() {
     assert!(names.contains(&"marks") && names.contains(&"oplog.rs"), "{names:?}");
     assert!(
         !rig.server.groups().replicated().documents.catalog().has_database("local"),
-        "nobody else hears of it"
+        "the local database must not be replicated"
     );
     rig.ok("local", doc! {"drop": "marks"});
     assert!(marks(&rig).is_empty());
 }
 
 #[test]
-fn what_leaves_a_members_own_database_is_for_all() {
+fn out_from_local_database_is_replicated() {
     let rig = Rig::with_own_group();
     rig.ok("admin", doc! {"replSetInitiate": {}});
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
@@ -133,7 +132,7 @@ fn what_leaves_a_members_own_database_is_for_all() {
 }
 
 #[test]
-fn an_index_of_a_members_own_database_waits_for_no_other_member() {
+fn local_index_build_ignores_commit_quorum() {
     let rig = Rig::with_own_group();
     let index = doc! {"key": {"a": 1}, "name": "a"};
     let command =
@@ -142,7 +141,7 @@ fn an_index_of_a_members_own_database_waits_for_no_other_member() {
 }
 
 #[test]
-fn no_primary_reads_its_own_database_in_the_place_of_another_members() {
+fn out_from_local_database_is_not_forwarded() {
     let rig = Rig::with_own_group();
     rig.ok("admin", doc! {"replSetInitiate": {}});
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
@@ -157,7 +156,7 @@ fn no_primary_reads_its_own_database_in_the_place_of_another_members() {
 }
 
 #[test]
-fn writes_to_a_members_own_database_are_held_for_a_backup_too() {
+fn fsync_lock_covers_local_database() {
     let rig = Rig::with_own_group();
     let insert = || doc! {"insert": "marks", "documents": [{}]};
     let holds =
@@ -173,7 +172,7 @@ fn writes_to_a_members_own_database_are_held_for_a_backup_too() {
 }
 
 #[test]
-fn what_all_members_have_stays_theirs() {
+fn replicated_local_database_stays_replicated() {
     let rig = Rig::with_own_group();
     rig.ok("admin", doc! {"replSetInitiate": {}});
     rig.create("local", "former", doc! {});
@@ -184,13 +183,13 @@ fn what_all_members_have_stays_theirs() {
 }
 
 #[test]
-fn first_writes_at_once_begin_one_store_and_hold_no_thread_that_serves() {
+fn concurrent_first_writes_open_local_group_once() {
     static ASIDE: AtomicUsize = AtomicUsize::new(0);
     let begun = Arc::new(AtomicUsize::new(0));
     let (group, counted) = (Rig::new().server.groups().replicated().clone(), begun.clone());
     let open = move || {
         counted.fetch_add(1, Ordering::SeqCst);
-        // The other one comes meanwhile, and waits where it keeps nobody.
+        // Wait until the second caller is also in the blocking section.
         let patience = Instant::now() + Duration::from_secs(10);
         while ASIDE.load(Ordering::SeqCst) < 2 && Instant::now() < patience {
             std::thread::yield_now();
@@ -210,7 +209,7 @@ fn first_writes_at_once_begin_one_store_and_hold_no_thread_that_serves() {
 }
 
 #[test]
-fn no_store_is_begun_when_the_server_goes_down() {
+fn local_group_is_not_created_during_shutdown() {
     let rig = Rig::with_own_group();
     rig.server.topology().shut_down(Duration::from_secs(1));
     let id = quire_bson::Binary { subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![7; 16] };
@@ -220,12 +219,12 @@ fn no_store_is_begun_when_the_server_goes_down() {
     let reply = rig.run("local", insert);
     assert_eq!(reply.get_i32("code").unwrap(), 11600, "{reply}");
     assert_eq!(rig.server.groups().all().count(), 1);
-    // Nothing is recorded there by which a retry would be known.
+    // Writes to `local` are not recorded, so they must not be labelled retryable.
     assert!(!reply.contains_key("errorLabels"), "{reply}");
 }
 
 #[test]
-fn who_holds_writes_awaits_a_store_that_is_being_begun() {
+fn fsync_lock_waits_for_local_group_open() {
     let (group, (begins, begun)) =
         (Rig::new().server.groups().replicated().clone(), std::sync::mpsc::channel());
     let open = move || {
@@ -243,11 +242,11 @@ fn who_holds_writes_awaits_a_store_that_is_being_begun() {
 }
 
 #[test]
-fn a_member_goes_by_what_all_have_though_it_has_begun_its_own() {
+fn replicated_local_database_takes_precedence() {
     let rig = Rig::with_own_group();
     rig.ok("local", doc! {"insert": "former", "documents": [{"_id": "own"}]});
     rig.ok("admin", doc! {"replSetInitiate": {}});
-    // As the copy does that a new member gets.
+    // Simulate initial sync bringing a replicated `local` database.
     rig.create("local", "former", doc! {});
     rig.ok("local", doc! {"insert": "former", "documents": [{"_id": 1}]});
     assert_eq!(rig.stored("local", "former"), [doc! {"_id": 1}]);
@@ -255,7 +254,7 @@ fn a_member_goes_by_what_all_have_though_it_has_begun_its_own() {
 }
 
 #[test]
-fn an_open_cursor_goes_on_after_a_step_down() {
+fn cursor_survives_step_down() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "c", "documents": [{}, {}, {}]});
     let reply = rig.ok("db", doc! {"find": "c", "batchSize": 1});
@@ -268,7 +267,7 @@ fn an_open_cursor_goes_on_after_a_step_down() {
 }
 
 #[test]
-fn a_number_is_for_retryable_writes_on_a_set() {
+fn txn_number_requires_replica_set_and_write() {
     let lsid = doc! {"id": quire_bson::Binary {
         subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![1; 16],
     }};
@@ -288,7 +287,7 @@ fn a_number_is_for_retryable_writes_on_a_set() {
 }
 
 #[test]
-fn a_time_from_a_far_future_is_not_believed() {
+fn far_future_cluster_time_is_rejected() {
     let rig = Rig::primary();
     let told = |time: u32| {
         let time = quire_bson::Timestamp { time, increment: 1 };
@@ -301,7 +300,7 @@ fn a_time_from_a_far_future_is_not_believed() {
 }
 
 #[test]
-fn the_logs_own_time_is_believed_when_the_clock_was_set_back() {
+fn own_cluster_time_survives_clock_reset() {
     let rig = Rig::primary().for_tests();
     let years = 3 * 365 * 86_400_000_i64;
     rig.ok("admin", doc! {"quireClock": 1, "advanceMS": years});

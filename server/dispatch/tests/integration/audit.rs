@@ -3,7 +3,7 @@
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_rig::Rig;
 
-/// What the audit log was told since the last look: the kind, the details and the outcome of each event.
+/// Drains the audit log and returns the type, parameters and result of each event.
 fn told(rig: &Rig) -> Vec<(String, Document, i32)> {
     let records = std::mem::take(&mut *rig.host.audited.lock());
     let told = records.into_iter().map(|record| {
@@ -18,7 +18,7 @@ fn event(kind: &str, param: Document) -> (String, Document, i32) {
 }
 
 #[test]
-fn changes_of_collections_are_told_and_documents_are_not() {
+fn audits_ddl_but_not_document_writes() {
     let rig = Rig::with_audit_log(None);
     rig.ok("db", doc! {"create": "a", "capped": false});
     rig.ok("db", doc! {"create": "v", "viewOn": "a", "pipeline": []});
@@ -61,7 +61,7 @@ fn changes_of_collections_are_told_and_documents_are_not() {
 }
 
 #[test]
-fn a_collection_that_a_pipeline_makes_is_told_of() {
+fn audits_collection_created_by_pipeline() {
     let rig = Rig::with_audit_log(None);
     rig.ok("db", doc! {"insert": "a", "documents": [{"_id": 1}]});
     rig.host.audited.lock().clear();
@@ -79,7 +79,7 @@ fn a_collection_that_a_pipeline_makes_is_told_of() {
 }
 
 #[test]
-fn collections_are_told_of_that_are_made_out_of_what_a_member_has_for_itself() {
+fn audits_collection_created_from_local_database() {
     let rig = Rig::audited_primary();
     let made = |ns: &str| event("createCollection", doc! {"ns": ns});
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
@@ -89,11 +89,11 @@ fn collections_are_told_of_that_are_made_out_of_what_a_member_has_for_itself() {
     rig.ok("local", command.clone());
     assert_eq!(told(&rig), [made("db.c")]);
     rig.ok("local", command);
-    assert!(told(&rig).is_empty(), "it was there");
+    assert!(told(&rig).is_empty(), "the collection already existed");
 }
 
 #[test]
-fn collections_of_a_transaction_are_told_with_its_commit() {
+fn audits_transaction_collections_on_commit() {
     let rig = Rig::audited_primary();
     let run = |name: &str, target: Bson, number: i64, more: Document| {
         let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
@@ -108,17 +108,17 @@ fn collections_of_a_transaction_are_told_with_its_commit() {
         run("create", "a".into(), number, doc! {"startTransaction": true});
         run("insert", "b".into(), number, documents.clone());
         run("insert", "b".into(), number, doc! {"documents": [{"_id": 2}]});
-        assert!(told(&rig).is_empty(), "nobody else sees them yet");
+        assert!(told(&rig).is_empty(), "uncommitted collections are not audited");
         run(end, 1.into(), number, doc! {});
     }
     let made = |ns: &str| event("createCollection", doc! {"ns": ns});
     assert_eq!(told(&rig), [made("db.a"), made("db.b")]);
     run("commitTransaction", 1.into(), 2, doc! {});
-    assert!(told(&rig).is_empty(), "it was committed before");
+    assert!(told(&rig).is_empty(), "the transaction was already committed");
 }
 
 #[test]
-fn who_replaces_whole_databases_is_told_with_what_came_and_went() {
+fn audits_collections_replaced_by_restore_and_fork() {
     let rig = Rig::with_audit_log(None).for_tests();
     rig.ok("db", doc! {"create": "a"});
     rig.ok("admin", doc! {"quireSnapshot": "clean"});
@@ -137,7 +137,7 @@ fn who_replaces_whole_databases_is_told_with_what_came_and_went() {
 }
 
 #[test]
-fn who_writes_users_and_roles_by_hand_is_told_and_what_he_writes_is_not() {
+fn audits_direct_auth_mutation_without_contents() {
     let rig = Rig::with_audit_log(None);
     rig.ok("admin", doc! {"createUser": "ann", "pwd": "secret", "roles": []});
     rig.ok("admin", doc! {"createRole": "r", "privileges": [], "roles": []});
@@ -167,7 +167,7 @@ fn who_writes_users_and_roles_by_hand_is_told_and_what_he_writes_is_not() {
 }
 
 #[test]
-fn who_is_refused_is_told_with_what_he_wanted() {
+fn audits_denied_command_with_arguments() {
     let rig = Rig::with_audit_log(None).for_tests();
     let data = doc! {"errorCode": 13, "failCommands": ["find", "insert"]};
     let on = doc! {"configureFailPoint": "failCommand", "mode": {"times": 2}, "data": data};
@@ -186,12 +186,12 @@ fn who_is_refused_is_told_with_what_he_wanted() {
     rig.ok("db", doc! {"count": "c"});
     rig.ok("db", doc! {"hello": 1});
     let records = std::mem::take(&mut *rig.host.audited.lock());
-    assert_eq!(records.len(), 1, "what everybody may do is not worth it: {records:?}");
+    assert_eq!(records.len(), 1, "commands that need no privileges are not audited: {records:?}");
     assert_eq!(records[0].get_i32("result").ok(), Some(0));
 }
 
 #[test]
-fn a_change_that_nobody_has_waited_for_is_told_of_too() {
+fn audits_interrupted_changes() {
     let rig = Rig::with_audit_log(None).for_tests();
     for code in [50, 11601, 26] {
         let data = doc! {"errorCode": code, "failCommands": ["dropUser"]};
@@ -201,11 +201,11 @@ fn a_change_that_nobody_has_waited_for_is_told_of_too() {
     }
     let ann = doc! {"user": "ann", "db": "db"};
     let ended = |code| ("dropUser".to_owned(), ann.clone(), code);
-    assert_eq!(told(&rig), [ended(50), ended(11601)], "the last one was refused");
+    assert_eq!(told(&rig), [ended(50), ended(11601)], "the last command was rejected, not interrupted");
 }
 
 #[test]
-fn an_application_may_say_something_and_a_filter_leaves_out_the_rest() {
+fn application_messages_are_audited_and_filtered() {
     let rig = Rig::with_audit_log(Some(r#"{ atype: "applicationMessage", "param.msg": /^a/ }"#));
     rig.ok("db", doc! {"create": "a"});
     rig.ok("admin", doc! {"logApplicationMessage": "b"});
@@ -218,7 +218,7 @@ fn an_application_may_say_something_and_a_filter_leaves_out_the_rest() {
 }
 
 #[test]
-fn a_record_tells_of_the_connection() {
+fn record_identifies_connection() {
     let rig = Rig::with_audit_log(None);
     let other = rig.connect_from(Some("10.0.0.7:4711".parse().unwrap()));
     let known = other.connect_at("10.0.0.1:27017".parse().unwrap());
@@ -237,7 +237,7 @@ fn a_record_tells_of_the_connection() {
 }
 
 #[test]
-fn what_a_member_sends_for_its_client_is_told_as_that_ones() {
+fn forwarded_command_is_audited_as_impersonated_user() {
     let rig = Rig::with_audit_log(None);
     let sent = |name: &str| {
         let user = doc! {"user": "ann", "db": "db"};
@@ -257,13 +257,13 @@ fn what_a_member_sends_for_its_client_is_told_as_that_ones() {
             users.map(|user| user.as_document().unwrap().get_str("user").unwrap()).collect()
         })
         .collect();
-    assert_eq!(users, [vec![], vec!["__system"], vec!["ann"]], "anybody can say so");
+    assert_eq!(users, [vec![], vec!["__system"], vec!["ann"]], "only members may impersonate a user");
     let roles = records[2].get_array("roles").unwrap();
     assert_eq!(roles, &[Bson::from(doc! {"role": "readWrite", "db": "db"})]);
 }
 
 #[test]
-fn logins_and_changes_of_users_are_told_and_no_password_is() {
+fn audits_logins_and_user_changes_without_passwords() {
     let rig = Rig::with_audit_log(None);
     rig.ok("db", doc! {"createUser": "ann", "pwd": "secret", "roles": ["read"]});
     rig.ok("db", doc! {"updateUser": "ann", "pwd": "secret"});

@@ -5,7 +5,7 @@ use quire_log::StateMachine;
 use quire_rig::Rig;
 
 #[test]
-fn a_member_that_gets_its_users_from_another_one_lets_nobody_make_the_first() {
+fn localhost_exception_is_off_during_initial_sync() {
     let rig = Rig::guarded(&[]);
     rig.server.groups().replicated().documents.begin_install().unwrap();
     let create = doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]};

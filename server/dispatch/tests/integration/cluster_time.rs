@@ -6,7 +6,7 @@ use quire_rig::Rig;
 
 const KEY: &str = "c2VjcmV0";
 
-/// A command of a client that has heard of this time.
+/// Adds a `$clusterTime` to a command.
 fn having_heard(time: Timestamp, mut command: Document) -> Document {
     command.insert("$clusterTime", doc! {"clusterTime": time});
     command
@@ -16,7 +16,7 @@ fn find_after(time: Timestamp) -> Document {
     having_heard(time, doc! {"find": "c", "readConcern": {"afterClusterTime": time}})
 }
 
-/// The operator of a guarded set, its time, and one that is still to come.
+/// Returns a root connection to a secured replica set, its cluster time, and a future time.
 fn guarded() -> (Rig, Timestamp, Timestamp) {
     let rig = Rig::guarded_primary(KEY);
     rig.ok("admin", doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]});
@@ -30,10 +30,10 @@ fn told(reply: &Document) -> Timestamp {
 }
 
 #[test]
-fn whoever_logs_in_does_not_set_the_time_of_all() {
+fn ordinary_user_cannot_advance_cluster_time() {
     let (root, now, later) = guarded();
     assert_eq!(told(&root.ok("db", having_heard(later, doc! {"ping": 1}))), now);
-    // Nor by waiting for it: the primary knows that nothing was ever written then.
+    // Waiting for that time fails too, because the primary knows that no write has it.
     assert_eq!(root.refused("db", find_after(later)).0, 72);
     root.ok("db", find_after(now));
     let wrote = root.ok("db", doc! {"insert": "c", "documents": [{}]});
@@ -47,7 +47,7 @@ fn whoever_logs_in_does_not_set_the_time_of_all() {
 }
 
 #[test]
-fn a_secondary_waits_for_what_its_clients_have_seen_elsewhere() {
+fn secondary_waits_for_unverified_cluster_time() {
     let (root, _, later) = guarded();
     root.step_down();
     let mut find = find_after(later);

@@ -14,7 +14,7 @@ fn find(concern: Document) -> Document {
 }
 
 #[test]
-fn a_write_that_cannot_reach_enough_members_is_done_and_says_so() {
+fn unsatisfiable_write_concern_still_writes() {
     let rig = Rig::primary();
     let table = [
         (doc! {"w": 2}, 100, doc! {"w": 2, "wtimeout": 0, "provenance": "clientSupplied"}),
@@ -32,7 +32,7 @@ fn a_write_that_cannot_reach_enough_members_is_done_and_says_so() {
 }
 
 #[test]
-fn a_command_that_fails_says_too_that_its_concern_is_not_met() {
+fn failed_command_reports_write_concern_error() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"create": "c"});
     rig.ok("db", doc! {"create": "d"});
@@ -48,7 +48,7 @@ fn a_command_that_fails_says_too_that_its_concern_is_not_met() {
 }
 
 #[test]
-fn concerns_that_one_member_can_give_are_given() {
+fn single_member_satisfies_basic_write_concerns() {
     let rig = Rig::primary();
     let concerns = [
         doc! {},
@@ -69,7 +69,7 @@ fn concerns_that_one_member_can_give_are_given() {
 }
 
 #[test]
-fn a_command_that_writes_nothing_takes_no_write_concern() {
+fn read_only_command_rejects_write_concern() {
     let refused = (72, "Command does not support writeConcern".to_owned());
     for rig in [Rig::primary(), Rig::new()] {
         let ping = doc! {"ping": 1, "writeConcern": {"w": 1}};
@@ -78,7 +78,7 @@ fn a_command_that_writes_nothing_takes_no_write_concern() {
 }
 
 #[test]
-fn every_level_of_a_read_concern_is_there() {
+fn all_read_concern_levels_are_supported() {
     let rig = Rig::primary();
     for level in ["local", "available", "majority", "linearizable", "snapshot"] {
         rig.ok("db", find(doc! {"level": level}));
@@ -91,7 +91,7 @@ fn every_level_of_a_read_concern_is_there() {
 }
 
 #[test]
-fn a_linearizable_read_needs_the_primary() {
+fn linearizable_read_requires_primary() {
     let rig = Rig::secondary();
     let mut command = find(doc! {"level": "linearizable"});
     command.insert("$readPreference", doc! {"mode": "secondary"});
@@ -99,12 +99,12 @@ fn a_linearizable_read_needs_the_primary() {
 }
 
 #[test]
-fn a_read_after_a_time_waits_for_it() {
+fn after_cluster_time_waits_for_timestamp() {
     let rig = Rig::primary();
     let now = rig.ok("db", doc! {"ping": 1}).get_timestamp("operationTime").unwrap();
     let after = |time: Timestamp| find(doc! {"afterClusterTime": time});
     rig.ok("db", after(now));
-    // Known to the set, but nobody has written anything of that time yet.
+    // A cluster time that has been gossiped but has no write yet.
     let later = Timestamp { time: now.time + 5, increment: 1 };
     let mut gossip = doc! {"ping": 1};
     gossip.insert("$clusterTime", doc! {"clusterTime": later});
@@ -119,7 +119,7 @@ fn a_read_after_a_time_waits_for_it() {
 }
 
 #[test]
-fn a_read_on_a_secondary_waits_for_its_time_as_long_as_it_may() {
+fn secondary_after_cluster_time_respects_max_time() {
     let rig = Rig::primary();
     let now = rig.ok("db", doc! {"ping": 1}).get_timestamp("operationTime").unwrap();
     rig.step_down();
@@ -132,7 +132,7 @@ fn a_read_on_a_secondary_waits_for_its_time_as_long_as_it_may() {
 }
 
 #[test]
-fn the_default_of_a_set_is_what_a_bare_write_waits_for() {
+fn default_write_concern_applies() {
     let rig = Rig::primary();
     let concern = doc! {"w": "near"};
     rig.ok("admin", doc! {"setDefaultRWConcern": 1, "defaultWriteConcern": concern});

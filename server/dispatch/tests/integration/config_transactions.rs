@@ -19,7 +19,7 @@ fn found(rig: &Rig, filter: Document) -> Vec<Document> {
 }
 
 #[test]
-fn each_session_shows_the_number_and_time_of_its_last_write() {
+fn record_shows_last_txn_number_and_optime() {
     let rig = Rig::primary();
     assert!(found(&rig, doc! {}).is_empty());
     write(&rig, 2, 7);
@@ -43,7 +43,7 @@ fn each_session_shows_the_number_and_time_of_its_last_write() {
 }
 
 #[test]
-fn every_reading_command_reads_them() {
+fn supports_count_aggregate_and_distinct() {
     let rig = Rig::primary();
     for session in 1..=9 {
         write(&rig, session, i64::from(session));
@@ -58,7 +58,7 @@ fn every_reading_command_reads_them() {
 }
 
 #[test]
-fn a_cursor_walks_more_than_one_batch() {
+fn cursor_spans_batches() {
     let rig = Rig::primary();
     for session in 0..=255 {
         write(&rig, session, 1);
@@ -77,7 +77,7 @@ fn a_cursor_walks_more_than_one_batch() {
 }
 
 #[test]
-fn nobody_writes_to_them() {
+fn writes_are_rejected() {
     let rig = Rig::primary();
     write(&rig, 1, 1);
     let table = [
@@ -97,6 +97,6 @@ fn nobody_writes_to_them() {
 }
 
 #[test]
-fn a_standalone_has_none() {
+fn standalone_has_no_oplog() {
     assert!(found(&Rig::new(), doc! {}).is_empty());
 }

@@ -1,4 +1,4 @@
-//! Each row of the table, from both sides.
+//! Tests each version-dependent behaviour in the versions before and after its change.
 
 mod arguments;
 mod older;
@@ -6,7 +6,8 @@ mod older;
 use quire_bson::{Document, doc};
 use quire_rig::Rig;
 
-/// What `ask` gives on the last version without and the first version with a behaviour.
+/// Runs `ask` on the versions just before and just after a behaviour change, and returns both
+/// results.
 fn before_and_since(versions: [&str; 2], ask: impl Fn(&Rig) -> Document) -> [Document; 2] {
     versions.map(|version| ask(&Rig::primary_as(version)))
 }
@@ -16,7 +17,7 @@ fn code(reply: &Document) -> i32 {
 }
 
 #[test]
-fn every_place_that_tells_the_version_tells_the_persona_s() {
+fn commands_report_emulated_version() {
     let rig = Rig::primary_as("4.2");
     let info = rig.ok("admin", doc! {"buildInfo": 1});
     assert_eq!(info.get_str("version").unwrap(), "4.2.24");
@@ -31,7 +32,7 @@ fn every_place_that_tells_the_version_tells_the_persona_s() {
 }
 
 #[test]
-fn hello_is_a_command_since_4_2() {
+fn hello_exists_since_4_2() {
     let [before, since] =
         before_and_since(["4.0", "4.2"], |rig| rig.run("admin", doc! {"hello": 1}));
     assert_eq!((code(&before), code(&since)), (59, 0));
@@ -42,7 +43,7 @@ fn hello_is_a_command_since_4_2() {
 }
 
 #[test]
-fn a_step_down_closes_connections_until_4_2() {
+fn step_down_closes_connections_before_4_2() {
     let [before, since] = ["4.0", "4.2"].map(|version| {
         let rig = Rig::primary_as(version);
         let reply = rig.try_run("admin", doc! {"replSetStepDown": 600, "force": true});
@@ -53,10 +54,10 @@ fn a_step_down_closes_connections_until_4_2() {
 }
 
 #[test]
-fn a_primary_that_lost_its_role_closes_connections_until_4_2() {
+fn lost_leadership_closes_connections_before_4_2() {
     let [before, since] = ["4.0", "4.2"].map(|version| {
         let rig = Rig::primary_as(version);
-        // What a member does that finds another one leading.
+        // Simulate discovering another leader.
         rig.server.groups().replicated().replica().resign();
         for _ in 0..200 {
             let hello = rig.ok("admin", doc! {"isMaster": 1});
@@ -65,7 +66,7 @@ fn a_primary_that_lost_its_role_closes_connections_until_4_2() {
             }
             std::thread::sleep(std::time::Duration::from_millis(10));
         }
-        // It shows its new role before it has told everybody, and has when it goes down.
+        // The new role is visible before listeners are notified; shutting down waits for them.
         rig.server.groups().replicated().replica().shut_down().unwrap();
         rig.host.closings.load(std::sync::atomic::Ordering::Relaxed)
     });
@@ -73,7 +74,7 @@ fn a_primary_that_lost_its_role_closes_connections_until_4_2() {
 }
 
 #[test]
-fn topology_versions_are_told_since_4_4() {
+fn topology_version_exists_since_4_4() {
     let [before, since] =
         before_and_since(["4.2", "4.4"], |rig| rig.ok("admin", doc! {"isMaster": 1}));
     assert!(before.get("topologyVersion").is_none());
@@ -87,7 +88,7 @@ fn topology_versions_are_told_since_4_4() {
     assert!(since.get("topologyVersion").is_some(), "{since}");
 }
 
-/// A numbered write that is refused because the member is no primary.
+/// Steps down and returns the reply to a retryable write.
 fn refused_write(rig: &Rig) -> Document {
     rig.step_down();
     let lsid = quire_bson::Binary { subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![7; 16] };
@@ -98,14 +99,14 @@ fn refused_write(rig: &Rig) -> Document {
 }
 
 #[test]
-fn errors_are_labelled_since_4_4() {
+fn error_labels_exist_since_4_4() {
     let [before, since] = before_and_since(["4.2", "4.4"], refused_write);
     assert!(before.get("errorLabels").is_none(), "{before}");
     assert!(since.get("errorLabels").is_some(), "{since}");
 }
 
 #[test]
-fn that_nothing_was_written_is_told_since_6_0() {
+fn no_writes_performed_label_since_6_0() {
     let refused_after_a_write = |rig: &Rig| {
         rig.ok("test", doc! {"insert": "c", "documents": [{}]});
         refused_write(rig)
@@ -116,7 +117,7 @@ fn that_nothing_was_written_is_told_since_6_0() {
 }
 
 #[test]
-fn masters_became_primaries_in_5_0() {
+fn errors_say_primary_since_5_0() {
     let [before, since] = before_and_since(["4.4", "5.0"], refused_write);
     assert_eq!((code(&before), code(&since)), (10107, 10107));
     assert_eq!(before.get_str("codeName").unwrap(), "NotMaster");
@@ -126,7 +127,7 @@ fn masters_became_primaries_in_5_0() {
 }
 
 #[test]
-fn who_names_no_write_concern_gets_majority_since_5_0() {
+fn default_write_concern_is_majority_since_5_0() {
     let default = |rig: &Rig| rig.ok("admin", doc! {"getDefaultRWConcern": 1});
     let [before, since] = before_and_since(["4.4", "5.0"], default);
     let w = |reply: &Document| {
@@ -140,7 +141,7 @@ fn who_names_no_write_concern_gets_majority_since_5_0() {
 }
 
 #[test]
-fn indexes_tell_their_namespace_until_4_4() {
+fn indexes_include_namespace_before_4_4() {
     let indexes = |rig: &Rig| {
         rig.ok("test", doc! {"create": "c"});
         quire_rig::first_batch(&rig.ok("test", doc! {"listIndexes": "c"})).remove(0)
@@ -151,7 +152,7 @@ fn indexes_tell_their_namespace_until_4_4() {
 }
 
 #[test]
-fn stages_use_the_disk_by_default_since_6_0() {
+fn disk_use_is_default_since_6_0() {
     let default =
         |rig: &Rig| rig.run("admin", doc! {"getParameter": 1, "allowDiskUseByDefault": 1});
     let [before, since] = before_and_since(["5.0", "6.0"], default);
@@ -160,14 +161,14 @@ fn stages_use_the_disk_by_default_since_6_0() {
 }
 
 #[test]
-fn dropping_what_is_not_there_succeeds_since_7_0() {
+fn dropping_missing_collection_succeeds_since_7_0() {
     let [before, since] =
         before_and_since(["6.0", "7.0"], |rig| rig.run("test", doc! {"drop": "c"}));
     assert_eq!((code(&before), code(&since)), (26, 0));
 }
 
 #[test]
-fn a_step_to_the_version_of_the_data_is_confirmed_since_7_0() {
+fn set_fcv_requires_confirm_since_7_0() {
     let set = |rig: &Rig| {
         let own = rig.server.facts().persona.feature_compatibility_version();
         rig.run("admin", doc! {"setFeatureCompatibilityVersion": own})
@@ -177,7 +178,7 @@ fn a_step_to_the_version_of_the_data_is_confirmed_since_7_0() {
 }
 
 #[test]
-fn pipelines_merge_since_4_2_and_write_from_secondaries_since_5_0() {
+fn merge_and_secondary_out_depend_on_version() {
     let pipeline = |stage: &str| {
         let stages = [doc! {stage: "target"}].to_vec();
         doc! {"aggregate": "c", "pipeline": stages, "cursor": {}}
@@ -192,7 +193,7 @@ fn pipelines_merge_since_4_2_and_write_from_secondaries_since_5_0() {
 }
 
 #[test]
-fn expressions_grew_after_8_0() {
+fn new_expressions_require_versions_after_8_0() {
     let ask_both = |versions, expression: Document| {
         before_and_since(versions, |rig| {
             let stages = [doc! {"$documents": [{}]}, doc! {"$project": {"v": expression.clone()}}];

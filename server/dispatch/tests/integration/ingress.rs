@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 const SOMEBODY: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
-/// A client from elsewhere, of a server with these parameters.
+/// Returns a remote client of a server with these parameters.
 fn rig(settings: Document) -> Rig {
     let rig = Rig::new();
     let remote = SocketAddr::new(SOMEBODY, 40_000);
@@ -25,7 +25,7 @@ fn three_per_second() -> Document {
 }
 
 #[test]
-fn requests_beyond_the_rate_are_refused_before_any_work() {
+fn excess_requests_are_rejected_before_execution() {
     let rig = rig(three_per_second());
     let insert = || rig.run("db", doc! { "insert": "c", "documents": [{}] });
     let refused = (0..10).map(|_| insert()).find(|reply| reply.contains_key("code")).unwrap();
@@ -37,12 +37,12 @@ fn requests_beyond_the_rate_are_refused_before_any_work() {
 }
 
 #[test]
-fn a_connection_is_greeted_and_an_operator_served_whatever_the_rate() {
+fn hello_and_unix_socket_bypass_request_limit() {
     let rig = rig(three_per_second());
     for _ in 0..20 {
         rig.ok("admin", doc! { "hello": 1 });
     }
-    // Over the Unix socket.
+    // Connect over the Unix socket.
     let rig = rig.connect();
     for _ in 0..20 {
         rig.ok("admin", doc! { "ping": 1 });
@@ -55,15 +55,15 @@ fn a_connection_is_greeted_and_an_operator_served_whatever_the_rate() {
 }
 
 #[test]
-fn whoever_ends_a_transaction_is_let_in_since_others_wait_for_that() {
+fn commit_and_abort_bypass_request_limit() {
     let rig = rig(three_per_second());
     for name in ["commitTransaction", "abortTransaction"].repeat(10) {
-        assert_eq!(rig.refused("admin", doc! { name: 1 }).0, 125, "there is none");
+        assert_eq!(rig.refused("admin", doc! { name: 1 }).0, 125, "expected a transaction error, not an overload error");
     }
 }
 
 #[test]
-fn requests_are_exempt_from_named_addresses() {
+fn exempt_addresses_bypass_request_limit() {
     let mut settings = three_per_second();
     settings.insert("ingressRequestRateLimiterExemptions", doc! { "ranges": ["192.0.2.0/24"] });
     let rig = rig(settings);

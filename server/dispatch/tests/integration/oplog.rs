@@ -12,7 +12,7 @@ fn find(rig: &Rig, command: Document) -> Vec<Document> {
     first_batch(&rig.ok("local", all))
 }
 
-/// The operations on one collection, or its database's commands.
+/// Returns the oplog entries with this `ns`.
 fn of(rig: &Rig, namespace: &str) -> Vec<Document> {
     find(rig, doc! {"filter": {"ns": namespace}, "batchSize": 1_000})
 }
@@ -26,7 +26,7 @@ fn names(document: &Document) -> Vec<&str> {
 }
 
 #[test]
-fn writes_are_shown_as_operations_in_their_order() {
+fn writes_appear_in_order() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1}, {"_id": 2.0, "a": 2}]});
     for update in [doc! {"$set": {"a": 5}}, doc! {"b": 6}] {
@@ -51,7 +51,7 @@ fn writes_are_shown_as_operations_in_their_order() {
         ("d", &one, None),
         ("d", &doc! {"_id": 2.0}, None),
     ];
-    assert_eq!(told, expected, "a deletion tells the very _id that the document had");
+    assert_eq!(told, expected, "a delete must report the document's exact _id");
     let first = &shown[0];
     assert_eq!(names(first), ["op", "ns", "ui", "o", "o2", "ts", "t", "v", "wall"]);
     assert!(matches!(first.get("wall"), Some(Bson::DateTime(_))));
@@ -63,7 +63,7 @@ fn writes_are_shown_as_operations_in_their_order() {
 }
 
 #[test]
-fn changes_of_the_catalogue_are_shown_as_commands() {
+fn catalog_changes_appear_as_commands() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"create": "c", "capped": true, "size": 4096});
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a_1"}]});
@@ -93,14 +93,14 @@ fn changes_of_the_catalogue_are_shown_as_commands() {
     assert!(shown.iter().all(|one| one.get_str("op").unwrap() == "c"));
     let has_uuid = |(n, one): (usize, &Document)| one.get("ui").is_some() == (n != 4);
     assert!(shown.iter().enumerate().all(has_uuid), "only the view has no UUID");
-    assert_eq!(shown[7].get("ui"), shown[0].get("ui"), "by any name it is the same collection");
+    assert_eq!(shown[7].get("ui"), shown[0].get("ui"), "a rename keeps the UUID");
     let spec = shown[3].get_document("o2").unwrap();
     assert_eq!(spec.get_document("key").unwrap(), &doc! {"a": 1});
     assert!(shown.windows(2).all(|pair| time(&pair[0]) < time(&pair[1])));
 }
 
 #[test]
-fn a_name_is_the_one_of_that_time() {
+fn entries_keep_namespace_at_write_time() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "old", "documents": [{"_id": 1}]});
     rig.ok("admin", doc! {"renameCollection": "db.old", "to": "db.new"});
@@ -111,7 +111,7 @@ fn a_name_is_the_one_of_that_time() {
 }
 
 #[test]
-fn numbered_writes_tell_session_and_statement() {
+fn retryable_writes_include_session_and_statement_id() {
     let rig = Rig::primary();
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![7; 16] };
     let numbered = |mut command: Document, number: i64| {
@@ -153,7 +153,7 @@ fn numbered_writes_tell_session_and_statement() {
 }
 
 #[test]
-fn everything_that_has_a_time_is_shown() {
+fn oplog_spans_initiation_to_applied_optime() {
     let rig = Rig::primary();
     rig.ok("admin", doc! {"appendOplogNote": 1, "data": {"why": "a mark"}});
     let all = find(&rig, doc! {"batchSize": 1_000});
@@ -166,7 +166,7 @@ fn everything_that_has_a_time_is_shown() {
 }
 
 #[test]
-fn the_newest_operation_is_read_first_against_the_order() {
+fn reverse_scan_returns_newest_first() {
     let rig = Rig::primary();
     for n in 0..600 {
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": n}]});
@@ -192,7 +192,7 @@ fn the_newest_operation_is_read_first_against_the_order() {
 }
 
 #[test]
-fn a_reader_goes_on_from_a_time() {
+fn timestamp_filter_bounds_scan() {
     let rig = Rig::primary();
     let documents: Vec<Document> = (0..50).map(|n| doc! {"_id": n}).collect();
     rig.ok("db", doc! {"insert": "c", "documents": &documents[..25]});
@@ -218,10 +218,10 @@ fn a_reader_goes_on_from_a_time() {
 }
 
 #[test]
-fn a_tailing_cursor_gets_what_comes() {
+fn tailable_cursor_receives_new_entries() {
     let rig = Rig::with_own_group();
     rig.ok("admin", doc! {"replSetInitiate": {}});
-    // From here on what the member has for itself beside the oplog has a log of its own, which tells nothing of it.
+    // Writes to `local` go to the local group's log and do not appear in the oplog.
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
     let command = doc! {"find": "oplog.rs", "tailable": true, "awaitData": true};
     let reply = rig.ok("local", command);
@@ -239,12 +239,12 @@ fn a_tailing_cursor_gets_what_comes() {
         let begun = Instant::now();
         let created = more(60_000);
         assert!(!created.is_empty());
-        assert!(begun.elapsed() < Duration::from_secs(30), "nobody woke it");
+        assert!(begun.elapsed() < Duration::from_secs(30), "the cursor was not woken");
     });
 }
 
 #[test]
-fn it_looks_like_a_capped_collection_that_nobody_writes_to() {
+fn oplog_is_read_only_capped_collection() {
     let rig = Rig::primary();
     let listed = rig.ok("local", doc! {"listCollections": 1, "filter": {"name": "oplog.rs"}});
     let options = first_batch(&listed)[0].get_document("options").unwrap().clone();
@@ -273,7 +273,7 @@ fn it_looks_like_a_capped_collection_that_nobody_writes_to() {
 }
 
 #[test]
-fn a_standalone_has_none() {
+fn standalone_has_no_oplog() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
     assert!(find(&rig, doc! {}).is_empty());

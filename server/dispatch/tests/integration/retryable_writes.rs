@@ -10,7 +10,7 @@ fn lsid(n: u8) -> Document {
     doc! { "id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] } }
 }
 
-/// The command with a number, in the first session.
+/// Turns a command into a retryable write in session 1.
 fn numbered(command: &Document, number: i64) -> Document {
     let mut command = command.clone();
     command.insert("lsid", lsid(1));
@@ -18,7 +18,7 @@ fn numbered(command: &Document, number: i64) -> Document {
     command
 }
 
-/// A reply without what belongs to every one.
+/// Strips the fields common to all replies.
 fn own(mut reply: Document) -> Document {
     for name in ["$clusterTime", "operationTime"] {
         reply.remove(name);
@@ -50,7 +50,7 @@ fn rig() -> Rig {
 }
 
 #[test]
-fn a_retry_is_told_what_the_first_attempt_did_and_does_nothing() {
+fn retry_returns_original_result_without_writing() {
     let found = |n: i32| doc! {"_id": 1, "n": n};
     let upsert = doc! {"q": {"_id": 7}, "u": {"$inc": {"n": 1}}, "upsert": true};
     let last = doc! {"n": 1, "updatedExisting": true};
@@ -109,7 +109,7 @@ fn a_retry_is_told_what_the_first_attempt_did_and_does_nothing() {
 }
 
 #[test]
-fn statements_that_changed_nothing_are_evaluated_again() {
+fn no_op_statements_are_reevaluated() {
     let rig = rig();
     let command = update(vec![increment(1), increment(5)]);
     let first = rig.ok("db", numbered(&command, 1));
@@ -123,7 +123,7 @@ fn statements_that_changed_nothing_are_evaluated_again() {
 }
 
 #[test]
-fn a_retry_goes_on_behind_the_statement_that_failed() {
+fn retry_resumes_at_failed_statement() {
     let rig = rig();
     let command = insert(&[10, 1, 11]);
     let first = rig.run("db", numbered(&command, 1));
@@ -136,7 +136,7 @@ fn a_retry_goes_on_behind_the_statement_that_failed() {
 }
 
 #[test]
-fn a_large_insert_is_retried_whole() {
+fn large_insert_is_retried_completely() {
     let rig = rig();
     let ids: Vec<i32> = (100..2600).collect();
     rig.ok("db", numbered(&insert(&ids), 1));
@@ -147,7 +147,7 @@ fn a_large_insert_is_retried_whole() {
 }
 
 #[test]
-fn ids_of_statements_are_those_the_client_gives() {
+fn client_statement_ids_are_honoured() {
     let rig = rig();
     let mut command = numbered(&update(vec![increment(1), increment(2)]), 1);
     command.insert("stmtIds", vec![7, 3]);
@@ -159,12 +159,12 @@ fn ids_of_statements_are_those_the_client_gives() {
     let mut third = numbered(&update(vec![increment(1), increment(1)]), 1);
     third.insert("stmtId", 6);
     let third = rig.ok("db", third);
-    assert_eq!(third.get_array("retriedStmtIds").unwrap(), &[Bson::Int32(7)], "6 is new");
+    assert_eq!(third.get_array("retriedStmtIds").unwrap(), &[Bson::Int32(7)], "statement 6 is new");
     assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "n": 2}, doc! {"_id": 2, "n": 1}]);
 }
 
 #[test]
-fn what_contradicts_itself_is_refused_with_its_code() {
+fn invalid_retryable_writes_are_rejected() {
     let rig = rig();
     let with = |name: &str, value: Bson| {
         let mut command = numbered(&update(vec![increment(1), increment(2)]), 3);
@@ -205,7 +205,7 @@ fn what_contradicts_itself_is_refused_with_its_code() {
 }
 
 #[test]
-fn a_statement_over_many_documents_fails_alone() {
+fn multi_statement_fails_individually() {
     let rig = rig();
     let many = doc! {"q": {}, "u": {"$inc": {"n": 1}}, "multi": true};
     let mut command = numbered(&update(vec![many, increment(1)]), 1);
@@ -218,7 +218,7 @@ fn a_statement_over_many_documents_fails_alone() {
 }
 
 #[test]
-fn numbers_only_go_up() {
+fn older_txn_number_is_rejected() {
     let rig = rig();
     rig.ok("db", numbered(&insert(&[10]), 5));
     let (code, message) = rig.refused("db", numbered(&insert(&[11]), 4));
@@ -229,7 +229,7 @@ fn numbers_only_go_up() {
          01010101-0101-0101-0101-010101010101 - 47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU= -  -  \
          because a newer retryable write with txnNumber 5 has already started on this session."
     );
-    // also a number under which nothing was changed
+    // A write that changed nothing also advances the transaction number.
     rig.ok("db", numbered(&update(vec![increment(99)]), 6));
     assert_eq!(rig.refused("db", numbered(&insert(&[11]), 5)).0, 225);
     let mut elsewhere = insert(&[11]);
@@ -239,7 +239,7 @@ fn numbers_only_go_up() {
 }
 
 #[test]
-fn a_new_number_is_a_new_command() {
+fn new_txn_number_executes_again() {
     let rig = rig();
     for number in 1..=3 {
         rig.ok("db", numbered(&update(vec![increment(1)]), number));
@@ -248,7 +248,7 @@ fn a_new_number_is_a_new_command() {
 }
 
 #[test]
-fn a_retry_of_another_kind_is_refused_where_no_answer_fits() {
+fn incompatible_retry_is_rejected() {
     let delete = doc! {"delete": "c", "deletes": [{"q": {"_id": 1}, "limit": 1}]};
     let remove = doc! {"findAndModify": "c", "query": {"_id": 1}, "remove": true};
     let upsert = doc! {"q": {"_id": 7}, "u": {"$inc": {"n": 1}}, "upsert": true};
@@ -286,7 +286,7 @@ fn a_retry_of_another_kind_is_refused_where_no_answer_fits() {
 }
 
 #[test]
-fn what_was_sent_again_is_counted() {
+fn retries_are_counted() {
     let rig = rig();
     let counts = || {
         let status = rig.ok("admin", doc! { "serverStatus": 1 });
@@ -307,7 +307,7 @@ fn what_was_sent_again_is_counted() {
     assert_eq!(counts(), [2, 3]);
 }
 
-/// Sends a write that has its session and comes no further until writes are released.
+/// Starts a write that checks out its session and then blocks on the fsync lock.
 fn held_back<'s>(
     scope: &'s Scope<'s, '_>,
     rig: &'s Rig,
@@ -322,7 +322,7 @@ fn held_back<'s>(
 }
 
 #[test]
-fn a_retry_waits_for_the_attempt_that_is_still_on_its_way() {
+fn retry_waits_for_running_attempt() {
     let rig = rig();
     let command = numbered(&update(vec![increment(1)]), 1);
     std::thread::scope(|scope| {
@@ -339,7 +339,7 @@ fn a_retry_waits_for_the_attempt_that_is_still_on_its_way() {
 }
 
 #[test]
-fn waiting_for_a_session_ends_with_the_time_limit() {
+fn session_checkout_respects_max_time() {
     let rig = rig();
     let command = numbered(&update(vec![increment(1)]), 1);
     std::thread::scope(|scope| {
@@ -355,12 +355,12 @@ fn waiting_for_a_session_ends_with_the_time_limit() {
 }
 
 #[test]
-fn a_command_that_was_given_up_frees_its_session_and_its_retry_knows_what_it_did() {
+fn cancelled_write_releases_session_and_retries_once() {
     let rig = rig();
     for (id, number) in (100..140).zip(1..) {
         let command = numbered(&insert(&[id]), number);
         let one = request("db", command.clone(), &[]);
-        // Given up at some moment: before, while or after it is in the log.
+        // Cancel at varying points: before, during or after the proposal.
         let begun = quire_dispatch::run(&rig.server, &rig.client, &one);
         let mut polls = number % 4;
         let given_up = std::future::poll_fn(|_| match polls {
@@ -383,7 +383,7 @@ fn a_command_that_was_given_up_frees_its_session_and_its_retry_knows_what_it_did
 }
 
 #[test]
-fn one_number_used_by_many_at_once_is_carried_out_once() {
+fn concurrent_retries_execute_once() {
     let rig = rig();
     let command = numbered(&update(vec![increment(1), increment(2)]), 1);
     std::thread::scope(|scope| {
@@ -398,7 +398,7 @@ fn one_number_used_by_many_at_once_is_carried_out_once() {
 }
 
 #[test]
-fn a_number_that_was_used_for_nothing_is_forgotten_before_the_table_grows_without_bound() {
+fn idle_session_table_is_bounded() {
     let rig = Rig::primary();
     let (sequencer, deadline) =
         (&rig.server.groups().replicated().sequencer, quire_execution::CommitDeadline::endless());
@@ -414,7 +414,7 @@ fn a_number_that_was_used_for_nothing_is_forgotten_before_the_table_grows_withou
 }
 
 #[test]
-fn records_of_sessions_that_nobody_uses_are_forgotten_after_their_timeout() {
+fn idle_session_records_expire() {
     let rig = rig();
     rig.ok("db", numbered(&insert(&[10]), 5));
     rig.host.advance(Duration::from_secs(29 * 60));
@@ -434,7 +434,7 @@ fn records_of_sessions_that_nobody_uses_are_forgotten_after_their_timeout() {
 }
 
 #[test]
-fn a_secondary_forgets_nothing() {
+fn secondary_does_not_expire_session_records() {
     let rig = rig();
     rig.ok("db", numbered(&insert(&[10]), 5));
     rig.host.advance(Duration::from_secs(31 * 60));
@@ -456,7 +456,7 @@ fn switch(rig: &Rig, mode: impl Into<Bson>, data: Document) -> i32 {
     rig.ok("admin", command).get_i32("count").unwrap()
 }
 
-/// A set whose clients may switch faults on, and the kinds of commands that can be sent again.
+/// Returns a primary with fail points enabled, and one of each retryable command.
 fn faulty_rig() -> (Rig, [Document; 4]) {
     let commands = [
         insert(&[10, 11]),
@@ -468,7 +468,7 @@ fn faulty_rig() -> (Rig, [Document; 4]) {
 }
 
 #[test]
-fn a_connection_that_is_closed_behind_the_commit_leaves_the_write() {
+fn write_survives_disconnect_after_commit() {
     for (n, command) in faulty_rig().1.into_iter().enumerate() {
         let (rig, _) = faulty_rig();
         let before = rig.stored("db", "c");
@@ -484,14 +484,14 @@ fn a_connection_that_is_closed_behind_the_commit_leaves_the_write() {
 }
 
 #[test]
-fn a_write_that_fails_before_its_commit_is_not_there_and_its_retry_carries_it_out() {
+fn retry_executes_write_that_failed_before_commit() {
     for command in faulty_rig().1 {
         let (rig, _) = faulty_rig();
         let before = rig.stored("db", "c");
         let data = doc! {"failBeforeCommitExceptionCode": 91, "closeConnection": false};
         switch(&rig, doc! {"times": 1}, data);
         let reply = rig.run("db", numbered(&command, 1));
-        assert_eq!(reply.get_i32("code").ok(), Some(91), "{command} gave {reply}");
+        assert_eq!(reply.get_i32("code").ok(), Some(91), "{command} returned {reply}");
         let labels = reply.get_array("errorLabels").unwrap();
         assert!(labels.contains(&Bson::from("RetryableWriteError")), "{reply}");
         assert_eq!(rig.stored("db", "c"), before, "{command}");
@@ -499,7 +499,7 @@ fn a_write_that_fails_before_its_commit_is_not_there_and_its_retry_carries_it_ou
         let names = ["retriedStmtIds", "retriedStmtId"];
         assert!(!names.iter().any(|name| retried.contains_key(name)), "{retried}");
         assert_ne!(rig.stored("db", "c"), before, "{command}");
-        // both at once: no answer, and nothing was written
+        // With the connection closed as well, there is no reply and no write.
         let both = doc! {"failBeforeCommitExceptionCode": 1};
         let (rig, _) = faulty_rig();
         switch(&rig, doc! {"times": 1}, both);
@@ -509,7 +509,7 @@ fn a_write_that_fails_before_its_commit_is_not_there_and_its_retry_carries_it_ou
 }
 
 #[test]
-fn an_insert_is_one_commit_and_every_other_statement_is_its_own() {
+fn fail_point_triggers_once_per_commit() {
     let (rig, _) = faulty_rig();
     let off = |rig: &Rig| switch(rig, "off", doc! {});
     let data = || doc! {"closeConnection": false};
@@ -519,12 +519,12 @@ fn an_insert_is_one_commit_and_every_other_statement_is_its_own() {
     switch(&rig, "alwaysOn", data());
     let command = numbered(&update(vec![increment(1), increment(99), increment(2)]), 2);
     rig.ok("db", command.clone());
-    assert_eq!(off(&rig) - begun, 3, "the one that changed nothing does not count");
+    assert_eq!(off(&rig) - begun, 3, "a no-op statement must not count");
     switch(&rig, "alwaysOn", data());
     rig.ok("db", command);
     rig.ok("db", update(vec![increment(1)]));
-    assert_eq!(off(&rig) - begun, 3, "neither does a retry, nor a write without a number");
-    // documents that are not committed together
+    assert_eq!(off(&rig) - begun, 3, "retries and non-retryable writes must not count");
+    // Documents this large are committed separately.
     switch(&rig, "alwaysOn", doc! {"closeConnection": false});
     let large: Vec<Document> =
         (0..3).map(|id| doc! {"_id": 9000 + id, "text": "x".repeat(5 << 20)}).collect();
@@ -532,7 +532,7 @@ fn an_insert_is_one_commit_and_every_other_statement_is_its_own() {
     inserting.insert("ordered", true);
     rig.run_with("db", inserting, &[("documents", &large)]);
     assert_eq!(off(&rig) - begun, 6);
-    // the second statement fails, and the first one stays
+    // The second statement fails; the first stays committed.
     let data = doc! {"failBeforeCommitExceptionCode": 10107, "closeConnection": false};
     switch(&rig, doc! {"skip": 1}, data);
     let command = numbered(&update(vec![increment(1), increment(2)]), 4);

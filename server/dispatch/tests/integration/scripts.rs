@@ -1,10 +1,11 @@
-//! Commands whose queries bring scripts: what they mean, where they are refused, and that they end.
+//! Tests for server-side JavaScript: `$where`, `$function` and `$accumulator`, their restrictions
+//! and interruption.
 
 use quire_bson::{Bson, Document, bson, doc};
 use quire_rig::Rig;
 use std::time::{Duration, Instant};
 
-/// By when whoever stops a script has its answer.
+/// Upper bound on the time to interrupt a script.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 fn rig() -> Rig {
@@ -25,7 +26,7 @@ fn ids(documents: &[Document]) -> Vec<i32> {
 }
 
 #[test]
-fn a_condition_filters_what_is_read() {
+fn where_filters_reads() {
     let rig = rig();
     let found = rig.ok("db", doc! {"find": "c", "filter": {"$where": "this.a > 7"}});
     assert_eq!(ids(&batch(&found, "firstBatch")), [8, 9]);
@@ -41,7 +42,7 @@ fn a_condition_filters_what_is_read() {
 }
 
 #[test]
-fn a_condition_selects_what_is_written() {
+fn where_filters_writes() {
     let rig = rig();
     let update = doc! {"q": {"$where": "this.a % 2 == 0"}, "u": {"$set": {"even": true}},
     "multi": true};
@@ -65,7 +66,7 @@ fn a_condition_selects_what_is_written() {
 }
 
 #[test]
-fn a_cursor_goes_on_with_its_scripts() {
+fn cursor_keeps_scripts_across_get_more() {
     let rig = rig();
     let find = doc! {"find": "c", "filter": {"$where": "this.a % 2 == 1"}, "batchSize": 2};
     let first = rig.ok("db", find);
@@ -79,7 +80,7 @@ fn a_cursor_goes_on_with_its_scripts() {
 }
 
 #[test]
-fn a_function_computes_a_value() {
+fn function_computes_value() {
     let rig = rig();
     let function = doc! {"$function": {
         "body": "function(a, b) { return a * 10 + b }", "args": ["$a", "$b"], "lang": "js",
@@ -96,7 +97,7 @@ fn a_function_computes_a_value() {
 }
 
 #[test]
-fn an_accumulator_gathers_a_group() {
+fn accumulator_aggregates_group() {
     let rig = rig();
     let average = doc! {"$accumulator": {
         "init": "function(start) { return { n: start, sum: 0 } }",
@@ -120,9 +121,8 @@ fn an_accumulator_gathers_a_group() {
     );
 }
 
-/// Commands that are refused by a server that runs scripts, with their codes and words.
 #[test]
-fn scripts_are_refused_where_they_make_no_sense() {
+fn invalid_script_uses_are_rejected() {
     let rig = rig();
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": []});
     let find = |filter: Document| doc! {"find": "c", "filter": filter};
@@ -197,7 +197,7 @@ fn scripts_are_refused_where_they_make_no_sense() {
 }
 
 #[test]
-fn a_server_without_scripts_says_how_to_have_them() {
+fn disabled_scripting_error_explains_how_to_enable() {
     let rig = Rig::new();
     let how = "without --noscripting and without security.javascriptEnabled: false";
     let (code, words) = rig.refused("db", doc! {"find": "c", "filter": {"$where": "true"}});
@@ -212,7 +212,7 @@ fn a_server_without_scripts_says_how_to_have_them() {
 }
 
 #[test]
-fn a_limit_of_time_ends_a_script() {
+fn max_time_ms_interrupts_script() {
     let rig = rig();
     for script in [
         "sleep(100000) || true",
@@ -239,7 +239,7 @@ fn a_limit_of_time_ends_a_script() {
 }
 
 #[test]
-fn somebody_else_ends_a_script() {
+fn kill_op_interrupts_script() {
     for script in ["sleep(100000)", "while (true) {}"] {
         let rig = rig();
         let other = rig.connect();
@@ -263,7 +263,7 @@ fn somebody_else_ends_a_script() {
 }
 
 #[test]
-fn a_client_that_left_takes_its_script_with_it() {
+fn client_disconnect_interrupts_script() {
     let rig = rig();
     let began = Instant::now();
     let (code, _) = std::thread::scope(|scope| {
@@ -277,7 +277,7 @@ fn a_client_that_left_takes_its_script_with_it() {
 }
 
 #[test]
-fn requests_that_may_run_scripts_are_told_apart() {
+fn detects_requests_that_may_run_scripts() {
     let rig = rig();
     let computed = doc! {"$addFields": {"x": {"$function": {
         "body": "() => 1", "args": [], "lang": "js",

@@ -29,7 +29,7 @@ fn refresh(rig: &Rig) {
     block_on(rig.server.session_upkeep().refresh_sessions()).unwrap();
 }
 
-/// The ids in the collection, as their first bytes.
+/// Returns the first byte of each stored session id.
 fn stored(rig: &Rig) -> Vec<u8> {
     ids(&rig.stored("config", "system.sessions"))
 }
@@ -42,7 +42,7 @@ fn ids(documents: &[Document]) -> Vec<u8> {
     documents.iter().map(id).collect()
 }
 
-/// A cursor of a session over three documents.
+/// Opens a cursor over three documents in session `n`.
 fn open_cursor(rig: &Rig, n: u8, no_timeout: bool) -> i64 {
     let documents = [doc! {"_id": 1}, doc! {"_id": 2}, doc! {"_id": 3}];
     rig.run("db", doc! {"insert": "c", "documents": documents.to_vec()});
@@ -57,7 +57,7 @@ fn open_cursors(rig: &Rig) -> u64 {
 }
 
 #[test]
-fn sessions_are_bounded() {
+fn session_cache_is_bounded() {
     let rig = Rig::new();
     let sessions = rig.server.sessions();
     sessions.touch(&key(1), 1_000, 1).unwrap();
@@ -67,7 +67,7 @@ fn sessions_are_bounded() {
 }
 
 #[test]
-fn a_refresh_stores_what_was_used_and_takes_out_what_ended() {
+fn refresh_stores_used_and_removes_ended_sessions() {
     for rig in [Rig::primary(), Rig::new()] {
         refresh(&rig);
         assert!(
@@ -97,7 +97,7 @@ fn a_refresh_stores_what_was_used_and_takes_out_what_ended() {
 }
 
 #[test]
-fn stored_sessions_expire_by_an_index_that_follows_the_parameter() {
+fn ttl_index_follows_session_timeout() {
     let rig = Rig::primary();
     use_session(&rig, 1);
     refresh(&rig);
@@ -119,7 +119,7 @@ fn stored_sessions_expire_by_an_index_that_follows_the_parameter() {
 }
 
 #[test]
-fn a_collection_that_was_dropped_is_made_again() {
+fn dropped_collection_and_index_are_recreated() {
     let rig = Rig::primary();
     use_session(&rig, 1);
     refresh(&rig);
@@ -136,7 +136,7 @@ fn a_collection_that_was_dropped_is_made_again() {
 }
 
 #[test]
-fn what_another_member_tells_is_stored_with_the_next_refresh() {
+fn refresh_stores_sessions_of_other_members() {
     let rig = Rig::primary();
     use_session(&rig, 1);
     refresh(&rig);
@@ -147,11 +147,11 @@ fn what_another_member_tells_is_stored_with_the_next_refresh() {
     block_on(rig.server.sessions().told_of.changed_since(seen));
     refresh(&rig);
     assert_eq!(stored(&rig), [2]);
-    assert_eq!(rig.server.sessions().count(), 0, "the session is not one of this member's");
+    assert_eq!(rig.server.sessions().count(), 0, "a remote session must not enter the local cache");
 }
 
 #[test]
-fn what_could_not_be_stored_is_kept_for_the_next_time() {
+fn failed_refresh_keeps_changes() {
     let rig = Rig::secondary();
     use_session(&rig, 1);
     assert!(block_on(rig.server.session_upkeep().refresh_sessions()).is_err());
@@ -159,7 +159,7 @@ fn what_could_not_be_stored_is_kept_for_the_next_time() {
 }
 
 #[test]
-fn many_sessions_that_were_stored_make_room_unless_they_have_cursors() {
+fn stored_sessions_without_cursors_are_evicted() {
     let rig = Rig::primary();
     open_cursor(&rig, 1, false);
     let most = rig.server.parameters().sessions_max() / 2;
@@ -178,7 +178,7 @@ fn many_sessions_that_were_stored_make_room_unless_they_have_cursors() {
 }
 
 #[test]
-fn sessions_of_all_members_are_listed_from_their_collection() {
+fn list_sessions_filters_by_user() {
     let rig = Rig::primary();
     let other = Binary { subtype: BinarySubtype::Generic, bytes: vec![7; 32] };
     use_session(&rig, 1);
@@ -219,7 +219,7 @@ fn sessions_of_all_members_are_listed_from_their_collection() {
 }
 
 #[test]
-fn a_session_that_nobody_used_is_over_with_its_cursors() {
+fn idle_session_expires_with_its_cursors() {
     let rig = Rig::new();
     open_cursor(&rig, 1, true);
     open_cursor(&rig, 2, true);
@@ -231,7 +231,7 @@ fn a_session_that_nobody_used_is_over_with_its_cursors() {
 }
 
 #[test]
-fn a_session_that_another_member_used_keeps_its_cursors() {
+fn remote_session_use_keeps_cursors_open() {
     let rig = Rig::primary();
     open_cursor(&rig, 1, false);
     open_cursor(&rig, 2, false);
@@ -247,7 +247,7 @@ fn a_session_that_another_member_used_keeps_its_cursors() {
 }
 
 #[test]
-fn cursors_of_sessions_time_out_only_where_they_shall() {
+fn session_cursor_timeout_is_opt_in() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"setParameter": 1, "cursorTimeoutMillis": 1_i64});
     open_cursor(&rig, 1, false);
@@ -261,7 +261,7 @@ fn cursors_of_sessions_time_out_only_where_they_shall() {
 }
 
 #[test]
-fn the_jobs_around_sessions_are_counted() {
+fn session_jobs_are_counted() {
     let rig = Rig::primary();
     use_session(&rig, 1);
     refresh(&rig);

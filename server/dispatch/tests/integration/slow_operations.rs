@@ -3,7 +3,7 @@
 use quire_bson::{Bson, Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// A database with an index on `a`, of which every operation is recorded from now on.
+/// Starts a server with an index on `a` and profiling level 2.
 fn rig() -> Rig {
     let rig = Rig::new();
     let documents: Vec<Document> = (0..6).map(|n| doc! {"_id": n, "a": n}).collect();
@@ -13,7 +13,7 @@ fn rig() -> Rig {
     rig
 }
 
-/// The records so far; those before them are forgotten.
+/// Returns the profiler records and clears them.
 fn records(rig: &Rig) -> Vec<Document> {
     let records = rig.stored("test", "system.profile");
     rig.ok("test", doc! {"profile": 0});
@@ -29,7 +29,7 @@ fn holds(record: &Document, expected: Document) {
 }
 
 #[test]
-fn each_update_has_a_record_with_what_it_was() {
+fn each_update_statement_is_profiled() {
     let rig = rig();
     rig.ok(
         "test",
@@ -70,7 +70,7 @@ fn each_update_has_a_record_with_what_it_was() {
 }
 
 #[test]
-fn each_delete_has_a_record_and_one_that_failed_tells_why() {
+fn each_delete_is_profiled_with_its_error() {
     let rig = rig();
     let deletes = doc! {"delete": "c", "ordered": false, "deletes": [
         {"q": {"a": 1}, "limit": 1},
@@ -92,7 +92,7 @@ fn each_delete_has_a_record_and_one_that_failed_tells_why() {
 }
 
 #[test]
-fn statements_of_a_bulk_write_are_recorded_where_they_write() {
+fn bulk_write_is_profiled_in_target_database() {
     let rig = rig();
     rig.ok(
         "admin",
@@ -107,7 +107,7 @@ fn statements_of_a_bulk_write_are_recorded_where_they_write() {
 }
 
 #[test]
-fn the_next_documents_of_a_cursor_are_recorded_with_the_command_that_opened_it() {
+fn get_more_record_includes_originating_command() {
     let rig = rig();
     let find = doc! {"find": "c", "filter": {"a": {"$gt": 0}}, "batchSize": 2};
     let reply = rig.ok("test", find);
@@ -129,7 +129,7 @@ fn the_next_documents_of_a_cursor_are_recorded_with_the_command_that_opened_it()
 }
 
 #[test]
-fn a_record_tells_whether_its_documents_were_sorted() {
+fn record_reports_blocking_sort() {
     let rig = rig();
     let find = |sort: Document| doc! {"find": "c", "filter": {"a": {"$gte": 0}}, "sort": sort};
     rig.ok("test", find(doc! {"a": 1}));
@@ -143,7 +143,7 @@ fn a_record_tells_whether_its_documents_were_sorted() {
 }
 
 #[test]
-fn records_have_a_capped_collection_that_stays_while_there_may_be_more() {
+fn profiling_requires_and_protects_capped_collection() {
     let rig = rig();
     assert_eq!(rig.refused("test", doc! {"drop": "system.profile"}).0, 20);
     rig.ok("test", doc! {"profile": 0});
@@ -154,7 +154,7 @@ fn records_have_a_capped_collection_that_stays_while_there_may_be_more() {
 }
 
 #[test]
-fn reads_of_the_profile_are_recorded_once_each() {
+fn reads_of_system_profile_are_profiled_once() {
     let rig = rig();
     rig.ok("test", doc! {"profile": -1});
     rig.ok("test", doc! {"ping": 1});
@@ -170,7 +170,7 @@ fn reads_of_the_profile_are_recorded_once_each() {
     assert_eq!(namespaces, ["test.system.profile"; 3]);
 }
 
-/// How often each index was used.
+/// Returns each index's access count from `$indexStats`.
 fn uses(rig: &Rig) -> Vec<(String, i64)> {
     let pipeline = [doc! {"$indexStats": {}}];
     let command = doc! {"aggregate": "c", "pipeline": pipeline.to_vec(), "cursor": {}};
@@ -184,7 +184,7 @@ fn uses(rig: &Rig) -> Vec<(String, i64)> {
 }
 
 #[test]
-fn every_operation_counts_as_one_use_of_each_index_that_it_uses() {
+fn index_stats_count_one_access_per_operation() {
     let rig = rig();
     let mut expected = [("_id_".to_owned(), 0), ("a_1".to_owned(), 0)];
     assert_eq!(uses(&rig), expected);
@@ -214,7 +214,7 @@ fn every_operation_counts_as_one_use_of_each_index_that_it_uses() {
 }
 
 #[test]
-fn a_cursor_uses_its_index_once() {
+fn cursor_counts_one_index_access() {
     let rig = rig();
     let reply = rig.ok("test", doc! {"find": "c", "filter": {"a": {"$gte": 0}}, "batchSize": 2});
     let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();

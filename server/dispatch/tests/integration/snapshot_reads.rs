@@ -12,7 +12,7 @@ fn snapshot_at(at: Timestamp) -> Document {
     doc! {"level": "snapshot", "atClusterTime": at}
 }
 
-/// A primary with documents 1, 2 and 3 in `db.c`.
+/// Starts a primary with documents 1, 2 and 3 in `db.c`.
 fn rig() -> Rig {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}, {"_id": 3}]});
@@ -34,14 +34,14 @@ fn cursor(reply: &Document) -> &Document {
     reply.get_document("cursor").unwrap()
 }
 
-/// The documents that a find sees.
+/// Returns the number of documents that a `find` sees with this read concern.
 fn seen(rig: &Rig, concern: Document) -> usize {
     let reply = rig.ok("db", doc! {"find": "c", "readConcern": concern});
     cursor(&reply).get_array("firstBatch").unwrap().len()
 }
 
 #[test]
-fn a_cursor_stays_at_the_moment_at_which_it_was_opened() {
+fn cursor_keeps_its_snapshot() {
     let rig = rig();
     let opened = rig.ok("db", doc! {"find": "c", "batchSize": 1, "readConcern": snapshot()});
     let at = time(cursor(&opened), "atClusterTime");
@@ -56,7 +56,7 @@ fn a_cursor_stays_at_the_moment_at_which_it_was_opened() {
 }
 
 #[test]
-fn a_cursor_reads_on_as_it_began_whatever_concern_comes_with_get_more() {
+fn get_more_ignores_read_concern() {
     let rig = rig();
     let opened = rig.ok("db", doc! {"find": "c", "batchSize": 0, "readConcern": snapshot()});
     let at = time(cursor(&opened), "atClusterTime");
@@ -65,14 +65,14 @@ fn a_cursor_reads_on_as_it_began_whatever_concern_comes_with_get_more() {
         let id = cursor(opened).get_i64("id").unwrap();
         doc! {"getMore": id, "collection": "c", "batchSize": size, "readConcern": concern}
     };
-    // What drivers send in a snapshot session, and what they never would.
+    // First the value that drivers send in a snapshot session, then a different timestamp.
     for concern in [snapshot_at(at), snapshot_at(fourth)] {
         let batch = rig.ok("db", more(&opened, 1, concern));
         assert_eq!(time(cursor(&batch), "atClusterTime"), at);
     }
     let rest = rig.ok("db", more(&opened, 10, snapshot()));
     assert_eq!(cursor(&rest).get_array("nextBatch").unwrap(), &[Bson::from(doc! {"_id": 3})]);
-    // A cursor of now stays one of now, and nothing is chosen for it.
+    // A cursor opened without a snapshot keeps reading the latest state.
     let opened = rig.ok("db", doc! {"find": "c", "batchSize": 0});
     let after = doc! {"level": "local", "afterClusterTime": fourth};
     assert_eq!(rig.refused("db", more(&opened, 1, after)).0, 72);
@@ -82,7 +82,7 @@ fn a_cursor_reads_on_as_it_began_whatever_concern_comes_with_get_more() {
 }
 
 #[test]
-fn every_reading_command_reads_the_moment_that_another_chose() {
+fn read_commands_share_at_cluster_time() {
     let rig = rig();
     let first = rig.ok("db", doc! {"find": "c", "readConcern": snapshot()});
     let at = time(cursor(&first), "atClusterTime");
@@ -106,7 +106,7 @@ fn every_reading_command_reads_the_moment_that_another_chose() {
 }
 
 #[test]
-fn a_moment_between_two_writes_shows_the_first() {
+fn snapshot_excludes_later_writes() {
     let rig = rig();
     seen(&rig, snapshot());
     let fourth = insert(&rig, 4);
@@ -115,14 +115,14 @@ fn a_moment_between_two_writes_shows_the_first() {
 }
 
 #[test]
-fn the_newest_moment_has_what_the_client_wrote_before() {
+fn latest_snapshot_includes_own_writes() {
     let rig = rig();
     let after = insert(&rig, 4);
     assert_eq!(seen(&rig, doc! {"level": "snapshot", "afterClusterTime": after}), 4);
 }
 
 #[test]
-fn a_moment_that_was_not_kept_is_too_old() {
+fn unretained_timestamp_is_too_old() {
     let rig = rig();
     let early = insert(&rig, 4);
     insert(&rig, 5);
@@ -131,7 +131,7 @@ fn a_moment_that_was_not_kept_is_too_old() {
 }
 
 #[test]
-fn the_window_bounds_what_is_kept_and_ends_cursors() {
+fn history_window_expires_snapshots_and_cursors() {
     let rig = rig();
     rig.ok("admin", doc! {"setParameter": 1, "minSnapshotHistoryWindowInSeconds": 60});
     let opened = rig.ok("db", doc! {"find": "c", "batchSize": 1, "readConcern": snapshot()});
@@ -147,7 +147,7 @@ fn the_window_bounds_what_is_kept_and_ends_cursors() {
 }
 
 #[test]
-fn moments_are_for_reads_of_documents_on_members_of_a_set() {
+fn snapshot_requires_document_read_on_replica_set() {
     let rig = rig();
     for (database, mut command) in [
         ("db", doc! {"insert": "c", "documents": [{}]}),
@@ -167,7 +167,7 @@ fn moments_are_for_reads_of_documents_on_members_of_a_set() {
 }
 
 #[test]
-fn the_time_of_a_moment_must_have_been_heard_of() {
+fn at_cluster_time_must_not_exceed_cluster_time() {
     let rig = rig();
     let now = insert(&rig, 4);
     let ahead = Timestamp { time: now.time + 1000, increment: 1 };

@@ -3,7 +3,7 @@
 use quire_bson::{Bson, Document, doc};
 use quire_rig::Rig;
 
-/// A server for tests that was started with these parameters.
+/// Starts a server with test commands enabled and these parameters.
 fn rig(given: &[(&str, &str)]) -> Rig {
     let all = [("enableTestCommands", "1")].into_iter().chain(given.iter().copied());
     Rig::with_parameters(&all.collect::<Vec<_>>())
@@ -15,7 +15,7 @@ fn with(mut command: Document, declared: &Document) -> Document {
 }
 
 #[test]
-fn a_declaration_that_makes_no_sense_is_refused() {
+fn invalid_api_parameters_are_rejected() {
     let table = [
         (doc! {"apiVersion": "3"}, 322, "API version must be \"1\""),
         (doc! {"apiVersion": "2"}, 322, "Cannot accept API version 2"),
@@ -37,7 +37,7 @@ fn a_declaration_that_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn a_strict_client_gets_what_is_in_its_version() {
+fn api_strict_allows_only_commands_in_version() {
     let rig = rig(&[("acceptApiVersion2", "1")]);
     let table = [
         ("testVersion2", 323, 0),
@@ -63,7 +63,7 @@ fn a_strict_client_gets_what_is_in_its_version() {
 }
 
 #[test]
-fn deprecation_is_an_error_only_for_who_asks_and_only_in_its_version() {
+fn deprecation_errors_are_opt_in_per_version() {
     let rig = rig(&[("acceptApiVersion2", "1")]);
     let table = [
         ("testDeprecation", "1", true),
@@ -85,7 +85,7 @@ fn deprecation_is_an_error_only_for_who_asks_and_only_in_its_version() {
 }
 
 #[test]
-fn a_strict_client_is_refused_what_is_not_stable_inside_of_a_command() {
+fn api_strict_rejects_unstable_fields_and_stages() {
     let rig = rig(&[]);
     let text = vec![doc! {"key": {"a": "text"}, "name": "a"}];
     let sparse = vec![doc! {"key": {"a": 1}, "name": "a", "sparse": true}];
@@ -128,7 +128,7 @@ fn a_strict_client_is_refused_what_is_not_stable_inside_of_a_command() {
 }
 
 #[test]
-fn stages_of_later_versions_are_not_there_rather_than_not_stable() {
+fn newer_stages_are_unknown_rather_than_unstable() {
     let strict = doc! {"apiVersion": "1", "apiStrict": true};
     let stages = vec![doc! {"$scoreFusion": {}}];
     let read = doc! {"aggregate": "c", "pipeline": stages.clone(), "cursor": {}};
@@ -136,13 +136,14 @@ fn stages_of_later_versions_are_not_there_rather_than_not_stable() {
     let (before, since) = (Rig::primary_as("8.0"), Rig::primary_as("8.2"));
     assert_eq!(before.refused("db", with(read.clone(), &strict)).0, 40324);
     assert_eq!(since.refused("db", with(read, &strict)).0, 323);
-    // The first is told of the whole command, and the other of its one statement.
+    // An unknown stage fails the whole command; a known but disallowed one fails only its
+    // statement.
     let of_statement = |rig: &Rig| rig.run("db", update.clone()).get("writeErrors").is_some();
     assert!(!of_statement(&before) && of_statement(&since));
 }
 
 #[test]
-fn a_cursor_is_read_under_the_api_under_which_it_was_opened() {
+fn get_more_requires_same_api_parameters() {
     let rig = rig(&[]);
     rig.ok("db", doc! {"insert": "c", "documents": [{}, {}, {}]});
     let declared = doc! {"apiVersion": "1", "apiStrict": true};
@@ -158,7 +159,7 @@ fn a_cursor_is_read_under_the_api_under_which_it_was_opened() {
 }
 
 #[test]
-fn a_server_may_require_that_clients_declare_a_version() {
+fn require_api_version_rejects_unversioned_commands() {
     let rig = rig(&[("requireApiVersion", "true")]);
     let (code, words) = rig.refused("admin", doc! {"hello": 1});
     assert!(code == 498_870 && words.contains("apiVersion parameter is required"), "{words}");
@@ -170,7 +171,7 @@ fn a_server_may_require_that_clients_declare_a_version() {
 }
 
 #[test]
-fn the_figures_tell_what_each_application_declares() {
+fn server_status_reports_api_versions() {
     let rig = rig(&[]);
     let client = doc! {
         "application": {"name": "shop"},

@@ -3,7 +3,7 @@
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// Two time series, of which the first has measurements.
+/// Creates two time series collections and inserts measurements into the first.
 fn filled(rig: &Rig) {
     for name in ["s", "t"] {
         let options = doc! {"timeField": "at", "metaField": "of"};
@@ -21,7 +21,7 @@ fn measurements() -> Vec<Document> {
 }
 
 #[test]
-fn a_bucket_that_is_small_only_as_one_is_refused() {
+fn oversized_unpacked_bucket_is_rejected() {
     let rig = Rig::new();
     let options = doc! {"timeField": "at", "metaField": "of"};
     rig.ok("db", doc! {"create": "s", "timeseries": options});
@@ -35,7 +35,7 @@ fn a_bucket_that_is_small_only_as_one_is_refused() {
 }
 
 #[test]
-fn a_series_is_copied_by_its_buckets() {
+fn time_series_copies_through_buckets() {
     let rig = Rig::new();
     filled(&rig);
     let buckets = first_batch(&rig.ok("db", doc! {"find": "system.buckets.s"}));
@@ -55,7 +55,7 @@ fn a_series_is_copied_by_its_buckets() {
 }
 
 #[test]
-fn buckets_that_are_sent_again_are_not_inserted_twice() {
+fn retried_bucket_insert_is_idempotent() {
     let rig = Rig::primary();
     filled(&rig);
     let buckets = first_batch(&rig.ok("db", doc! {"find": "system.buckets.s"}));
@@ -72,11 +72,11 @@ fn buckets_that_are_sent_again_are_not_inserted_twice() {
 }
 
 #[test]
-fn compressed_buckets_give_their_measurements() {
+fn compressed_bucket_is_unpacked() {
     let rig = Rig::new();
     filled(&rig);
     let column = |bytes: &[u8]| Binary { subtype: BinarySubtype::Column, bytes: bytes.to_vec() };
-    // One number of 60 bits behind the first value: a second later, and one more.
+    // After the first value, one 60-bit delta: +1 second for the times, +1 for the values.
     let later = [&[0x80][..], &(14_u64 | 2000 << 4).to_le_bytes(), &[0]].concat();
     let times = [&[9, 0][..], &1_766_000_000_000_i64.to_le_bytes(), &later].concat();
     let more = [&[0x80][..], &(14_u64 | 2 << 4).to_le_bytes(), &[0]].concat();

@@ -4,7 +4,7 @@ use quire_bson::doc;
 use quire_rig::{Rig, first_batch};
 
 #[test]
-fn the_configuration_of_a_set_is_read_like_a_collection() {
+fn system_replset_is_readable() {
     let rig = Rig::primary();
     let found = rig.ok("local", doc! {"find": "system.replset", "filter": {"_id": "rs"}});
     assert_eq!(first_batch(&found)[0].get_i32("version").unwrap(), 1);

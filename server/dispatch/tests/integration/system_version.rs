@@ -4,7 +4,7 @@ use quire_bson::doc;
 use quire_rig::{Rig, first_batch};
 
 #[test]
-fn the_version_of_the_data_is_read_like_a_collection() {
+fn system_version_is_readable() {
     let rig = Rig::new();
     let version = doc! {"_id": "featureCompatibilityVersion", "version": "8.0"};
     assert_eq!(first_batch(&rig.ok("admin", doc! {"find": "system.version"})), [version]);

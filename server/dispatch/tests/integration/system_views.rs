@@ -9,7 +9,7 @@ fn names(rig: &Rig) -> Vec<String> {
 }
 
 #[test]
-fn the_definitions_of_views_are_read_like_a_collection_and_dropped_with_it() {
+fn system_views_lists_and_drops_views() {
     let rig = Rig::new();
     let all = || first_batch(&rig.ok("db", doc! {"find": "system.views"}));
     rig.ok("db", doc! {"create": "c"});

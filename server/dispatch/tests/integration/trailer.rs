@@ -9,7 +9,7 @@ fn numbered_insert() -> Document {
 }
 
 #[test]
-fn a_reply_of_a_set_ends_with_its_time() {
+fn replica_set_reply_includes_cluster_time() {
     let rig = Rig::primary();
     let wrote = rig.ok("db", doc! {"insert": "c", "documents": [{}]});
     let keys: Vec<&String> = wrote.keys().collect();
@@ -26,14 +26,14 @@ fn a_reply_of_a_set_ends_with_its_time() {
 }
 
 #[test]
-fn neither_a_standalone_nor_a_member_without_a_configuration_has_a_time() {
+fn standalone_and_uninitiated_omit_cluster_time() {
     for rig in [Rig::new(), Rig::without_configuration()] {
         assert_eq!(rig.ok("db", doc! {"ping": 1}), doc! {"ok": 1.0});
     }
 }
 
 #[test]
-fn who_is_not_primary_says_since_when() {
+fn not_primary_error_includes_topology_version() {
     let rig = Rig::secondary();
     let version = rig.ok("db", doc! {"hello": 1}).get_document("topologyVersion").unwrap().clone();
     let refused = rig.run("db", doc! {"insert": "c", "documents": [{}]});
@@ -45,7 +45,7 @@ fn who_is_not_primary_says_since_when() {
 }
 
 #[test]
-fn only_a_numbered_write_is_said_to_be_retryable() {
+fn only_retryable_writes_get_retry_label() {
     let rig = Rig::secondary();
     let labels = |command| rig.run("db", command).get_array("errorLabels").cloned().ok();
     assert_eq!(labels(numbered_insert()), Some(vec!["RetryableWriteError".into()]));

@@ -1,4 +1,4 @@
-//! Transactions as clients see them.
+//! Client-level tests of multi-document transactions.
 
 mod figures;
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 const TRANSIENT: &str = "TransientTransactionError";
 
-/// A client's session with a transaction, whose first statement is yet to come.
+/// A test session whose first statement starts a transaction.
 struct Session {
     rig: Rig,
     id: u8,
@@ -24,7 +24,7 @@ impl Session {
         Session { rig: rig.connect(), id, number: 1, is_begun: false }
     }
 
-    /// The command as the next statement.
+    /// Adds the session and transaction fields to a command.
     fn statement(&mut self, mut command: Document) -> Document {
         command.insert("lsid", lsid(self.id));
         command.insert("txnNumber", self.number);
@@ -46,7 +46,7 @@ impl Session {
         self.rig.ok("db", command)
     }
 
-    /// The code of the failure, and whether the client may begin again.
+    /// Returns the command's error code, and whether it has the `TransientTransactionError` label.
     #[track_caller]
     fn refused(&mut self, command: Document) -> (i32, bool) {
         refusal(&self.run(command))
@@ -70,7 +70,7 @@ impl Session {
         assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
     }
 
-    /// The next transaction of the session.
+    /// Moves on to the session's next transaction.
     fn next(&mut self) {
         (self.number, self.is_begun) = (self.number + 1, false);
     }
@@ -107,19 +107,19 @@ fn all(collection: &str) -> Document {
 }
 
 #[test]
-fn a_transaction_is_ended_though_its_client_does_not_wait_for_that() {
+fn commit_runs_after_client_disconnect() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
     rig.server.operations().client_left(&session.rig.client);
-    assert_eq!(session.refused(increment(2)).0, 279, "nobody asks for that any more");
+    assert_eq!(session.refused(increment(2)).0, 279, "statements of a disconnected client are interrupted");
     session.commit();
     rig.ok("db", increment(1));
     assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 2 });
 }
 
 #[test]
-fn every_statement_sees_those_before_it_and_nobody_else_does_until_the_commit() {
+fn writes_are_private_until_commit() {
     let rig = rig();
     let before = rig.stored("db", "c");
     let mut session = Session::new(&rig, 1);
@@ -147,7 +147,7 @@ fn every_statement_sees_those_before_it_and_nobody_else_does_until_the_commit() 
     assert_eq!(of_first, 1);
     let values = session.ok(doc! { "distinct": "c", "key": "n" });
     assert_eq!(values.get_array("values").unwrap(), &[Bson::Int32(10), Bson::Int32(11)]);
-    // Drivers count so.
+    // This is how drivers implement `countDocuments`.
     let count = vec![doc! { "$match": {} }, doc! { "$group": { "_id": 1, "n": { "$sum": 1 } } }];
     let counted = session.ok(doc! { "aggregate": "c", "pipeline": count, "cursor": {} });
     assert_eq!(first_batch(&counted), [doc! { "_id": 1, "n": 2 }]);
@@ -158,7 +158,7 @@ fn every_statement_sees_those_before_it_and_nobody_else_does_until_the_commit() 
 }
 
 #[test]
-fn documents_come_in_the_order_in_which_they_were_inserted() {
+fn natural_order_follows_insertion_order() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     for id in [7, 5, 9, 6] {
@@ -177,7 +177,7 @@ fn documents_come_in_the_order_in_which_they_were_inserted() {
 }
 
 #[test]
-fn what_is_aborted_was_never_there() {
+fn abort_discards_writes() {
     let rig = rig();
     let before = rig.stored("db", "c");
     let mut session = Session::new(&rig, 1);
@@ -193,7 +193,7 @@ fn what_is_aborted_was_never_there() {
 }
 
 #[test]
-fn a_commit_that_is_sent_again_is_answered_alike() {
+fn repeated_commit_is_idempotent() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
@@ -208,7 +208,7 @@ fn a_commit_that_is_sent_again_is_answered_alike() {
 }
 
 #[test]
-fn a_commit_is_done_whatever_becomes_of_its_write_concern() {
+fn commit_succeeds_despite_write_concern_error() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
@@ -217,26 +217,26 @@ fn a_commit_is_done_whatever_becomes_of_its_write_concern() {
     for _ in 0..2 {
         let reply = rig.ok("admin", commit.clone());
         let error = reply.get_document("writeConcernError").unwrap();
-        assert_eq!(error.get_i32("code").unwrap(), 100, "there is one member: {reply}");
-        assert!(!reply.contains_key("errorLabels"), "drivers judge by the code: {reply}");
+        assert_eq!(error.get_i32("code").unwrap(), 100, "one member cannot satisfy w: 2: {reply}");
+        assert!(!reply.contains_key("errorLabels"), "the error must have no labels: {reply}");
     }
     assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 1 });
 }
 
 #[test]
-fn a_transaction_reads_the_moment_in_which_it_began() {
+fn transaction_reads_from_snapshot() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     let seen = first_batch(&session.ok(all("c")));
     rig.ok("db", increment(2));
     rig.ok("db", insert("c", 7));
     assert_eq!(first_batch(&session.ok(all("c"))), seen);
-    assert_eq!(session.refused(increment(2)), (112, true), "somebody was quicker");
-    assert_eq!(session.refused(all("c")), (251, true), "and that was the end");
+    assert_eq!(session.refused(increment(2)), (112, true), "a concurrent write must conflict");
+    assert_eq!(session.refused(all("c")), (251, true), "the conflict must abort the transaction");
 }
 
 #[test]
-fn of_two_transactions_that_write_a_row_the_second_fails_at_once() {
+fn second_transaction_fails_on_write_conflict() {
     let rig = rig();
     let (mut first, mut second) = (Session::new(&rig, 1), Session::new(&rig, 2));
     first.ok(increment(1));
@@ -249,7 +249,7 @@ fn of_two_transactions_that_write_a_row_the_second_fails_at_once() {
 }
 
 #[test]
-fn a_plain_write_waits_for_the_transaction_that_has_its_row() {
+fn plain_write_waits_for_row_lock() {
     for commits in [true, false] {
         let rig = rig();
         let mut session = Session::new(&rig, 1);
@@ -275,7 +275,7 @@ fn a_plain_write_waits_for_the_transaction_that_has_its_row() {
 }
 
 #[test]
-fn a_statement_that_fails_ends_the_transaction_whatever_the_order() {
+fn write_error_aborts_transaction_even_unordered() {
     let rig = rig();
     for ordered in [true, false] {
         let mut session = Session::new(&rig, if ordered { 1 } else { 2 });
@@ -291,7 +291,7 @@ fn a_statement_that_fails_ends_the_transaction_whatever_the_order() {
 }
 
 #[test]
-fn a_transaction_writes_a_quarter_of_what_all_requests_may_take() {
+fn transaction_is_limited_to_quarter_of_memory() {
     let memory = Arc::new(MemoryBudget::new(256 << 20));
     let rig = Rig::primary_with(Workspace { memory: memory.clone(), ..Workspace::default() });
     rig.ok("db", doc! { "create": "d" });
@@ -314,7 +314,7 @@ fn a_transaction_writes_a_quarter_of_what_all_requests_may_take() {
 }
 
 #[test]
-fn bulk_writes_belong_to_transactions_like_all_others() {
+fn bulk_write_runs_in_transaction() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     let ops = vec![
@@ -337,7 +337,7 @@ fn bulk_writes_belong_to_transactions_like_all_others() {
 }
 
 #[test]
-fn a_cursor_belongs_to_the_transaction_in_which_it_was_opened() {
+fn cursor_is_bound_to_its_transaction() {
     let rig = rig();
     rig.ok("db", insert("c", 3));
     let mut session = Session::new(&rig, 1);
@@ -355,11 +355,11 @@ fn a_cursor_belongs_to_the_transaction_in_which_it_was_opened() {
     let plain = open(rig.ok("db", plain));
     assert_eq!(session.refused(more(plain)).0, 50739);
     rig.server.expire_idle();
-    assert_eq!(rig.server.cursors().counts().open, 1, "what failed took its cursor along");
+    assert_eq!(rig.server.cursors().counts().open, 1, "the aborted transaction's cursor must be closed");
 }
 
 #[test]
-fn collections_and_their_first_indexes_are_made_within() {
+fn creates_collections_and_indexes_in_transaction() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(doc! { "create": "new" });
@@ -377,7 +377,7 @@ fn collections_and_their_first_indexes_are_made_within() {
     rig.ok("db", doc! { "create": "meanwhile" });
     session.commit();
     assert_eq!(names(&rig).len(), 5);
-    assert_eq!(rig.refused("db", insert("new", 2)).0, 11000, "the index is there, and is unique");
+    assert_eq!(rig.refused("db", insert("new", 2)).0, 11000, "the unique index must exist");
     for on in ["c", "d"] {
         session.next();
         assert_eq!(session.refused(indexes(on)), (263, false));
@@ -391,20 +391,20 @@ fn collections_and_their_first_indexes_are_made_within() {
 }
 
 #[test]
-fn an_index_to_which_a_statement_gives_its_first_array_is_read_as_one_with_arrays() {
+fn index_becomes_multikey_within_transaction() {
     let rig = rig();
     let index = doc! { "key": { "n": 1 }, "name": "n_1" };
     rig.ok("db", doc! { "createIndexes": "c", "indexes": [index] });
     let mut session = Session::new(&rig, 1);
     let array = doc! { "q": { "_id": 1 }, "u": { "$set": { "n": [0, 5] } } };
     session.ok(doc! { "update": "c", "updates": [array] });
-    // One item is greater and another one less.
+    // Different array elements satisfy the two bounds.
     let between = doc! { "find": "c", "filter": { "n": { "$gt": 1, "$lt": 3 } } };
     assert_eq!(first_batch(&session.ok(between)), [doc! { "_id": 1, "n": [0, 5] }]);
 }
 
 #[test]
-fn an_index_over_a_collection_that_is_empty_again_holds_for_what_comes_in() {
+fn unique_index_on_emptied_collection_is_enforced() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(insert("new", 1));
@@ -418,7 +418,7 @@ fn an_index_over_a_collection_that_is_empty_again_holds_for_what_comes_in() {
 }
 
 #[test]
-fn whoever_alters_a_collection_waits_for_the_transactions_in_it() {
+fn ddl_waits_for_open_transactions() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
@@ -440,13 +440,13 @@ fn whoever_alters_a_collection_waits_for_the_transactions_in_it() {
 }
 
 #[test]
-fn no_transaction_passes_whoever_waits_to_alter_its_collection() {
+fn pending_ddl_blocks_new_transactions() {
     let rig = rig();
     let (mut open, mut late) = (Session::new(&rig, 1), Session::new(&rig, 2));
     open.ok(increment(1));
     let told = std::thread::scope(|scope| {
         let altering = scope.spawn(|| rig.connect().ok("db", doc! { "drop": "c" }));
-        // Until somebody waits they come in.
+        // New transactions succeed until the drop starts waiting.
         while !altering.is_finished() && late.run(increment(2)).get("code").is_none() {
             late.end("abortTransaction");
             late.next();
@@ -462,7 +462,7 @@ fn no_transaction_passes_whoever_waits_to_alter_its_collection() {
 }
 
 #[test]
-fn what_takes_too_long_is_ended() {
+fn transaction_expires_after_lifetime_limit() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
@@ -481,7 +481,7 @@ fn what_takes_too_long_is_ended() {
 }
 
 #[test]
-fn a_statement_for_which_there_is_no_memory_has_its_client_begin_again() {
+fn memory_shortage_is_transient_error() {
     let rig = rig();
     let mut others = MemoryCharge::new(&rig.server.workspace().memory, MemoryUser::Stages);
     others.hold(usize::MAX - 100).unwrap();
@@ -494,7 +494,7 @@ fn a_statement_for_which_there_is_no_memory_has_its_client_begin_again() {
 }
 
 #[test]
-fn a_primary_that_steps_down_ends_its_transactions() {
+fn step_down_aborts_transactions() {
     let rig = rig();
     let (mut open, mut committed) = (Session::new(&rig, 1), Session::new(&rig, 2));
     open.ok(increment(1));
@@ -515,7 +515,7 @@ fn a_primary_that_steps_down_ends_its_transactions() {
 }
 
 #[test]
-fn a_session_has_one_thing_open_at_a_time() {
+fn newer_txn_number_supersedes_open_transaction() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
@@ -531,7 +531,7 @@ fn a_session_has_one_thing_open_at_a_time() {
     let mut numbered = increment(1);
     numbered.insert("lsid", lsid(1));
     numbered.insert("txnNumber", 2_i64);
-    assert_eq!(rig.refused("db", numbered.clone()).0, 217, "the number was a transaction's");
+    assert_eq!(rig.refused("db", numbered.clone()).0, 217, "the txnNumber was used by a transaction");
     numbered.insert("txnNumber", 3_i64);
     rig.ok("db", numbered);
     assert_eq!(refusal(&session.end("commitTransaction")).0, 225);
@@ -539,7 +539,7 @@ fn a_session_has_one_thing_open_at_a_time() {
 }
 
 #[test]
-fn ending_or_killing_a_session_ends_its_transaction() {
+fn ending_or_killing_session_aborts_transaction() {
     for (name, is_list) in
         [("endSessions", true), ("killSessions", true), ("killAllSessions", false)]
     {
@@ -554,7 +554,7 @@ fn ending_or_killing_a_session_ends_its_transaction() {
 }
 
 #[test]
-fn an_idle_transaction_is_shown_by_current_op() {
+fn current_op_shows_idle_transaction() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
@@ -567,7 +567,7 @@ fn an_idle_transaction_is_shown_by_current_op() {
 }
 
 #[test]
-fn a_statement_waits_for_those_who_alter_its_collection_and_is_shown_meanwhile() {
+fn current_op_shows_statement_waiting_for_ddl() {
     let rig = rig();
     rig.ok("admin", doc! { "setParameter": 1, "maxTransactionLockRequestTimeoutMillis": -1 });
     let group = rig.server.groups().replicated();
@@ -589,7 +589,7 @@ fn a_statement_waits_for_those_who_alter_its_collection_and_is_shown_meanwhile()
 }
 
 #[test]
-fn the_oplog_has_a_transaction_as_one_operation() {
+fn oplog_shows_transaction_as_apply_ops() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
@@ -608,7 +608,7 @@ fn the_oplog_has_a_transaction_as_one_operation() {
     assert_eq!(told, [("u", "db.c"), ("i", "db.d")]);
 }
 
-/// Those of the oplog that are transactions, without their operations.
+/// Returns the oplog's `applyOps` entries, without their operations.
 fn applied(rig: &Rig, filter: Document, sort: i32) -> Vec<Document> {
     let all = doc! { "$and": [{ "o.applyOps": { "$exists": true } }, filter] };
     let shape = doc! { "o.partialTxn": 1, "o.count": 1, "ts": 1, "prevOpTime.ts": 1 };
@@ -622,8 +622,8 @@ fn applied(rig: &Rig, filter: Document, sort: i32) -> Vec<Document> {
 }
 
 #[test]
-fn a_large_transaction_is_several_operations_that_follow_each_other() {
-    // The first is one entry of the log, and the second takes several.
+fn large_transaction_is_chained_in_oplog() {
+    // Two documents fit in one log entry; three need several.
     for documents in [2, 3] {
         let rig = rig();
         let mut session = Session::new(&rig, 1);
@@ -646,7 +646,7 @@ fn a_large_transaction_is_several_operations_that_follow_each_other() {
 }
 
 #[test]
-fn the_parts_of_a_transaction_are_found_in_the_oplog_from_both_sides_and_by_their_times() {
+fn transaction_parts_support_reverse_and_bounded_scans() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     for first in [0, 20] {
@@ -677,7 +677,7 @@ fn the_parts_of_a_transaction_are_found_in_the_oplog_from_both_sides_and_by_thei
 }
 
 #[test]
-fn what_may_not_run_within_is_refused_and_leaves_the_transaction_as_it_is() {
+fn disallowed_command_does_not_abort_transaction() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
@@ -700,16 +700,16 @@ fn what_may_not_run_within_is_refused_and_leaves_the_transaction_as_it_is() {
     for (database, command, code) in refused {
         let statement = session.statement(command.clone());
         let reply = rig.run(database, statement);
-        assert_eq!(refusal(&reply), (code, false), "{command} gave {reply}");
+        assert_eq!(refusal(&reply), (code, false), "{command} returned {reply}");
     }
     session.ok(increment(1));
     let written = doc! { "aggregate": "c", "pipeline": out, "cursor": {} };
     assert_eq!(session.refused(written), (263, false));
-    assert_eq!(refusal(&session.end("commitTransaction")), (251, true), "this one had begun");
+    assert_eq!(refusal(&session.end("commitTransaction")), (251, true), "a statement that fails after starting must abort the transaction");
 }
 
 #[test]
-fn a_capped_collection_refuses_statements_that_mean_no_document_too() {
+fn capped_collection_rejects_even_no_op_writes() {
     let rig = rig();
     rig.ok("db", doc! { "create": "capped", "capped": true, "size": 4096 });
     let update = doc! { "update": "capped", "updates": [{ "q": {}, "u": { "$set": { "a": 1 } } }] };
@@ -719,7 +719,7 @@ fn a_capped_collection_refuses_statements_that_mean_no_document_too() {
 }
 
 #[test]
-fn collections_of_admin_are_written_as_others() {
+fn admin_collections_support_transactions() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     rig.ok("admin", session.statement(insert("own", 1)));
@@ -730,7 +730,7 @@ fn collections_of_admin_are_written_as_others() {
 }
 
 #[test]
-fn neither_views_nor_cursors_that_wait_for_more_belong_to_transactions() {
+fn views_and_tailable_cursors_are_rejected() {
     let rig = rig();
     rig.ok("db", doc! { "create": "capped", "capped": true, "size": 4096 });
     rig.ok("db", insert("capped", 1));
@@ -748,7 +748,7 @@ fn neither_views_nor_cursors_that_wait_for_more_belong_to_transactions() {
 }
 
 #[test]
-fn a_transaction_is_begun_with_a_read_concern_that_it_can_have() {
+fn transaction_read_concern_levels_are_validated() {
     let rig = rig();
     let table = [
         ("local", None),
@@ -767,7 +767,7 @@ fn a_transaction_is_begun_with_a_read_concern_that_it_can_have() {
 }
 
 #[test]
-fn a_commit_is_a_command_of_a_transaction() {
+fn commit_requires_open_transaction() {
     let rig = rig();
     let bare = |command: Document| rig.refused("admin", command).0;
     assert_eq!(bare(doc! { "commitTransaction": 1 }), 125);

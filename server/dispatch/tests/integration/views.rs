@@ -3,7 +3,8 @@
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// A collection of four, a view of those with `a` above one, and a view over the view.
+/// Creates a collection of four documents, a view `v` that filters on `a > 1`, and a view `w` over
+/// `v`.
 fn rig() -> Rig {
     let rig = Rig::new();
     let documents: Vec<Document> = (0..4).map(|n| doc! {"_id": n, "a": n, "b": -n}).collect();
@@ -16,7 +17,7 @@ fn rig() -> Rig {
 }
 
 #[test]
-fn every_reading_command_reads_views_over_views() {
+fn read_commands_support_nested_views() {
     let rig = rig();
     let found = rig.ok("db", doc! {"find": "w", "sort": {"a": -1}, "projection": {"_id": 0}});
     assert_eq!(first_batch(&found), [doc! {"a": 3}, doc! {"a": 2}]);
@@ -32,7 +33,7 @@ fn every_reading_command_reads_views_over_views() {
 }
 
 #[test]
-fn a_cursor_over_a_view_goes_on_under_the_view_s_name() {
+fn view_cursor_uses_view_namespace() {
     let rig = rig();
     let reply = rig.ok("db", doc! {"find": "v", "batchSize": 1});
     let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
@@ -41,7 +42,7 @@ fn a_cursor_over_a_view_goes_on_under_the_view_s_name() {
 }
 
 #[test]
-fn what_has_no_meaning_on_a_view_is_refused() {
+fn view_rejects_tailable_and_natural_sort() {
     let rig = rig();
     let tailing = doc! {"find": "v", "tailable": true};
     assert_eq!(rig.refused("db", tailing).0, 168);
@@ -49,7 +50,7 @@ fn what_has_no_meaning_on_a_view_is_refused() {
 }
 
 #[test]
-fn a_tower_of_views_has_an_end() {
+fn view_depth_is_limited() {
     let rig = rig();
     let mut below = "c".to_owned();
     for n in 0..21 {
@@ -57,7 +58,7 @@ fn a_tower_of_views_has_an_end() {
         let created = rig.run("db", doc! {"create": &name, "viewOn": &below, "pipeline": []});
         if created.get("code").is_some() {
             assert_eq!(created.get_i32("code").unwrap(), 165);
-            assert!(n >= 20, "{n} views were too many");
+            assert!(n >= 20, "rejected at depth {n}");
             return;
         }
         below = name;

@@ -1,8 +1,8 @@
-//! Noticing when rows no longer arrive in the order of their `_id`s.
+//! Natural order tracking: detects when insertion order stops matching `_id` order.
 //!
-//! Owns the greatest key of each collection that is written to. While every new row has a greater one,
-//! the order of the keys is that of arrival, and to know this is all that it costs. The first row that
-//! breaks it goes into the log behind [`Effect::NoteArrivals`].
+//! Caches the greatest row key of each collection being written. While every insert has a greater
+//! key, key order equals insertion order and no extra index is needed. The first out-of-order
+//! insert is preceded in the log by an effect that starts the insertion-order index.
 
 use super::batch::Draft;
 use super::{BatchRefusal, ConcurrencyControl, PlannedEntry};
@@ -15,21 +15,21 @@ use quire_log::Timestamp;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// So many rows from before are noted at once. More stay as they are: nobody has to wait for them.
+/// Maximum number of existing rows added to a new insertion-order index at once. Larger collections
+/// are left unindexed so that writers do not wait.
 const EARLIER_ROWS_MAX: usize = 1000;
 const EARLIER_BYTES_MAX: usize = 4 << 20;
 
-/// So often a walk under the sequencer's lock is told that it passes by deleted rows, a thousand each time.
+/// Limit on deleted rows, in thousands, that a scan may skip while holding the sequencer's lock.
 const PASSED_MAX: u32 = 32;
 
-/// What is remembered takes about so much at the most. The rest is looked up again.
+/// Approximate size limit of the greatest-key cache. Evicted keys are looked up again.
 const KNOWN_BYTES_MAX: usize = 4 << 20;
 
-/// What is known of the collections that rows were inserted into.
 #[derive(Debug, Default)]
 pub(super) struct GreatestKeys {
     known: HashMap<CollectionId, Known>,
-    /// What was taken in since the last look at how much it is.
+    /// Bytes added since the last eviction.
     bytes: usize,
 }
 
@@ -37,12 +37,14 @@ pub(super) struct GreatestKeys {
 enum Known {
     /// No row has a greater key.
     Greatest(Vec<u8>),
-    /// That arrivals are noted from then on stands in the log, and in the catalogue once it is applied.
+    /// The insertion-order index was proposed at this timestamp. The catalog shows it once the
+    /// entry is applied.
     Noted(Timestamp),
 }
 
 impl GreatestKeys {
-    /// Whether a row that is inserted keeps the order; `None` where nothing is known.
+    /// Returns whether inserting `row_key` preserves natural order, or `None` if the collection is
+    /// not cached.
     fn keeps_order(&mut self, collection: CollectionId, row_key: &[u8]) -> Option<bool> {
         match self.known.get_mut(&collection)? {
             Known::Noted(_) => Some(true),
@@ -69,7 +71,8 @@ impl GreatestKeys {
         self.known.insert(collection, known);
     }
 
-    /// Takes back what rests on changes above `proposed`, which did not reach the log.
+    /// Invalidates cached state that may depend on changes after `proposed`, which never reached
+    /// the log.
     pub(super) fn forget_above(&mut self, collection: CollectionId, proposed: Timestamp) {
         if !matches!(self.known.get(&collection), Some(Known::Noted(at)) if *at <= proposed) {
             self.known.remove(&collection);
@@ -77,11 +80,11 @@ impl GreatestKeys {
     }
 }
 
-/// Deleted rows that a walk under the sequencer's lock passes by.
+/// Counts the deleted rows that a scan skips while holding the sequencer's lock.
 #[derive(Default)]
 struct PassedRows {
     looks: u32,
-    /// Where the walk was given up: all rows lie behind it.
+    /// The key at which the scan gave up. All live rows lie beyond it.
     end: Option<Vec<u8>>,
 }
 
@@ -96,21 +99,20 @@ impl PassedRows {
     }
 }
 
-/// Rows that are to be noted though they were there before.
+/// A batch of existing rows to backfill into the insertion-order index.
 pub(crate) struct EarlierRows {
     pub(crate) collection: CollectionId,
-    /// What was known before.
+    /// State of the insertion-order index when the rows were read.
     pub(crate) arrivals: Arrivals,
     pub(crate) rows: Vec<(Vec<u8>, Timestamp)>,
-    /// What is left behind them.
+    /// The key range still to be backfilled after this batch.
     pub(crate) unnoted: Option<(Vec<u8>, Vec<u8>)>,
-    /// Whoever wrote a row up to then was seen.
+    /// The read saw all writes up to this timestamp.
     pub(crate) read_at: Timestamp,
 }
 
 impl ConcurrencyControl {
-    /// Has the order of arrival noted if this row, which comes next, is the first to break that of the
-    /// keys.
+    /// Starts the insertion-order index if this is the first row inserted out of key order.
     pub(super) fn keep_natural_order(
         &mut self,
         read: &ReadView,
@@ -133,7 +135,7 @@ impl ConcurrencyControl {
         if keeps_order || collection.is_clustered() {
             return Ok(());
         }
-        // Whoever planned a while ago does not know yet that they are noted.
+        // The writer's copy of the collection may predate the insertion-order index.
         let now = read.catalog().collection(collection.id);
         if now.is_some_and(|now| now.arrivals.is_some()) {
             return Ok(());
@@ -144,7 +146,8 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// The greatest key of all rows, pending ones included; empty where there are none.
+    /// Returns the greatest row key, including pending inserts, or an empty key if there are no
+    /// rows.
     fn greatest_key(
         &self,
         read: &ReadView,
@@ -155,7 +158,8 @@ impl ConcurrencyControl {
         Ok(pending.filter(|key| *key > greatest.as_slice()).map_or(greatest, <[u8]>::to_vec))
     }
 
-    /// The effect from which on arrivals are noted, with what it says of the rows so far.
+    /// Builds the effect that starts the insertion-order index. It lists the existing rows, or
+    /// their key range if there are too many.
     fn note_arrivals(
         &self,
         read: &ReadView,
@@ -194,8 +198,8 @@ impl ConcurrencyControl {
         Ok(Effect::NoteArrivals { collection, since, earlier: Vec::new(), unnoted })
     }
 
-    /// Plans an entry that notes those earlier rows that still are what they were. `None` where the
-    /// collection is not.
+    /// Plans a log entry that backfills the rows that have not been deleted or reinserted since
+    /// they were read. Returns `None` if the collection's insertion-order index has changed.
     pub(crate) fn note_earlier(
         &mut self,
         read: &ReadView,
@@ -223,13 +227,14 @@ impl ConcurrencyControl {
     }
 }
 
-/// A key that no row of a state exceeds, the greatest one unless many were deleted behind it; empty where there is
-/// none.
+/// Returns an upper bound on the row keys: the greatest key, unless many deleted rows follow it.
+/// Empty if there are no rows.
 pub(super) fn last_key(view: &ReadView, collection: CollectionId) -> Result<Vec<u8>, EngineError> {
     end_of(view, collection, Direction::Backward)
 }
 
-/// The effect from which on arrivals are noted in a state whose rows so far came in the order of their keys.
+/// Builds the effect that starts the insertion-order index for a collection whose existing rows
+/// were inserted in key order.
 pub(super) fn note_behind_all(
     view: &ReadView,
     collection: CollectionId,

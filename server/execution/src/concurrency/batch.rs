@@ -1,7 +1,7 @@
-//! What writers ask for, and what they are answered.
+//! Write batches and their validation results.
 //!
-//! Owns the form of a batch: changes of one or several collections that go into the log as one entry, so
-//! that all members see all of them or none.
+//! A batch holds changes to one or more collections. It becomes a single log entry, so every member
+//! sees all of its changes or none.
 
 use super::claims::TransactionId;
 use super::unique::{self, PreparedChange};
@@ -17,20 +17,20 @@ use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 use std::sync::Arc;
 
-/// A write of one row, evaluated but not yet in order.
+/// A single-row write that has been evaluated but not yet sequenced.
 #[derive(Clone, Debug)]
 pub enum RowChange {
     Insert {
         doc: Arc<DocBuf>,
         partial: Vec<IndexId>,
     },
-    /// The document was changed in places, and the log is to tell which.
+    /// A partial update, which the oplog reports as a diff.
     Update {
         row_key: Vec<u8>,
         seen: CurrentRow,
         doc: Arc<DocBuf>,
         partial: Vec<IndexId>,
-        /// The values that the log tells as a whole, where operators made the change.
+        /// For operator updates, the values that the oplog reports in full rather than as a diff.
         whole: Option<WholeValues>,
     },
     Replace {
@@ -45,56 +45,56 @@ pub enum RowChange {
     },
 }
 
-/// What a change that does not hold means for the others.
+/// How a failed change affects the other changes in its batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchMode {
-    /// Nothing.
+    /// The other changes proceed.
     Unordered,
-    /// Those behind it are skipped.
+    /// Later changes are skipped.
     Ordered,
-    /// All are.
+    /// All changes are skipped.
     Atomic,
 }
 
-/// Changes of one collection, with all that can be found out before anybody has to wait for it.
+/// Changes to one collection, with all work done that does not need the sequencer's lock.
 #[derive(Debug)]
 pub struct PreparedWrites<'a> {
     pub(super) collection: &'a Collection,
     pub(super) changes: Vec<PreparedChange>,
-    /// How many changes follow that do not fit into the same entry.
+    /// Number of trailing changes that do not fit into the same log entry.
     pub(super) deferred: usize,
 }
 
-/// What goes into the log together.
+/// Writes that are proposed together as one log entry.
 #[derive(Debug)]
 pub struct WriteBatch<'a, 'c> {
-    /// In this order. A collection may come more than once.
+    /// Applied in this order. A collection may appear more than once.
     pub writes: &'a mut [PreparedWrites<'c>],
     pub mode: BatchMode,
     pub record: Option<StatementRecord>,
 }
 
-/// What the log notes of a batch for its session, so that a retry can be answered.
+/// Session record logged with a batch of retryable writes, used to answer retries.
 #[derive(Debug)]
 pub struct StatementRecord {
     pub session: SessionKey,
     pub number: i64,
     /// The epoch in which the session's record was read.
     pub epoch: u64,
-    /// The statement that each change carries out, and what its retry is told. One that takes several
-    /// changes stands at the first.
+    /// For each change, its statement id and the result to return on retry. A statement with
+    /// several changes is recorded at its first change.
     pub statements: Vec<(i32, StatementResult)>,
 }
 
-/// What became of one change.
+/// The validation result for one change.
 #[derive(Clone, Debug)]
 pub enum ChangeVerdict {
     Accepted,
-    /// The row is not the one the writer saw.
+    /// The row changed after the writer read it.
     Stale,
-    /// A value that must be unique is taken; the error is the client's.
+    /// Unique index violation. The error is returned to the client.
     Duplicate(CommandError),
-    /// The document cannot be indexed; the error is the client's.
+    /// The document cannot be indexed. The error is returned to the client.
     Unindexable(CommandError),
     /// Another change of the batch failed.
     Skipped,
@@ -103,51 +103,53 @@ pub enum ChangeVerdict {
     Deferred,
 }
 
-/// Why a batch could not be looked at.
+/// The reason a whole batch was rejected before validation.
 #[derive(Debug)]
 pub enum BatchRefusal {
-    /// The plan was made under another catalogue, or over writes that were lost since.
+    /// The batch was planned against an outdated catalog, or against writes that have since been
+    /// lost.
     CatalogChanged,
-    /// A change of the catalogue is in the log but not applied, or all writes are held, or a large commit is
-    /// being planned, or is not through yet and this is another; wait past this generation.
+    /// The caller must wait past this generation: a catalog change is pending, the fsync lock is
+    /// held, a large commit is being planned, or this is a large commit and another is still in
+    /// progress.
     CatalogBusy { generation: u64 },
-    /// A transaction has written one of the rows, or something in the collection that is to be altered:
-    /// wait for its end.
+    /// A transaction has locked one of the rows, or has written to the collection being altered.
+    /// The caller must wait for it to end.
     Claimed { by: TransactionId, collection: CollectionId },
-    /// Nothing can be written now.
+    /// Writes are currently not possible.
     Error(CommandError),
 }
 
-/// A batch that was looked at.
+/// The result of validating a batch.
 #[derive(Debug)]
 pub struct Admitted {
-    /// One for each change.
+    /// One verdict per change.
     pub verdicts: Vec<ChangeVerdict>,
-    /// The pending writes that the verdicts rest on.
+    /// Log position of the pending writes that the verdicts depend on.
     pub rests_on: ProposedPosition,
-    /// `None` when nothing holds.
+    /// `None` if no change was accepted.
     pub entry: Option<PlannedEntry>,
-    /// A capped collection stays above its bounds: somebody has to go on.
+    /// A capped collection is still over its limits and needs further trimming.
     pub leaves_surplus: bool,
 }
 
-/// An entry for the log.
+/// A log entry that is ready to be proposed.
 #[derive(Debug)]
 pub struct PlannedEntry {
     pub epoch: u64,
     pub timestamp: Timestamp,
     pub effects: Effects,
-    /// Those that come right before it, with their times, and take effect with it: of a transaction that is too
-    /// large for one entry.
+    /// For a transaction too large for one entry: the preceding entries and their timestamps. They
+    /// take effect together with this entry.
     pub parts: Vec<(Timestamp, Effects)>,
-    /// Keys up to which capped collections have no rows once this has its place.
+    /// For each capped collection, the key up to which this entry evicts all rows.
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
     pub(super) changes_catalog: bool,
-    /// The cost of the index entries that it adds and removes.
+    /// The cost of the index keys that this entry adds and removes.
     pub(crate) key_cost: usize,
 }
 
-/// A batch that is being looked at.
+/// Working state of a batch during validation.
 pub(super) struct Draft {
     pub(super) now_millis: i64,
     pub(super) verdicts: Vec<ChangeVerdict>,
@@ -158,7 +160,7 @@ pub(super) struct Draft {
 }
 
 impl<'a> PreparedWrites<'a> {
-    /// Prepares changes over a state in which everything up to `read_at` is applied.
+    /// Prepares changes against a state in which all writes up to `read_at` are applied.
     pub fn new(
         read: &ReadView,
         read_at: Timestamp,
@@ -179,8 +181,8 @@ impl<'a> PreparedWrites<'a> {
 }
 
 impl WriteBatch<'_, '_> {
-    /// Whether it has to be checked against a snapshot, because rows of a capped collection are counted.
-    /// All else is looked up in the live state, which costs less.
+    /// Returns true if validation needs a snapshot, because it counts the rows of a capped
+    /// collection. Other batches use the cheaper live state.
     pub fn needs_snapshot(&self) -> bool {
         let grows =
             |writes: &PreparedWrites<'_>| writes.changes.iter().any(PreparedChange::puts_row);
@@ -189,18 +191,20 @@ impl WriteBatch<'_, '_> {
 }
 
 impl StatementRecord {
-    /// Refuses what was decided from a record that may have grown elsewhere since.
+    /// Rejects a batch whose session record was read in an earlier epoch, since another primary may
+    /// have extended the record.
     pub(super) fn check(&self, epoch: u64) -> Result<(), BatchRefusal> {
         if self.epoch == epoch {
             return Ok(());
         }
         Err(BatchRefusal::Error(CommandError::new(
             Code::InterruptedDueToReplStateChange,
-            "writes were lost or another primary was elected while this one was on its way",
+            "operation was interrupted because pending writes were lost or a new primary was \
+             elected",
         )))
     }
 
-    /// The effect that records what was accepted.
+    /// Builds the effect that records the accepted statements in the session.
     pub(super) fn into_effect(self, verdicts: &[ChangeVerdict], revision: Timestamp) -> Effect {
         let StatementRecord { session, number, statements: all, .. } = self;
         let mut statements = Vec::new();
@@ -215,7 +219,7 @@ impl StatementRecord {
 
 impl Draft {
     pub(super) fn new(changes: usize, now_millis: i64) -> Draft {
-        // Behind them comes what is recorded of a numbered command.
+        // Reserve one extra slot for the retryable write record.
         let effects = Vec::with_capacity(changes.saturating_add(1));
         let verdicts = Vec::with_capacity(changes);
         Draft {
@@ -228,7 +232,7 @@ impl Draft {
         }
     }
 
-    /// The last verdict is why none of so many changes is carried out.
+    /// Aborts the batch: every change except the last, failed one is marked as skipped.
     pub(super) fn give_up(&mut self, changes: usize) {
         let others = self.verdicts.iter_mut().rev().skip(1);
         others.for_each(|verdict| *verdict = ChangeVerdict::Skipped);

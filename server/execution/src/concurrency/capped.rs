@@ -1,9 +1,9 @@
-//! Keeping capped collections within their bounds.
+//! Eviction from capped collections.
 //!
-//! Owns which rows go: the oldest, applied or pending, but never the one just written. An insertion
-//! takes away a little more than it brings, while every other writer waits; what an update makes larger
-//! waits for the next one, as in MongoDB. What that leaves of a collection that was made smaller goes
-//! later, a step at a time (`trimming`).
+//! The oldest rows, applied or pending, are evicted first, but never the row just written. Eviction
+//! runs under the sequencer's lock, so an insert evicts only a bounded amount more than it adds. As
+//! in MongoDB, growth caused by an update is evicted by the next insert. Any remaining excess, for
+//! example after lowering the cap, is trimmed incrementally later.
 
 use super::batch::Draft;
 use super::{BatchRefusal, ConcurrencyControl, CurrentRow, ENTRY_BYTES_AIM, RowChange, unique};
@@ -18,19 +18,19 @@ use quire_query::interruption::supervised;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// Rows that go at once, besides twice as many as come.
+/// Maximum rows evicted per batch, in addition to twice the number of rows written.
 const ROWS_MAX: usize = 1000;
 
-/// Collections of which it is remembered where their oldest row is.
+/// Maximum number of collections whose eviction position is cached.
 const REMEMBERED_MAX: usize = 1024;
 
-/// How far a collection is above its bounds.
+/// The size of a capped collection relative to its limits.
 struct Excess {
     docs: u64,
     bytes: u64,
     docs_max: u64,
     bytes_max: u64,
-    /// What may go at once.
+    /// Remaining eviction budget for this batch.
     rows_left: usize,
     bytes_left: usize,
 }
@@ -48,8 +48,8 @@ impl Excess {
         }
     }
 
-    /// More may go where more has come. Rows that are kept as they were stand in the entry once more, which
-    /// has to hold what has come as well.
+    /// Raises the eviction budget in proportion to the batch's writes. The increase is smaller with
+    /// pre-images, because the log entry must then hold the evicted rows too.
     fn after(mut self, effects: &[Effect], keeps_images: bool) -> Excess {
         let bytes = |effect: &Effect| match effect {
             Effect::InsertRow { doc, .. }
@@ -83,25 +83,25 @@ impl Excess {
     }
 }
 
-/// The rows that go, in their order.
+/// The rows to evict, oldest first.
 #[derive(Default)]
 struct Oldest {
     rows: Vec<(Vec<u8>, CurrentRow)>,
-    /// One among them stays, so there is something in front of the last of them.
+    /// A row in the range was spared, so the evicted rows are not a contiguous prefix.
     leaves_one: bool,
-    /// There are more than may go at once.
+    /// The eviction budget ran out before the collection was within its limits.
     is_part: bool,
 }
 
-/// What is too much in a capped collection, to be read by whoever brings it back within its bounds.
+/// The excess of a capped collection over its limits, used for background trimming.
 pub struct Surplus {
     excess: Excess,
     range: Range,
 }
 
 impl Surplus {
-    /// Deletions of the oldest rows, as many as should go at once, and the key up to which none is left
-    /// when all of them hold. The newest row stays.
+    /// Returns one batch of deletions for the oldest rows, and the key up to which no rows remain
+    /// if all succeed. Never deletes the newest row.
     pub fn read(
         self,
         view: &ReadView,
@@ -136,8 +136,8 @@ impl Surplus {
 }
 
 impl ConcurrencyControl {
-    /// Deletes the oldest rows of a capped collection that is above its bounds. Its own part of the
-    /// batch begins with the effect `first`.
+    /// Evicts the oldest rows if the capped collection exceeds its limits. `first` is the index of
+    /// this collection's first effect in the draft.
     pub(super) fn evict(
         &mut self,
         view: &ReadView,
@@ -176,14 +176,15 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// How far a capped collection is above its bounds, if it is, in this snapshot.
+    /// Returns the capped collection's excess in this snapshot, or `None` if it is within its
+    /// limits.
     fn excess(&mut self, view: &ReadView, collection: &Collection) -> Result<Option<Excess>> {
         let Some(capped) = collection.capped() else { return Ok(None) };
         if collection.layout != Layout::ByRevision {
             return Ok(None);
         }
-        // Pending is what this view does not show: a write that was applied meanwhile would be counted
-        // twice, and rows evicted that fit.
+        // Drop pending writes that this snapshot already includes. Counting them twice would evict
+        // rows that fit.
         let applied = view.applied().map_err(crate::local_failure)?;
         self.pending.forget_through(applied.timestamp);
         let counts = view.counts(collection.id).map_err(crate::local_failure)?;
@@ -191,14 +192,15 @@ impl ConcurrencyControl {
         Ok(excess.is_over().then_some(excess))
     }
 
-    /// What is too much in a capped collection, if anything is, in this snapshot.
+    /// Returns the rows to trim from a capped collection in this snapshot, or `None` if it is
+    /// within its limits.
     pub fn surplus(&mut self, view: &ReadView, collection: &Collection) -> Result<Option<Surplus>> {
         let excess = self.excess(view, collection)?;
         Ok(excess.map(|excess| Surplus { excess, range: self.not_evicted(collection.id) }))
     }
 
-    /// None of a collection's rows is left up to this key. Whoever looks for the oldest row need not pass
-    /// those that are gone, which the engine keeps for a while.
+    /// Records that all rows up to this key are evicted, so that later scans for the oldest row can
+    /// skip their tombstones.
     pub fn note_evicted(&mut self, collection: CollectionId, through: &[u8]) {
         if self.evicted.len() >= REMEMBERED_MAX {
             self.evicted.clear();
@@ -209,13 +211,13 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Where the rows of a collection are that were not evicted.
+    /// Returns the key range of the rows that have not been evicted.
     fn not_evicted(&self, collection: CollectionId) -> Range {
         let through = self.evicted.get(&collection).cloned();
         Range { lower: through.map_or(Bound::Unbounded, Bound::Excluded), ..Range::ALL }
     }
 
-    /// The oldest rows, as many as are too many and may go at once.
+    /// Selects the oldest rows to evict, up to the eviction budget.
     fn oldest(
         &self,
         view: &ReadView,

@@ -1,14 +1,14 @@
-//! What open transactions have written, so that others leave it alone.
+//! Write locks that open transactions hold on rows and unique index values.
 //!
-//! Owns who has to wait for whom. Nothing that is stored rests on it: the commit of a transaction is
-//! admitted as every other batch is, and would not hold if somebody had written its rows all the same.
+//! The locks only decide which writer waits. Data integrity does not depend on them: a commit is
+//! validated like any other batch, and fails if another writer changed its rows.
 
 use super::key_names::{KeyNameRef, RowName, ValueName};
 use hashbrown::HashMap;
 use quire_documents::{CollectionId, IndexId};
 use std::sync::Arc;
 
-/// One of the transactions that were begun here.
+/// Identifies a transaction started on this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionId(u64);
 
@@ -20,7 +20,7 @@ pub(super) struct KeyClaims {
     claimants: HashMap<TransactionId, Claimed>,
 }
 
-/// What one transaction has.
+/// The locks held by one transaction.
 #[derive(Debug, Default)]
 struct Claimed {
     collections: Vec<CollectionId>,
@@ -42,12 +42,12 @@ impl KeyClaims {
         self.claimants.contains_key(&id)
     }
 
-    /// Who has written a row.
+    /// Returns the transaction that has locked this row.
     pub(super) fn row(&self, collection: CollectionId, row_key: &[u8]) -> Option<TransactionId> {
         self.rows.get(&KeyNameRef(collection, row_key)).copied()
     }
 
-    /// Who has given a unique value to a row.
+    /// Returns the transaction that has locked this unique index value.
     pub(super) fn value(&self, index: IndexId, value: &[u8]) -> Option<TransactionId> {
         self.values.get(&KeyNameRef(index, value)).copied()
     }
@@ -57,14 +57,14 @@ impl KeyClaims {
         self.claimants.get(&id).is_some_and(|claimed| claimed.collections.contains(&collection))
     }
 
-    /// Somebody who has written to a collection.
+    /// Returns any transaction that has written to the collection.
     pub(super) fn in_collection(&self, collection: CollectionId) -> Option<TransactionId> {
         let mut claimants = self.claimants.iter();
         let (id, _) = claimants.find(|(_, claimed)| claimed.collections.contains(&collection))?;
         Some(*id)
     }
 
-    /// A transaction writes a row, unless its key is not known yet, and gives it these unique values.
+    /// Locks a row (if its key is already known) and its unique index values for a transaction.
     pub(super) fn add(
         &mut self,
         id: TransactionId,
@@ -91,7 +91,7 @@ impl KeyClaims {
         }
     }
 
-    /// The transaction is over.
+    /// Releases all locks held by a transaction.
     pub(super) fn release(&mut self, id: TransactionId) {
         let Some(Claimed { rows, values, .. }) = self.claimants.remove(&id) else { return };
         for row in &rows {
@@ -109,7 +109,7 @@ mod tests {
     use quire_documents::{CollectionId, IndexId};
 
     #[test]
-    fn what_is_claimed_is_free_again_when_its_transaction_is_over() {
+    fn locks_are_released_when_transaction_ends() {
         let mut claims = KeyClaims::default();
         let (first, second) = (claims.next_id(), claims.next_id());
         let (collection, index) = (CollectionId(1), IndexId(2));
@@ -132,6 +132,6 @@ mod tests {
         assert_eq!((claims.row(collection, b"a"), claims.value(index, b"x")), (None, None));
         claims.release(second);
         assert!(claims.is_empty());
-        assert!(claims.rows.is_empty() && claims.values.is_empty(), "nothing is kept");
+        assert!(claims.rows.is_empty() && claims.values.is_empty(), "no locks should remain");
     }
 }

@@ -1,9 +1,9 @@
-//! Places in the log's queue, and whether they can still be reached.
+//! Positions of proposed log entries, and detection of lost proposals.
 
 use super::ConcurrencyControl;
 use quire_log::Timestamp;
 
-/// A place in the log that is reached unless what is queued there is lost.
+/// A log position that will be applied unless the entries proposed in its epoch are lost.
 #[derive(Clone, Copy, Debug)]
 pub struct ProposedPosition {
     pub revision: Timestamp,
@@ -11,12 +11,13 @@ pub struct ProposedPosition {
 }
 
 impl ConcurrencyControl {
-    /// Everything that was proposed so far.
+    /// Returns the position of the last proposed entry.
     pub fn horizon(&self) -> ProposedPosition {
         ProposedPosition { revision: self.proposed, epoch: self.progress.epoch }
     }
 
-    /// The place of a write that was seen; `None` when it is lost, or may be.
+    /// Returns the log position of the write at `revision`, or `None` if the write may have been
+    /// lost.
     pub fn horizon_of(&self, revision: Timestamp) -> Option<ProposedPosition> {
         let is_voided =
             self.voided.iter().any(|(above, through)| *above < revision && revision <= *through);

@@ -1,15 +1,15 @@
-//! Keys by which rows and unique values are known: within their collection or index.
+//! Map keys that identify a row within its collection, or a unique value within its index.
 
 use hashbrown::Equivalent;
 use quire_documents::{CollectionId, IndexId};
 use std::sync::Arc;
 
-/// Shared, because those who remember one have it in several places.
+/// The key bytes are reference-counted because several maps hold the same key.
 pub(super) type KeyName<Id> = (Id, Arc<[u8]>);
 pub(super) type RowName = KeyName<CollectionId>;
 pub(super) type ValueName = KeyName<IndexId>;
 
-/// The same, for looking it up.
+/// Borrowed form of `KeyName`, for map lookups without allocation.
 #[derive(Hash)]
 pub(super) struct KeyNameRef<'a, Id>(pub(super) Id, pub(super) &'a [u8]);
 

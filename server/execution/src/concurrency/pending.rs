@@ -1,9 +1,8 @@
-//! Writes that are in the log's queue but not yet applied.
+//! Overlay of pending writes: proposed to the log but not yet applied.
 //!
-//! Owns the overlay over the applied state that writers plan against: the newest version of each
-//! pending row, and who holds or gave up a unique value. Versions leave it from the old end when they
-//! are applied, and from the new end when the log refused them, so both kinds are kept in order. What
-//! remains of them stands among the recent writes.
+//! Writers read through this overlay. It holds the versions of each pending row and the owner of
+//! each affected unique index value. Versions are kept in order, because applied ones are removed
+//! from the old end and rejected ones from the new end.
 
 use super::CurrentRow;
 use super::key_names::{KeyName, KeyNameRef, RowName, ValueName};
@@ -17,28 +16,28 @@ use std::collections::VecDeque;
 use std::hash::Hash;
 use std::sync::Arc;
 
-/// When a pending row arrived, and its document; nothing where it is being deleted.
+/// A pending row's insertion timestamp and document, or `None` for a pending delete.
 pub(super) type PendingRow = Option<(Timestamp, Arc<DocBuf>)>;
 
-/// The row that holds a unique value; nobody, once it was given up.
+/// Key of the row that owns a unique index value, or `None` if the value was released.
 type Holder = Option<Arc<[u8]>>;
 
-/// One accepted change, for the overlay.
+/// An accepted change to add to the pending overlay.
 #[derive(Clone, Debug)]
 pub(super) struct AcceptedChange {
     pub(super) collection: CollectionId,
     pub(super) row_key: Arc<[u8]>,
     pub(super) revision: Timestamp,
     pub(super) row: PendingRow,
-    /// Unique values the row gives up.
+    /// Unique index values that the row releases.
     pub(super) released: Vec<(IndexId, Vec<u8>)>,
-    /// Unique values the row holds from now on.
+    /// Unique index values that the row acquires.
     pub(super) held: Vec<(IndexId, Vec<u8>)>,
-    /// By how many documents and bytes the collection grows.
+    /// Change in the collection's (document count, bytes).
     pub(super) growth: (i64, i64),
 }
 
-/// What a change put into the overlay.
+/// The overlay entries created by one change, kept so that they can be removed.
 #[derive(Debug)]
 struct Trace {
     revision: Timestamp,
@@ -47,12 +46,12 @@ struct Trace {
     growth: (i64, i64),
 }
 
-/// What the pending changes of one collection add up to.
+/// Net change in a collection's size from its pending writes.
 #[derive(Debug, Default)]
 struct Growth {
     documents: i64,
     bytes: i64,
-    /// How many changes that is. A sum of zero does not mean that there are none.
+    /// Number of pending changes. Tracked separately because their sizes can sum to zero.
     changes: u64,
 }
 
@@ -65,7 +64,7 @@ pub(super) struct Pending {
     recent: RecentWrites,
 }
 
-/// The pending versions of one thing. There is hardly ever more than one.
+/// The pending versions of one row or unique value. There is rarely more than one.
 #[derive(Debug)]
 struct Versions<T> {
     /// Oldest first.
@@ -73,7 +72,7 @@ struct Versions<T> {
     newest: (Timestamp, T),
 }
 
-/// Which end of the versions a change leaves from.
+/// The end of the version list to remove from: the oldest if applied, the newest if rejected.
 #[derive(Clone, Copy)]
 enum End {
     Applied,
@@ -85,7 +84,8 @@ impl<T> Versions<T> {
         self.older.push_back(std::mem::replace(&mut self.newest, (version, state)));
     }
 
-    /// Forgets a version and those beyond it. False when none is left, and they are to be dropped.
+    /// Removes the version at `revision` and all versions between it and `end`. Returns false if
+    /// none remain, in which case the caller drops the list.
     fn outlives(&mut self, revision: Timestamp, end: End) -> bool {
         match end {
             End::Applied => {
@@ -120,7 +120,7 @@ impl Growth {
 }
 
 impl Pending {
-    /// Nothing is pending. Who writes which row is known from `since` on.
+    /// Creates an empty overlay that tracks row writes from `since` onwards.
     pub(super) fn over(since: Timestamp) -> Pending {
         Pending {
             rows: HashMap::new(),
@@ -131,12 +131,14 @@ impl Pending {
         }
     }
 
-    /// Rows were written up to then that never were pending here.
+    /// Records that writes up to `applied` bypassed this overlay, such as those from another
+    /// leader.
     pub(super) fn note_others(&mut self, applied: Timestamp) {
         self.recent.begin_again(applied);
     }
 
-    /// Whether a row is sure to be as it was when it was looked at. Otherwise it has to be looked up.
+    /// Returns true if the row is certainly unchanged since `read_at`. Otherwise the caller must
+    /// look it up.
     pub(super) fn is_untouched_since(
         &self,
         read_at: Timestamp,
@@ -155,7 +157,7 @@ impl Pending {
         self.last_write(collection, row_key).map(|(_, row)| row)
     }
 
-    /// The newest pending write of a row, and what it leaves.
+    /// Returns the timestamp of a row's newest pending write, and the resulting row.
     pub(super) fn last_write(
         &self,
         collection: CollectionId,
@@ -169,7 +171,7 @@ impl Pending {
         Some((*revision, row.map(|(arrival, doc)| CurrentRow::found(*revision, arrival, doc))))
     }
 
-    /// The pending row that holds a unique value.
+    /// Returns the key of the pending row that owns a unique index value.
     pub(super) fn holder(&self, index: IndexId, value: &[u8]) -> Option<&[u8]> {
         if self.values.is_empty() {
             return None;
@@ -178,13 +180,13 @@ impl Pending {
         holder.as_deref()
     }
 
-    /// By how many documents and bytes pending writes grow a collection.
+    /// Returns the change in a collection's (document count, bytes) from pending writes.
     pub(super) fn growth(&self, collection: CollectionId) -> (i64, i64) {
         self.growth.get(&collection).map_or((0, 0), |grown| (grown.documents, grown.bytes))
     }
 
-    /// The rows of a collection that pending writes insert and do not delete again, oldest first, in
-    /// their newest versions.
+    /// Returns the newest version of each row that pending writes insert and do not delete, in
+    /// insertion order.
     pub(super) fn inserted(
         &self,
         collection: CollectionId,
@@ -196,7 +198,7 @@ impl Pending {
         })
     }
 
-    /// The key of the row that was written last.
+    /// Returns the key of the collection's most recently written pending row.
     pub(super) fn newest_row(&self, collection: CollectionId) -> Option<&[u8]> {
         let newest = self.order.iter().rfind(|trace| trace.row.0 == collection)?;
         Some(&newest.row.1)
@@ -220,7 +222,7 @@ impl Pending {
         self.order.push_back(Trace { revision, row, values, growth });
     }
 
-    /// Forgets what has been applied.
+    /// Removes the versions that have been applied.
     pub(super) fn forget_through(&mut self, applied: Timestamp) {
         while self.order.front().is_some_and(|oldest| oldest.revision <= applied) {
             if let Some(trace) = self.order.pop_front() {
@@ -229,7 +231,7 @@ impl Pending {
         }
     }
 
-    /// Takes back what the log refused; the versions before it stand again.
+    /// Removes the versions that the log rejected, restoring their predecessors.
     pub(super) fn forget_above(&mut self, proposed: Timestamp) {
         while self.order.back().is_some_and(|newest| newest.revision > proposed) {
             if let Some(trace) = self.order.pop_back() {
@@ -308,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_version_gives_way_to_the_one_before_it() {
+    fn rejected_version_restores_previous_version() {
         let mut pending = Pending::over(Timestamp::ZERO);
         pending.add(write(1, Some(1)));
         pending.add(write(2, None));
@@ -320,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn an_applied_version_leaves_the_newer_ones() {
+    fn applying_version_keeps_newer_versions() {
         let mut pending = Pending::over(Timestamp::ZERO);
         pending.add(write(1, Some(1)));
         pending.add(write(2, Some(2)));
@@ -333,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_given_up_is_held_by_nobody() {
+    fn released_unique_value_has_no_owner() {
         let mut pending = Pending::over(Timestamp::ZERO);
         let mut first = write(1, Some(1));
         first.held = vec![(INDEX, b"old".to_vec())];
@@ -347,16 +349,16 @@ mod tests {
     }
 
     #[test]
-    fn growth_that_passes_zero_on_the_way_is_that_of_what_is_left() {
+    fn growth_stays_correct_after_summing_to_zero() {
         let growing = |revision, growth| AcceptedChange { growth, ..write(revision, Some(1)) };
         let mut pending = Pending::over(Timestamp::ZERO);
-        // One batch inserts and evicts, the next one has inserted when the first is applied.
+        // The first batch inserts and evicts. The second inserts before the first is applied.
         pending.add(growing(1, (1, 10)));
         pending.add(growing(2, (-1, -10)));
         pending.add(growing(3, (1, 10)));
         pending.forget_through(Timestamp(2));
         assert_eq!(pending.growth(COLLECTION), (1, 10));
-        // The same from the other end.
+        // Repeat, removing rejected writes from the newest end.
         pending.add(growing(4, (-1, -10)));
         pending.add(growing(5, (1, 10)));
         pending.add(growing(6, (-2, -20)));
@@ -364,6 +366,6 @@ mod tests {
         assert_eq!(pending.growth(COLLECTION), (1, 10));
         pending.forget_through(Timestamp(3));
         assert_eq!(pending.growth(COLLECTION), (0, 0));
-        assert!(pending.growth.is_empty(), "nothing is kept of what is gone");
+        assert!(pending.growth.is_empty(), "no growth entries should remain");
     }
 }

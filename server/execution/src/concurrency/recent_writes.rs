@@ -1,43 +1,42 @@
-//! When rows were written last, told at a glance.
+//! Fast conflict check: a fixed-size hash table of last-write timestamps.
 //!
-//! Owns a table of fixed size in which each row has a place that it shares with others. A row whose
-//! place was not written since somebody read it is unchanged for sure, and need not be looked up
-//! again under the lock. Where the place was written the row may have been, and is looked up.
+//! Each row hashes to a slot that it shares with other rows. If the slot has not been written since
+//! the row was read, the row is unchanged and needs no lookup under the sequencer's lock. Otherwise
+//! the row may have changed and is looked up.
 
 use quire_documents::CollectionId;
 use quire_log::Timestamp;
 
-/// A few hundred writes between reading a row and writing it share a place with it once in a hundred
-/// times; the table takes half a megabyte once it has been written to everywhere.
+/// With a few hundred writes between a row's read and its write, about 1% of checks hit a slot
+/// collision. The table uses 512 KiB when fully populated.
 const PLACES: usize = 1 << 16;
 
 #[derive(Debug)]
 pub(super) struct RecentWrites {
-    /// What was written before came from elsewhere.
+    /// Writes before this timestamp are not tracked.
     since: Timestamp,
-    /// The last write to each place.
+    /// Timestamp of the last write to each slot.
     last: Vec<u64>,
 }
 
 impl RecentWrites {
-    /// None yet. Whatever is written from `since` on is told.
+    /// Creates an empty table. The caller must record every write from `since` onwards.
     pub(super) fn since(since: Timestamp) -> RecentWrites {
         RecentWrites { since, last: vec![0; PLACES] }
     }
 
-    /// What was written up to then may have left none.
+    /// Marks writes up to `since` as untracked.
     pub(super) fn begin_again(&mut self, since: Timestamp) {
         self.since = since.max(self.since);
     }
 
-    /// A row was written.
     pub(super) fn record(&mut self, collection: CollectionId, row_key: &[u8], revision: Timestamp) {
         if let Some(last) = self.last.get_mut(place(collection, row_key)) {
             *last = revision.0.max(*last);
         }
     }
 
-    /// Whether nobody has written a row since it was read, when all up to `read_at` was to be seen.
+    /// Returns true if the row has certainly not been written after `read_at`.
     pub(super) fn unchanged_since(
         &self,
         collection: CollectionId,
@@ -49,8 +48,8 @@ impl RecentWrites {
     }
 }
 
-/// The same in every process, so that a run can be repeated. Whoever looks for keys that share a place
-/// gains nothing: their rows are looked up, and so they would be if he wrote to all places.
+/// Hashes a row to its slot. The hash is unseeded so that runs are reproducible. Crafted collisions
+/// only cause extra lookups, which a client could also cause by writing to every slot.
 fn place(collection: CollectionId, row_key: &[u8]) -> usize {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     let (words, rest) = row_key.as_chunks::<8>();
@@ -74,7 +73,7 @@ mod tests {
     const COLLECTION: CollectionId = CollectionId(1);
 
     #[test]
-    fn a_write_is_seen_by_those_who_read_before_it() {
+    fn write_invalidates_earlier_reads() {
         let mut recent = RecentWrites::since(Timestamp(10));
         let untouched =
             |recent: &RecentWrites, read_at| recent.unchanged_since(COLLECTION, b"a", read_at);
@@ -85,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_follow_each_other_seldom_share_a_place() {
+    fn consecutive_keys_rarely_collide() {
         let keys = (0..1000_u64).map(|id| [&[0x1e][..], &id.to_be_bytes()].concat());
         let places: std::collections::BTreeSet<usize> =
             keys.map(|key| super::place(COLLECTION, &key)).collect();
@@ -93,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_known_of_what_others_wrote_before() {
+    fn reads_before_tracking_start_are_not_trusted() {
         let mut recent = RecentWrites::since(Timestamp(10));
         assert!(!recent.unchanged_since(COLLECTION, b"a", Timestamp(9)));
         assert!(recent.unchanged_since(COLLECTION, b"a", Timestamp(11)));

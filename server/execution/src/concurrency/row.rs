@@ -1,4 +1,4 @@
-//! Rows as writers see them.
+//! Row lookups for writers, which include pending writes.
 
 use super::ConcurrencyControl;
 use quire_bson::DocBuf;
@@ -7,44 +7,44 @@ use quire_errors::Result;
 use quire_log::Timestamp;
 use std::sync::Arc;
 
-/// One row as a writer sees it: pending writes included.
+/// The current version of a row, including pending writes.
 #[derive(Clone, Debug)]
 pub struct CurrentRow {
     pub revision: Timestamp,
-    /// The revision that inserted it.
+    /// The revision that inserted the row.
     pub arrival: Timestamp,
     pub doc: Arc<DocBuf>,
-    /// Whoever wrote the row up to then was seen.
+    /// The read saw all writes to the row up to this timestamp.
     pub(super) read_at: Timestamp,
 }
 
 impl CurrentRow {
-    /// A version of which is known only that it was there.
+    /// Creates a row version that is only known to have been current at its own revision.
     pub fn found(revision: Timestamp, arrival: Timestamp, doc: Arc<DocBuf>) -> CurrentRow {
         CurrentRow { revision, arrival, doc, read_at: revision }
     }
 }
 
-/// When a row was written last, and when it was inserted.
+/// A row's last-write and insertion timestamps.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RowStamps {
     pub(super) revision: Timestamp,
     pub(super) arrival: Timestamp,
 }
 
-/// What a writer finds at the key of a row.
+/// The result of a writer's row lookup.
 #[derive(Debug)]
 pub struct Lookup {
-    /// `None` when there is none, or it is being deleted.
+    /// `None` if the row does not exist or has a pending delete.
     pub row: Option<CurrentRow>,
-    /// The pending write that left it so: until that is certain nobody may hear what follows from it,
-    /// not even that nothing was to be done. Zero for what is applied.
+    /// Timestamp of the pending write that this result depends on, or zero if it is applied. No
+    /// reply based on the result, even a no-op, may be sent until that write commits.
     pub rests_on: Timestamp,
 }
 
 impl Lookup {
-    /// Looks among what is applied, where [`ConcurrencyControl::pending_row`] gave nothing. `read_at` was
-    /// applied then.
+    /// Looks up a row in the applied state after [`ConcurrencyControl::pending_row`] found nothing.
+    /// `read_at` is the applied timestamp at the time of that call.
     pub fn applied(
         read: &ReadView,
         read_at: Timestamp,
@@ -63,7 +63,8 @@ impl Lookup {
 }
 
 impl ConcurrencyControl {
-    /// What the newest pending write has left of a row; `None` where the applied state tells.
+    /// Returns the result of the row's newest pending write, or `None` if the applied state is
+    /// current.
     pub fn pending_row(&self, collection: CollectionId, row_key: &[u8]) -> Option<Lookup> {
         let (rests_on, row) = self.pending.last_write(collection, row_key)?;
         Some(Lookup { row, rests_on })

@@ -1,4 +1,5 @@
-//! The core alone: no replica, no lock, no runtime. An entry is applied when a test says so.
+//! Tests of concurrency control without a replica, lock or runtime. Each test applies entries
+//! explicitly.
 
 mod transactions;
 
@@ -26,8 +27,8 @@ struct Primary {
 }
 
 impl Primary {
-    /// With `db.a` and `db.b`, of which the second has a unique index on `u`, and `db.capped`, which
-    /// holds two documents.
+    /// Creates `db.a`, `db.b` (with a unique index on `u`) and `db.capped` (limited to two
+    /// documents).
     fn new() -> Primary {
         let engine = Arc::new(MemoryEngine::new(KeySpace::ALL.len()));
         let documents = Documents::open(engine).unwrap();
@@ -75,7 +76,7 @@ impl Primary {
         self.control.catch_up(Progress { generation: 0, epoch: self.epoch, applied });
     }
 
-    /// All that was proposed is committed and applied.
+    /// Commits and applies all proposed entries.
     fn apply(&mut self) {
         for entry in std::mem::take(&mut self.proposed) {
             entry.parts.iter().for_each(|(time, part)| self.apply_one(*time, part));
@@ -89,7 +90,7 @@ impl Primary {
         self.documents.apply(&[entry]).unwrap();
     }
 
-    /// All that was proposed is lost.
+    /// Discards all proposed entries and starts a new epoch.
     fn lose(&mut self) {
         self.proposed.clear();
         self.epoch += 1;
@@ -108,7 +109,7 @@ impl Primary {
         pending.unwrap_or_else(|| applied().unwrap()).row
     }
 
-    /// Asks the core, and has nothing proposed yet.
+    /// Validates a batch without proposing it.
     fn admit(
         &mut self,
         mode: BatchMode,
@@ -174,7 +175,7 @@ fn replace(id: i32, seen: CurrentRow, doc: Document) -> RowChange {
 }
 
 #[test]
-fn an_atomic_batch_over_two_collections_is_one_entry_or_nothing() {
+fn atomic_batch_spans_collections_in_one_entry() {
     let mut primary = Primary::new();
     primary.write(BatchMode::Ordered, vec![("b", vec![insert(doc! { "_id": 1, "u": "x" })])]);
     let parts = |u| {
@@ -184,9 +185,9 @@ fn an_atomic_batch_over_two_collections_is_one_entry_or_nothing() {
     let verdicts = primary.write(BatchMode::Atomic, parts("x"));
     assert_eq!(verdicts, ["skipped", "skipped", "duplicate"]);
     assert!(primary.row("a", 1).is_none() && primary.row("b", 2).is_none());
-    assert_eq!(primary.proposed.len(), 1, "nothing was planned");
+    assert_eq!(primary.proposed.len(), 1, "the failed batch must not be proposed");
 
-    // What was drafted stands in nobody's way: not the row, and not the unique value.
+    // The failed batch left neither its row nor its unique value in the overlay.
     assert_eq!(primary.write(BatchMode::Atomic, parts("z")), ["accepted"; 3]);
     let entry = primary.proposed.last().unwrap();
     let of = |effect: &Effect| effect.collection().unwrap();
@@ -199,7 +200,7 @@ fn an_atomic_batch_over_two_collections_is_one_entry_or_nothing() {
 }
 
 #[test]
-fn a_batch_goes_on_behind_a_failure_as_its_mode_says() {
+fn batch_mode_controls_changes_after_failure() {
     let mut primary = Primary::new();
     primary.write(BatchMode::Ordered, vec![("a", vec![insert(doc! { "_id": 1 })])]);
     let parts = |from: i32| {
@@ -215,7 +216,7 @@ fn a_batch_goes_on_behind_a_failure_as_its_mode_says() {
 }
 
 #[test]
-fn what_was_taken_back_was_never_there() {
+fn withdrawn_entry_leaves_no_pending_state() {
     let mut primary = Primary::new();
     let parts = || vec![("b", vec![insert(doc! { "_id": 1, "u": "x" })])];
     let entry = primary.admit(BatchMode::Ordered, None, parts()).unwrap().entry.unwrap();
@@ -227,7 +228,7 @@ fn what_was_taken_back_was_never_there() {
 }
 
 #[test]
-fn who_saw_what_is_lost_has_to_look_again() {
+fn change_based_on_lost_write_is_stale() {
     let mut primary = Primary::new();
     primary.write(BatchMode::Ordered, vec![("a", vec![insert(doc! { "_id": 1, "n": 0 })])]);
     primary.apply();
@@ -238,7 +239,7 @@ fn who_saw_what_is_lost_has_to_look_again() {
     primary.lose();
     let now = primary.row("a", 1).unwrap().doc.as_raw().to_document();
     assert_eq!(now, doc! { "_id": 1, "n": 0 });
-    assert!(primary.control.horizon_of(lost.revision).is_none(), "nobody may hear of it");
+    assert!(primary.control.horizon_of(lost.revision).is_none(), "a lost write must have no log position");
     let change = replace(1, lost, doc! { "_id": 1, "n": 2 });
     assert_eq!(primary.write(BatchMode::Ordered, vec![("a", vec![change])]), ["stale"]);
     let seen = primary.row("a", 1).unwrap();
@@ -248,7 +249,7 @@ fn who_saw_what_is_lost_has_to_look_again() {
 }
 
 #[test]
-fn writers_wait_for_a_change_of_the_catalogue_until_it_is_applied_or_lost() {
+fn writers_wait_for_pending_catalog_change() {
     let mut primary = Primary::new();
     let parts = || vec![("a", vec![insert(doc! { "_id": 1 })])];
     let collection = primary.collection("b").id;
@@ -267,7 +268,7 @@ fn writers_wait_for_a_change_of_the_catalogue_until_it_is_applied_or_lost() {
 }
 
 #[test]
-fn a_capped_collection_gives_up_its_own_rows_in_the_entry_that_fills_it() {
+fn capped_insert_evicts_in_same_entry() {
     let mut primary = Primary::new();
     for id in 0..6 {
         let parts = vec![
@@ -286,7 +287,7 @@ fn a_capped_collection_gives_up_its_own_rows_in_the_entry_that_fills_it() {
 }
 
 #[test]
-fn a_statement_of_several_changes_is_recorded_once_and_in_its_epoch_only() {
+fn statement_is_recorded_once_within_its_epoch() {
     let mut primary = Primary::new();
     let session = SessionKey { id: [1; 16], user: [2; 32] };
     let record = |epoch| {
@@ -306,7 +307,7 @@ fn a_statement_of_several_changes_is_recorded_once_and_in_its_epoch_only() {
 }
 
 #[test]
-fn the_same_questions_get_the_same_answers() {
+fn admission_is_deterministic() {
     let run = || {
         let mut primary = Primary::new();
         let mut entries = Vec::new();

@@ -1,12 +1,12 @@
-//! Transactions: what they write before their commit, and putting all of it in order at once.
+//! Multi-document transactions with snapshot isolation.
 //!
-//! Owns snapshot isolation. A transaction reads one moment, with its own writes over it. Each write is
-//! claimed as soon as it is made, and fails if somebody else has written the row or taken the value since
-//! that moment, or is about to. The commit then admits all writes in their order as one batch, by the same
-//! rules as any other (`admission`); revisions and keys that had to be made up until then get their real ones.
+//! A transaction reads one snapshot, overlaid with its own writes. Each write takes its locks
+//! immediately, and fails if another writer has locked or modified the row or unique value since
+//! the snapshot. The commit validates all writes in order as one batch, and replaces provisional
+//! revisions and row keys with real ones.
 //!
-//! Most transactions never read what they have written. So a changed row is made where the transaction sees it
-//! only once one of its statements looks there.
+//! Most transactions never read their own writes, so changed rows are materialised in the overlay
+//! only when a statement reads them.
 
 mod admission;
 mod cutting;
@@ -28,52 +28,53 @@ use quire_log::Timestamp;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Revisions that are made up are greater than all that the log ever has.
+/// Base for provisional revisions, which exceed every real log timestamp.
 const MADE_UP: Timestamp = Timestamp(0xffff_ffff_0000_0000);
 
-/// What a change takes with its claims, about, beside what it writes.
+/// Approximate memory overhead of one change and its locks, excluding the document.
 const CHANGE_BYTES: usize = 512;
 
-/// So many changes are left for whoever looks: each lookup of a row goes through them.
+/// Maximum number of unmaterialised changes. Each row lookup scans them.
 const UNREAD_MAX: usize = 64;
 
 /// The most that the index entries of a transaction may cost, because all of them are applied in one
 /// batch. It equals the cost of the most expensive update of a single document.
 const TRANSACTION_KEY_COST_MAX: usize = 2 * KEY_COST_MAX;
 
-/// See the module.
 pub struct Transaction {
     id: TransactionId,
-    /// By which its client knows it.
+    /// The session that, with `txn_number`, identifies the transaction to its client.
     session: SessionKey,
     number: i64,
-    /// The epoch in which it began, which it does not outlive.
+    /// The epoch in which the transaction started. An epoch change aborts it.
     epoch: u64,
     state: UncommittedState,
-    /// What it changes of the catalogue: collections and indexes that are its own until it commits.
+    /// Catalog effects that create collections and indexes, private to the transaction until it
+    /// commits.
     made: Vec<Effect>,
     changes: Vec<UncommittedChange>,
-    /// So many of the last of them `state` does not have yet, because nobody has looked at their rows since, and
-    /// about how many bytes they will take there.
+    /// Number of trailing changes not yet materialised in `state`. `unread_bytes` is their
+    /// approximate size.
     unread: usize,
     unread_bytes: usize,
-    /// The collections that it writes to, as they were when it first did, or when it gave them an index.
+    /// The collections written to, each as of its first write or its latest new index.
     written: HashMap<CollectionId, Arc<Collection>>,
-    /// The greatest key of each collection that it inserts into, until it notes arrivals there.
+    /// The greatest row key of each collection inserted into, until its insertion-order index
+    /// starts.
     greatest: HashMap<CollectionId, Vec<u8>>,
-    /// So many of its changes are claimed.
+    /// Number of leading changes whose locks are held.
     claimed: usize,
-    /// The last revision that was made up.
+    /// The last provisional revision assigned.
     last: Timestamp,
     log_bytes: usize,
-    /// What its commit keeps beside these until it is applied.
+    /// Bytes of documents that the log omits but the commit retains until it is applied.
     left_out_bytes: usize,
     /// The cost of the index entries that its changes add and remove.
     key_cost: usize,
     left_out_from: LeftOutFrom,
 }
 
-/// One change, as it is to be admitted again.
+/// A buffered change that is validated again at commit.
 struct UncommittedChange {
     collection: Arc<Collection>,
     revision: Timestamp,
@@ -81,7 +82,7 @@ struct UncommittedChange {
 }
 
 impl UncommittedChange {
-    /// What it does to the rows that the transaction sees.
+    /// Returns the effect that applies this change to the transaction's overlay.
     fn effect(&self) -> Effect {
         self.change.clone().into_effect(&self.collection, self.revision).1
     }
@@ -92,18 +93,17 @@ impl Transaction {
         self.id
     }
 
-    /// The epoch in which it began.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// The state as the transaction sees it now.
+    /// Returns the transaction's snapshot, overlaid with its own writes.
     pub fn view(&mut self) -> Result<ReadView> {
         self.make_rows()?;
         Ok(self.state.view())
     }
 
-    /// What its writer finds at the key of a row.
+    /// Looks up a row, including the transaction's own writes.
     pub fn look_up(&mut self, collection: CollectionId, row_key: &[u8]) -> Result<Lookup> {
         let mut unread = self.changes.iter().rev().take(self.unread);
         let writes_it = |UncommittedChange { collection: own, change, .. }: &UncommittedChange| {
@@ -115,7 +115,7 @@ impl Transaction {
         Lookup::applied(&self.state.view(), self.read_at(), collection, row_key)
     }
 
-    /// Makes the rows at which nobody has looked yet.
+    /// Applies the unmaterialised changes to the overlay.
     fn make_rows(&mut self) -> Result<()> {
         if self.unread == 0 {
             return Ok(());
@@ -128,30 +128,31 @@ impl Transaction {
         Ok(())
     }
 
-    /// Lets go of the rows that it has made for its own statements, of which there will be no more: its commit
-    /// does without them.
+    /// Frees the overlay rows after the last statement. The commit does not need them.
     pub fn forget_rows(&mut self) {
         (self.unread, self.unread_bytes) = (0, 0);
         self.state.forget();
     }
 
-    /// The catalogue as the transaction sees it. What is left for whoever looks at rows never changes it.
+    /// Returns the catalog as the transaction sees it. Unmaterialised changes never affect the
+    /// catalog.
     pub fn catalog(&self) -> &Arc<Catalog> {
         self.state.catalog()
     }
 
-    /// Everything up to there was applied when it began.
+    /// Returns the timestamp of the transaction's snapshot.
     pub fn read_at(&self) -> Timestamp {
         self.state.read_at()
     }
 
-    /// About how many bytes it has for the log, with the documents that the log does without, and that are kept
-    /// until they are applied.
+    /// Returns the approximate log size of the transaction, plus the documents that the log omits
+    /// but that are retained until applied.
     pub fn pending_bytes(&self) -> usize {
         self.log_bytes.saturating_add(self.left_out_bytes)
     }
 
-    /// Fails if its index entries cost more than `room`, or more than any transaction's may.
+    /// Fails if the cost of the transaction's index keys exceeds `capacity` or the per-transaction
+    /// limit.
     pub fn check_key_cost(&self, room: usize) -> Result<()> {
         let limit = room.min(TRANSACTION_KEY_COST_MAX);
         if self.key_cost <= limit {
@@ -163,35 +164,35 @@ impl Transaction {
         Err(CommandError::new(Code::TransactionTooLargeForCache, message))
     }
 
-    /// About how many bytes it keeps.
+    /// Returns the transaction's approximate memory usage in bytes.
     pub fn bytes(&self) -> usize {
         let changes = self.changes.len().saturating_mul(CHANGE_BYTES);
         let rows = self.state.bytes().saturating_add(self.unread_bytes);
         rows.saturating_add(self.pending_bytes()).saturating_add(changes)
     }
 
-    /// Whether it has nothing to commit.
+    /// Returns true if the transaction has anything to commit.
     pub fn has_written(&self) -> bool {
         !self.changes.is_empty() || !self.made.is_empty()
     }
 
-    /// Whether it has written to a database.
+    /// Returns true if the transaction has written to the database.
     pub fn writes_in(&self, database: &str) -> bool {
         self.changes.iter().any(|change| change.collection.namespace.database() == database)
     }
 
-    /// Whether others may have to wait for it.
+    /// Returns true if the transaction holds write locks that can block other writers.
     pub fn has_claims(&self) -> bool {
         self.claimed > 0
     }
 
-    /// Whether a collection is there for this transaction alone.
+    /// Returns true if this transaction created the collection.
     pub fn has_made(&self, collection: CollectionId) -> bool {
         let is_it = |effect: &Effect| matches!(effect, Effect::CreateCollection { id, .. } if *id == collection);
         self.made.iter().any(is_it)
     }
 
-    /// The names of the collections that are there for this transaction alone.
+    /// Returns the namespaces of the collections that this transaction created.
     pub fn made_collections(&self) -> impl Iterator<Item = &Namespace> {
         self.made.iter().filter_map(|effect| match effect {
             Effect::CreateCollection { namespace, .. } => Some(namespace),
@@ -199,19 +200,20 @@ impl Transaction {
         })
     }
 
-    /// The collections that it has written to since its writes were claimed.
+    /// Returns the collection of each change that has not been locked yet.
     pub fn unclaimed(&self) -> impl Iterator<Item = CollectionId> {
         self.changes.iter().skip(self.claimed).map(|change| change.collection.id)
     }
 
-    /// Makes collections and indexes, with ids from [`ConcurrencyControl::reserve_ids`].
+    /// Creates collections and indexes within the transaction, using ids from
+    /// [`ConcurrencyControl::reserve_ids`].
     pub fn make(&mut self, effects: Vec<Effect>) -> Result<()> {
         check_catalog_change(self.catalog(), &effects)?;
         self.make_rows()?;
         self.state.apply(&effects).map_err(local_failure)?;
         self.note_bytes(&effects);
         for collection in effects.iter().filter_map(Effect::collection) {
-            // What comes in from now on has to keep to its new indexes.
+            // Drop the cached collection so that later writes maintain the new indexes.
             self.written.remove(&collection);
         }
         let last = effects.last().and_then(Effect::collection);
@@ -238,14 +240,15 @@ impl Transaction {
         Ok(())
     }
 
-    /// Makes changes, each over those before it. The first that does not hold is the last one: it ends the
-    /// transaction. Nobody may hear of them before [`ConcurrencyControl::claim`].
+    /// Applies changes in order, stopping at the first failure, which aborts the transaction. The
+    /// caller must acquire the write locks before reporting the result to the client.
     pub fn write(
         &mut self,
         collection: &Arc<Collection>,
         changes: Vec<RowChange>,
     ) -> Result<Vec<ChangeVerdict>> {
-        // What is changed of it since is how its rows are kept here, which the commit decides anew.
+        // Use the collection as of the first write. Later differences only concern row bookkeeping,
+        // which the commit recomputes.
         let collection = self.written.entry(collection.id).or_insert_with(|| collection.clone());
         let collection = &collection.clone();
         let (rules, count) = (rules_of(collection)?, changes.len());
@@ -289,10 +292,11 @@ impl Transaction {
         let (in_log, left_out) = change.effect_bytes();
         self.log_bytes = self.log_bytes.saturating_add(in_log);
         self.left_out_bytes = self.left_out_bytes.saturating_add(left_out);
-        // Only the commit's entry has it; here it counts.
+        // The pre-image is only stored at commit, but counts towards the size now.
         self.note_bytes(change.image(collection).as_slice());
         change.forget_seen_document(collection);
-        // New rows are looked at by whatever is inserted next, and the catalogue by every statement.
+        // Materialise inserts and multikey changes at once: the next insert reads new rows, and
+        // every statement reads the catalog.
         let may_wait = change.seen.is_some() && !change.marks_index;
         self.changes.push(UncommittedChange { collection: collection.clone(), revision, change });
         self.unread += 1;
@@ -303,7 +307,8 @@ impl Transaction {
         Ok(ChangeVerdict::Accepted)
     }
 
-    /// Notes the order of arrival from the first row on that breaks that of the keys, as the commit will.
+    /// Starts the insertion-order index in the overlay at the first out-of-order insert, as the
+    /// commit will.
     fn keep_natural_order(&mut self, collection: &Collection, row_key: &[u8]) -> Result<()> {
         let id = collection.id;
         let is_noted = |now: &Arc<Collection>| now.arrivals.is_some();
@@ -336,7 +341,7 @@ impl Transaction {
 }
 
 impl ConcurrencyControl {
-    /// Begins a transaction that reads a state over which nothing is changed yet.
+    /// Starts a transaction on `state`, which must have no uncommitted changes yet.
     pub fn begin_transaction(
         &mut self,
         state: UncommittedState,

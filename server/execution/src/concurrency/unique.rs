@@ -1,4 +1,4 @@
-//! Unique values, and what has to be known of a change before the lock is taken.
+//! Unique index checks, and the preparation of changes outside the sequencer's lock.
 
 use super::pending::AcceptedChange;
 use super::{ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_AIM, RowChange};
@@ -15,31 +15,32 @@ use quire_query::interruption::checkpoint;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// A change with the keys it needs, computed before anybody waits for it.
+/// A row change with its index keys computed, ready for validation.
 #[derive(Clone, Debug)]
 pub(super) struct PreparedChange {
     /// `None` only for an insert into a collection that is keyed by revision.
     pub(super) row_key: Option<Vec<u8>>,
     pub(super) seen: Option<CurrentRow>,
-    /// How long the document is that was seen, which need not be kept for that.
+    /// Size of the old document, stored so that the document itself can be dropped.
     seen_bytes: usize,
     pub(super) unindexable: Option<CommandError>,
-    /// An index gets its first array in one of its fields, of which the catalogue tells.
+    /// True if the change marks an index field as multikey in the catalog.
     pub(super) marks_index: bool,
-    /// Up to then no row had the key of one that is to be inserted; `None` where that is not known.
+    /// For an insert, a timestamp at which no row had this key, if known.
     pub(super) absent_at: Option<Timestamp>,
     /// The cost of the index entries of the old and the new document.
     pub(super) key_cost: usize,
     doc: Option<Arc<DocBuf>>,
-    /// What an update changes of the row that was seen.
+    /// For an update, the diff from the old document.
     difference: Option<RowDifference>,
     partial: Vec<IndexId>,
-    /// Unique values before and after, the row's own key not among them. `released` is sorted.
+    /// Unique index values of the old document, sorted; `held` has those of the new one. Neither
+    /// includes the row key.
     released: Vec<(IndexId, Vec<u8>)>,
     pub(super) held: Vec<(IndexId, Vec<u8>)>,
 }
 
-/// Computes what has to be known of the first changes: as many as one log entry may take, and at least one.
+/// Prepares as many leading changes as fit into one log entry, and at least one.
 pub(super) fn prepare(
     collection: &Collection,
     rules: &DocumentRules,
@@ -113,17 +114,18 @@ fn prepare_one(
 }
 
 impl PreparedChange {
-    /// Whether a row is there afterwards.
+    /// Returns true unless the change is a delete.
     pub(super) fn puts_row(&self) -> bool {
         self.doc.is_some()
     }
 
-    /// Whether somebody else may have what it wants: the key of a new row, or a unique value.
+    /// Returns true if the change can cause a duplicate key error: it inserts a row or acquires a
+    /// unique value.
     pub(super) fn takes_keys(&self) -> bool {
         self.seen.is_none() || self.new_values().next().is_some()
     }
 
-    /// The unique values that its row gets and did not have.
+    /// Returns the unique values that the new document has and the old one lacks.
     pub(super) fn new_values(&self) -> impl Iterator<Item = &(IndexId, Vec<u8>)> {
         self.held.iter().filter(|value| self.released.binary_search(value).is_err())
     }
@@ -133,8 +135,8 @@ impl PreparedChange {
         KeyGenerator::new(doc.as_raw(), row_key_bytes).interruptible(|| checkpoint().is_ok())
     }
 
-    /// Notes what removing the old document's entries costs, and the unique values that it releases.
-    /// `partial_before` are the partial indexes that the row is in so far.
+    /// Records the old document's index key cost and the unique values that it releases.
+    /// `partial_before` lists the partial indexes that currently contain the row.
     fn note_old_keys(&mut self, collection: &Collection, partial_before: &[IndexId]) -> Result<()> {
         let Some(seen) = &self.seen else { return Ok(()) };
         let mut generator = self.key_generator(&seen.doc);
@@ -153,7 +155,7 @@ impl PreparedChange {
         Ok(())
     }
 
-    /// Checks that the new document can be indexed, and notes its cost and its unique values.
+    /// Checks that the new document can be indexed, and records its key cost and unique values.
     pub(super) fn note_new_keys(&mut self, collection: &Collection) -> Result<()> {
         let Some(doc) = &self.doc else { return Ok(()) };
         let mut generator = self.key_generator(doc);
@@ -177,21 +179,21 @@ impl PreparedChange {
         Ok(())
     }
 
-    /// The document that is there, for a collection that keeps it with each change.
+    /// Returns the effect that stores the pre-image, if the collection has pre-images enabled.
     pub(super) fn image(&self, collection: &Collection) -> Option<Effect> {
         let seen = self.seen.as_ref().filter(|_| collection.keeps_images())?;
         Some(Effect::KeepImage { collection: collection.id, doc: seen.doc.clone().into() })
     }
 
-    /// Lets go of the document that was seen, but for what an effect tells of it.
+    /// Drops the old document except for its `_id`, unless it is needed as a pre-image.
     pub(super) fn forget_seen_document(&mut self, collection: &Collection) {
         if let Some(seen) = self.seen.as_mut().filter(|_| !collection.keeps_images()) {
             seen.doc = Arc::new(id_alone(seen.doc.as_raw()).unwrap_or_default());
         }
     }
 
-    /// About how many bytes its effect takes in an entry of the log, and how many of the document are left out there.
-    /// Told without making the effect, which a transaction does once its place in the log is known.
+    /// Estimates, without building the effect, its size in the log and the document bytes that the
+    /// log omits.
     pub(super) fn effect_bytes(&self) -> (usize, usize) {
         const FIXED: usize = 32;
         let length = |doc: &DocBuf| doc.as_bytes().len();
@@ -207,7 +209,7 @@ impl PreparedChange {
         (FIXED + row_key + documents + 4 * self.partial.len(), left_out)
     }
 
-    /// The effect of an admitted change, and what the overlay has to learn of it.
+    /// Converts an admitted change into its pending overlay record and its log effect.
     pub(super) fn into_effect(
         self,
         collection: &Collection,
@@ -288,7 +290,7 @@ fn named<'a>(
     keys.iter().map(|key| (index.id, key.to_vec()))
 }
 
-/// The error for a document that an index cannot hold.
+/// Converts an index key generation error into the corresponding MongoDB error.
 pub fn key_error(error: &KeyError) -> CommandError {
     let code = match error {
         KeyError::ParallelArrays { .. } => Code::CannotIndexParallelArrays,
@@ -313,8 +315,8 @@ pub fn key_error(error: &KeyError) -> CommandError {
     CommandError::new(code, error.to_string())
 }
 
-/// Looks whether the rows are there that are to be inserted, so that nobody else waits for it: when it
-/// is their turn it is known whether anybody was quicker. Everything up to `read_at` is applied.
+/// Checks outside the sequencer's lock whether the rows to insert already exist, so that validation
+/// only needs to check for writes after `read_at`.
 pub(super) fn look_for_rows(
     read: &ReadView,
     read_at: Timestamp,
@@ -331,7 +333,8 @@ pub(super) fn look_for_rows(
 }
 
 impl ConcurrencyControl {
-    /// The error for the first unique value of the change that somebody else holds.
+    /// Returns a duplicate key error if another applied or pending row has the change's `_id` or
+    /// one of its unique values.
     pub(super) fn taken(
         &self,
         read: &ReadView,
@@ -360,7 +363,7 @@ impl ConcurrencyControl {
         Ok(None)
     }
 
-    /// The row that has a unique value, other than the one with `row_key`.
+    /// Returns the key of the row, other than `row_key`, that owns a unique value.
     pub(super) fn value_holder(
         &self,
         read: &ReadView,
@@ -375,7 +378,8 @@ impl ConcurrencyControl {
         let mut found = None;
         read.scan_index(index, &Range::of_prefix(value), Direction::Forward, &mut |entry| {
             let holder = entry.row_key;
-            // A pending row's values are in the overlay; what is applied of it is history.
+            // The overlay has a pending row's current values, so its applied index entries are
+            // outdated.
             let pending = self.pending.row(collection.id, holder).is_some();
             if pending || Some(holder) == row_key {
                 return ControlFlow::Continue(());
@@ -387,7 +391,7 @@ impl ConcurrencyControl {
         Ok(found)
     }
 
-    /// Whether a row is still the one that a change was planned for, or still not there.
+    /// Returns true if the row is unchanged, or still absent, since the change was planned.
     pub(super) fn is_as_seen(
         &self,
         read: &ReadView,
@@ -404,7 +408,8 @@ impl ConcurrencyControl {
     }
 }
 
-/// The error for the first value of a change that another row has in the very state that is read.
+/// Returns a duplicate key error if another row in `view` has the change's `_id` or one of its
+/// unique values. Ignores pending writes.
 pub(super) fn taken_in(
     view: &ReadView,
     collection: &Collection,
@@ -428,7 +433,8 @@ pub(super) fn taken_in(
     Ok(None)
 }
 
-/// MongoDB's duplicate key error with the fields drivers read, for the key that is there already.
+/// Builds MongoDB's duplicate key error (E11000), including the `keyPattern` and `keyValue` fields
+/// that drivers read.
 pub fn duplicate(
     collection: &Collection,
     index: &Index,

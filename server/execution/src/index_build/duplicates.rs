@@ -1,7 +1,7 @@
-//! Looking for values that an index has twice.
+//! Duplicate key detection for unique index builds.
 //!
-//! The walk goes over entries a turn at a time. Each turn begins with the entry the last one ended
-//! at, so that two neighbours are always compared within one view.
+//! Scans the index in batches. Each batch starts at the last entry of the previous one, so adjacent
+//! entries are always compared within one snapshot.
 
 use crate::wait::yield_now;
 use crate::{Sequencer, TimeSlice, Watch, local_failure};
@@ -10,18 +10,18 @@ use quire_documents::{Direction, Index, Range, ReadView};
 use quire_errors::Result;
 use std::ops::{Bound, ControlFlow};
 
-/// Documents that share a value.
+/// A group of documents with the same index key.
 #[derive(Clone, Debug)]
 pub struct Duplicate {
-    /// The first of them as it was found.
+    /// The first document found.
     pub doc: DocBuf,
-    /// The value as the index has it.
+    /// The encoded index key.
     pub key: Vec<u8>,
-    /// The rows of all of them.
+    /// The row keys of all documents in the group.
     pub row_keys: Vec<Vec<u8>>,
 }
 
-/// Entries in one turn.
+/// Maximum number of index entries read per batch.
 const CHUNK_ENTRIES: usize = 2000;
 
 struct Entry {
@@ -30,8 +30,8 @@ struct Entry {
     row_key: Vec<u8>,
 }
 
-/// The values that are there twice, at most `most` of them. An index under construction must be
-/// filled, and everything logged before that applied.
+/// Returns up to `limit` duplicated keys. For an index under construction, the fill phase must be
+/// complete and all earlier log entries applied.
 pub async fn find_duplicates(
     sequencer: &Sequencer,
     index: &Index,
@@ -77,7 +77,7 @@ fn read(view: &ReadView, index: &Index, rest: &Range, watch: &dyn Watch) -> Resu
     view.scan_index(index, rest, Direction::Forward, &mut |entry| {
         let (key, fields) = (entry.key.to_vec(), entry.fields.to_vec());
         entries.push(Entry { key, fields, row_key: entry.row_key.to_vec() });
-        // Two at least, or the walk would not move.
+        // Read at least two entries, or the scan would not advance.
         let over = entries.len() >= CHUNK_ENTRIES || slice.is_over();
         if over && entries.len() > 1 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })
@@ -86,7 +86,7 @@ fn read(view: &ReadView, index: &Index, rest: &Range, watch: &dyn Watch) -> Resu
     Ok(entries)
 }
 
-/// A value seen the second time.
+/// Starts a duplicate group from the first two entries with the same key.
 fn begin(
     view: &ReadView,
     index: &Index,

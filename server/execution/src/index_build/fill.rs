@@ -1,4 +1,4 @@
-//! Walking the rows of a collection for its new indexes.
+//! Fill phase of an index build: scans the collection and logs the rows to index.
 
 use super::building;
 use crate::concurrency::ENTRY_KEY_COST_AIM;
@@ -13,28 +13,27 @@ use quire_log::Timestamp;
 use quire_query::interruption::checkpoint;
 use std::ops::{Bound, ControlFlow};
 
-/// Rows of one turn, unless their keys are long.
+/// Maximum number of rows per batch. Long keys end a batch earlier.
 const CHUNK_ROWS: usize = 500;
 
-/// The fill phase of a build.
 pub(super) struct Filling<'a> {
     sequencer: &'a Sequencer,
     collection: CollectionId,
     indexes: &'a [IndexId],
     watch: &'a dyn Watch,
-    /// Where the next turn goes on.
+    /// The key range that remains to be scanned.
     rest: Range,
 }
 
-/// What one turn found.
+/// One batch of scanned rows.
 struct Chunk {
-    /// The rows that belong into each index, in the order of the indexes.
+    /// For each index being built, the keys and revisions of the rows to add.
     members: Vec<Vec<(Vec<u8>, Timestamp)>>,
-    /// A document that an index cannot hold, if it still is what was read.
+    /// A document that cannot be indexed: its row key, revision and error.
     unindexable: Option<(Vec<u8>, Timestamp, CommandError)>,
     last: Option<Vec<u8>>,
     rows: usize,
-    /// The cost of the new entries. It includes the row keys, as often as they stand in the log.
+    /// The cost of the new index entries, including each occurrence of a row key in the log.
     key_cost: usize,
     ended: bool,
 }
@@ -69,7 +68,7 @@ impl<'a> Filling<'a> {
         }
     }
 
-    /// Reads rows for one turn.
+    /// Reads the next batch of rows.
     fn read(&self) -> Result<Chunk> {
         let (collection, indexes) = building(self.sequencer, self.collection, self.indexes)?;
         let view = self.sequencer.documents().view();
@@ -117,7 +116,7 @@ impl<'a> Filling<'a> {
         Ok(failure)
     }
 
-    /// Has the rows of a turn indexed, with one entry of the log unless that became too large.
+    /// Logs a batch as one entry, or as one entry per index if it is too expensive.
     async fn log(&self, chunk: Chunk) -> Result<()> {
         let members = self.indexes.iter().zip(chunk.members);
         let effects = members.filter(|(_, rows)| !rows.is_empty()).map(|(index, rows)| {
@@ -137,15 +136,15 @@ impl<'a> Filling<'a> {
         }
     }
 
-    /// Fails the build unless the document was written again since it was read: then its writer
-    /// answered for it.
+    /// Fails the build unless the unindexable document was rewritten since it was read, in which
+    /// case its writer validated it.
     async fn check_unindexable(
         &self,
         row_key: &[u8],
         revision: Timestamp,
         error: CommandError,
     ) -> Result<()> {
-        // What is still queued may be lost, and then the document stays what it is.
+        // Only applied writes count: a pending write may be lost, leaving the document unchanged.
         self.sequencer.caught_up().await;
         let (collection, _) = building(self.sequencer, self.collection, self.indexes)?;
         let mut unchanged = false;
@@ -161,8 +160,8 @@ impl<'a> Filling<'a> {
 }
 
 impl Chunk {
-    /// Adds a row to the new `indexes` that want it. The indexes before them in the catalogue are charged
-    /// too, because the cost limit is for all entries of a document together.
+    /// Adds a row to each new index that should contain it. Indexes earlier in the catalog are
+    /// charged too, because the cost limit covers all of a document's entries.
     fn add(
         &mut self,
         collection: &Collection,

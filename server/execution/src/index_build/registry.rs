@@ -1,7 +1,7 @@
-//! Who is building which index.
+//! Registry of running index builds.
 //!
-//! Owns the claims: an index has one builder at a time. A builder that is dropped in the middle, as
-//! happens to every command that is told to stop, leaves word of what is to become of the index.
+//! Ensures that each index has one builder at a time. When a build's future is dropped midway, the
+//! registry records whether the index should be cancelled or resumed.
 
 use crate::Watch;
 use crate::wait::Signal;
@@ -10,7 +10,7 @@ use quire_documents::{CollectionId, IndexId};
 use quire_errors::Code;
 use std::collections::HashSet;
 
-/// All builders of this process.
+/// The index builds running in this process.
 #[derive(Debug, Default)]
 pub struct Builders {
     state: Mutex<State>,
@@ -20,12 +20,12 @@ pub struct Builders {
 #[derive(Debug, Default)]
 struct State {
     claimed: HashSet<IndexId>,
-    /// Builds that were called off and whose indexes are still there.
+    /// Cancelled builds whose indexes have not been dropped yet.
     cancelled: HashSet<IndexId>,
 }
 
 impl Builders {
-    /// Takes the indexes to build; `None` when somebody else is at one of them.
+    /// Registers a build of `indexes`. Returns `None` if any of them is already being built.
     pub fn claim<'a>(
         &'a self,
         collection: CollectionId,
@@ -41,18 +41,17 @@ impl Builders {
         Some(Build { builders: self, collection, indexes, watch, settled: false })
     }
 
-    /// True when the build was called off.
     pub fn is_cancelled(&self, index: IndexId) -> bool {
         self.state.lock().cancelled.contains(&index)
     }
 
-    /// Rings when a builder stops.
+    /// Returns the signal that fires when a builder stops.
     pub fn changed(&self) -> &Signal {
         &self.changed
     }
 }
 
-/// Indexes of one collection that are being built. Dropping it lets others take over.
+/// A registered build of one collection's indexes. Dropping it lets another builder take over.
 pub struct Build<'a> {
     builders: &'a Builders,
     pub(super) watch: &'a dyn Watch,
@@ -62,12 +61,12 @@ pub struct Build<'a> {
 }
 
 impl Build<'_> {
-    /// Notes that there is nothing left to do, however it ended.
+    /// Marks the build as finished, successfully or not.
     pub(super) fn settle(&mut self) {
         self.settled = true;
     }
 
-    /// True when the operation was stopped by somebody who wants its effect gone too.
+    /// Returns true if the operation was killed or timed out, so its indexes must be dropped.
     fn is_called_off(&self) -> bool {
         self.watch
             .check()

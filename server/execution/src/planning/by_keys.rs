@@ -1,14 +1,14 @@
-//! Plans that leave documents unread, because keys tell enough for a question.
+//! Index-only plans for `count` and `distinct`, which avoid fetching documents.
 
 use super::{ChosenPlan, ExplainablePlan, Planned};
 use crate::{EntryUse, ScanAccess};
 use quire_query::filter::Filter;
 
-/// How it is named that the number of all documents is known.
+/// Stage name for a count answered from the collection's stored document count.
 pub(super) const NUMBER: &str = "RECORD_STORE_FAST_COUNT";
 
 impl ChosenPlan {
-    /// The plan for somebody who only asks how many documents match.
+    /// Adapts the plan for a query that only counts matching documents.
     #[must_use]
     pub fn counting(mut self, filter: &Filter) -> ChosenPlan {
         if filter.is_everything() && matches!(self.explainable.plan.access, Planned::Rows { .. }) {
@@ -20,16 +20,17 @@ impl ChosenPlan {
         self.using(filter, EntryUse::Count)
     }
 
-    /// Whether every document that it finds matches: nobody has to ask the filter again.
+    /// Returns true if every document found matches, so the filter need not be evaluated.
     pub fn finds_only_matches(&self, filter: &Filter) -> bool {
         self.explainable.plan.has_only_matching_rows(filter)
     }
 
-    /// The plan for somebody who asks which values a field has, if keys tell where the next value begins.
+    /// Converts the plan into a distinct scan on `path`, if the index allows skipping to the next
+    /// value.
     pub fn distinct(self, filter: &Filter, path: &str) -> Option<ChosenPlan> {
         let fields = &self.only_index().filter(|_| self.sorted)?.spec.fields;
         let place = fields.iter().position(|field| *field.path == *path)?;
-        // Which of the keys that are alike match has to be told by their ranges.
+        // Skipping equal keys is only valid if the ranges alone decide whether a key matches.
         let is_in_ranges = |access: &ScanAccess| match access {
             ScanAccess::Index { checks, .. } => checks.is_empty(),
             _ => false,
@@ -46,7 +47,7 @@ impl ChosenPlan {
         (plan.explainable.entry_use == wanted).then_some(plan)
     }
 
-    /// Has the entries of its index used so, if each of them leads to another document that matches.
+    /// Sets how index entries are used, if each entry corresponds to exactly one matching document.
     fn using(mut self, filter: &Filter, wanted: EntryUse) -> ChosenPlan {
         let ExplainablePlan { plan, indexes, .. } = &self.explainable;
         let is_proven = plan.is_proof(filter, &indexes.descriptions);
@@ -62,7 +63,7 @@ impl ChosenPlan {
 }
 
 impl EntryUse {
-    /// The name of a stage that uses entries so.
+    /// Returns the `explain` stage name for this use of index entries.
     pub(super) fn stage(self) -> &'static str {
         match self {
             EntryUse::Documents | EntryUse::Fields(_) => "IXSCAN",

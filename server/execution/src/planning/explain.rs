@@ -1,7 +1,7 @@
-//! A plan as `explain` shows it.
+//! Plan trees for `explain`, using MongoDB's stage names.
 //!
-//! Owns the tree of stages with MongoDB's names. The tree says what is done; figures are put to it
-//! by whoever ran the query. It is built for those who ask: most queries run without one.
+//! The tree describes the plan only; the caller that ran the query adds execution statistics. It is
+//! built on demand.
 
 use super::by_keys::NUMBER;
 use super::rejected::PlannedQuestion;
@@ -17,14 +17,14 @@ use quire_query::plan::{
 };
 use std::sync::Arc;
 
-/// What a stage's figures are.
+/// Determines which execution statistics a stage reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StageRole {
-    /// Gives keys of an index.
+    /// The stage returns index keys.
     Keys,
-    /// Gives the documents that match.
+    /// The stage returns matching documents.
     Documents,
-    /// Changes what comes from below, or does all by itself.
+    /// The stage transforms its input, or is self-contained.
     Above,
 }
 
@@ -33,13 +33,13 @@ pub enum StageRole {
 pub struct PlanNode {
     pub stage: &'static str,
     pub role: StageRole,
-    /// What is told of the stage besides its name and its inputs.
+    /// Additional `explain` fields, besides the stage's name and inputs.
     pub details: DocBuf,
     pub inputs: Vec<PlanNode>,
 }
 
 impl PlanNode {
-    /// A stage over another one.
+    /// Creates a stage with a single input.
     pub fn above(
         stage: &'static str,
         input: PlanNode,
@@ -48,7 +48,7 @@ impl PlanNode {
         PlanNode { stage, role: StageRole::Above, details: build(details), inputs: vec![input] }
     }
 
-    /// Appends the stage and those below it. `figures` adds what is known of each, where it ran.
+    /// Appends this stage and its inputs. `stats` adds each stage's execution statistics.
     pub fn append_to(&self, stage: &mut DocBuilder, figures: &dyn Fn(&PlanNode, &mut DocBuilder)) {
         stage.append_str("stage", self.stage);
         figures(self, stage);
@@ -70,17 +70,17 @@ impl PlanNode {
         }
     }
 
-    /// The stages by themselves.
+    /// Returns the plan tree without execution statistics.
     pub fn to_bson(&self) -> DocBuf {
         build(|stage| self.append_to(stage, &|_, _| {}))
     }
 
-    /// The plan of a query that looks at every document of something that is stored nowhere.
+    /// Returns the collection scan plan shown for a virtual collection.
     pub fn everything(filter: &Filter, backwards: bool) -> PlanNode {
         collection_scan(backwards, filter.to_bson().as_raw())
     }
 
-    /// Shows that keys are asked themselves whether their documents match.
+    /// Adds the filter that the stage evaluates on index keys.
     fn ask(&mut self, filter: RawDoc<'_>) {
         if filter.is_empty() {
             return;
@@ -92,7 +92,7 @@ impl PlanNode {
         });
     }
 
-    /// Tells more of the stage.
+    /// Appends more `explain` fields to the stage.
     pub fn tell(&mut self, more: impl FnOnce(&mut DocBuilder)) {
         self.details = build(|details| {
             self.details.as_raw().iter().for_each(|detail| _ = details.append_element(detail));
@@ -100,8 +100,8 @@ impl PlanNode {
         });
     }
 
-    /// Has the stage that makes documents of keys shown as the projection that a client asked for. False where
-    /// documents are read.
+    /// Shows the covered projection stage as the client's projection. Returns false if the plan
+    /// fetches documents.
     pub fn show_projection(&mut self, stage: &'static str, projection: RawDoc<'_>) -> bool {
         if self.stage == COVERED {
             self.stage = stage;
@@ -114,7 +114,7 @@ impl PlanNode {
         }
     }
 
-    /// Shows that what a search finds is read for adding up how well it fits.
+    /// Shows the input of a text search as `TEXT_OR`, the stage that computes text scores.
     #[must_use]
     pub fn with_scores(mut self) -> PlanNode {
         if self.stage == TEXT_MATCH
@@ -125,7 +125,7 @@ impl PlanNode {
         self
     }
 
-    /// The plan of a query that finds nothing, and does not have to look for it.
+    /// Returns the `EOF` plan for a query known to have no results.
     pub fn nothing(reason: NothingToFind) -> PlanNode {
         let reason = match reason {
             NothingToFind::NoCollection => "nonExistentNamespace",
@@ -140,7 +140,7 @@ impl PlanNode {
     }
 }
 
-/// Why it is known that there are no documents.
+/// The reason a query is known to have no results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NothingToFind {
     /// The collection does not exist.
@@ -149,16 +149,16 @@ pub enum NothingToFind {
     NoMatch,
 }
 
-/// What reads the documents of keys.
+/// Name of the stage that fetches documents for index keys.
 const FETCH: &str = "FETCH";
 
-/// What gives no document.
+/// Name of the stage that returns no documents.
 pub const NOTHING: &str = "EOF";
 
-/// What finds one document by its `_id`, and does all by itself that a find wants of it.
+/// Name of the self-contained stage that looks up one document by `_id`.
 pub const BY_ID: &str = "EXPRESS_IXSCAN";
 
-/// What makes documents of the keys of an index.
+/// Name of the stage that builds documents from index keys in a covered query.
 pub const COVERED: &str = "PROJECTION_COVERED";
 const TEXT_MATCH: &str = "TEXT_MATCH";
 
@@ -168,15 +168,15 @@ fn build(fill: impl FnOnce(&mut DocBuilder)) -> DocBuf {
     builder.finish()
 }
 
-/// What the planner has chosen, for whoever wants to see it.
+/// The chosen plan, with the information needed to explain it.
 #[derive(Debug)]
 pub struct ExplainablePlan {
     pub(super) plan: QueryPlan,
     pub(super) indexes: Arc<UsableIndexes>,
     pub(super) entry_use: EntryUse,
-    /// What entries are asked before their documents are read.
+    /// The filter evaluated on index entries before fetching documents.
     key_filter: Option<KeyFilter>,
-    /// The number of all documents is known, and nothing else is asked for.
+    /// True if the query is answered from the collection's stored document count.
     pub(super) is_number: bool,
     pub(super) asked: PlannedQuestion,
 }
@@ -199,7 +199,7 @@ impl ExplainablePlan {
         matches!(self.plan.access, Planned::Rows { .. })
     }
 
-    /// True when the documents are found by their `_id`s.
+    /// Returns true if the plan reads rows by `_id`.
     pub fn is_on_rows_by_id(&self) -> bool {
         match self.plan.access {
             Planned::Rows { by_id, .. } => by_id,
@@ -208,7 +208,7 @@ impl ExplainablePlan {
         }
     }
 
-    /// The stages that reach the documents of `filter`.
+    /// Builds the `explain` stage tree for `filter`.
     pub fn tree(&self, filter: &Filter) -> PlanNode {
         if self.is_number {
             let (role, details) = (StageRole::Documents, DocBuf::new());
@@ -216,7 +216,7 @@ impl ExplainablePlan {
         }
         let is_told = matches!(self.entry_use, EntryUse::Fields(_));
         let shown = match is_told && self.plan.is_proof(filter, &self.indexes.descriptions) {
-            // The bounds of its keys say all of it.
+            // The index bounds express the whole filter.
             true => DocBuf::new(),
             false => filter.to_bson(),
         };
@@ -246,12 +246,12 @@ impl ExplainablePlan {
     }
 }
 
-/// The stages that reach the documents of a filter in a way.
+/// Builds the `explain` stage tree for a candidate plan.
 pub(super) fn shown(planned: &Planned, indexes: &UsableIndexes, filter: &Filter) -> PlanNode {
     node(planned, indexes, filter.to_bson().as_raw(), EntryUse::Documents)
 }
 
-/// What has to be done where documents do not come in the order that is asked for.
+/// Adds a blocking `SORT` stage above `tree`.
 pub(super) fn sorted_above(tree: PlanNode, sort: &[(String, i32)]) -> PlanNode {
     PlanNode::above("SORT", tree, |details| {
         details.append_with("sortPattern", |pattern| {
@@ -264,12 +264,12 @@ pub(super) fn sorted_above(tree: PlanNode, sort: &[(String, i32)]) -> PlanNode {
 }
 
 impl ChosenPlan {
-    /// The pattern of the only index that is used, with its name.
+    /// Returns the index that the plan uses, if it uses exactly one.
     pub fn only_index(&self) -> Option<&Arc<Index>> {
         self.explainable.only_index()
     }
 
-    /// True when the documents are found by their `_id`s.
+    /// Returns true if the plan reads rows by `_id`.
     pub fn is_on_rows_by_id(&self) -> bool {
         self.explainable.is_on_rows_by_id()
     }
@@ -343,7 +343,8 @@ fn node(
     }
 }
 
-/// What several ways find together. Where each of them reads documents, they are shown to be read behind all.
+/// Builds the `OR` stage for a union. If every branch fetches documents, shows a single `FETCH`
+/// above it.
 fn either(ways: impl Iterator<Item = PlanNode>, filter: RawDoc<'_>) -> PlanNode {
     let mut inputs: Vec<PlanNode> = ways.collect();
     let all_read = inputs.iter().all(|way| way.stage == FETCH && way.inputs.len() == 1);
@@ -390,7 +391,7 @@ fn fetch(keys: PlanNode, filter: RawDoc<'_>) -> PlanNode {
     PlanNode { stage: FETCH, role: StageRole::Documents, details, inputs: vec![keys] }
 }
 
-/// Documents of which nobody wants more than the keys of an index tell.
+/// Builds the projection stage of a covered query.
 fn covered(keys: PlanNode, index: &Index, told: ToldFields) -> PlanNode {
     PlanNode::above(COVERED, keys, |details| {
         details.append_with("transformBy", |shown| {
@@ -402,7 +403,7 @@ fn covered(keys: PlanNode, index: &Index, told: ToldFields) -> PlanNode {
     })
 }
 
-/// What is near, above the stages that find it.
+/// Builds the geospatial `GEO_NEAR_*` stage above `input`.
 fn near(index: &Index, input: PlanNode) -> PlanNode {
     let stage = match index.spec.kind {
         IndexKind::Plane(_) => "GEO_NEAR_2D",
@@ -414,7 +415,7 @@ fn near(index: &Index, input: PlanNode) -> PlanNode {
     })
 }
 
-/// What a search comes to, above the stages that find its documents.
+/// Builds the `TEXT_MATCH` stage above `input`.
 fn text_match(search: &TextSearch, index: &Index, input: PlanNode) -> PlanNode {
     PlanNode::above(TEXT_MATCH, input, |details| {
         details.append_doc("indexPrefix", RawDoc::EMPTY);
@@ -438,7 +439,7 @@ fn append_texts<'t>(to: &mut DocBuilder, name: &str, texts: impl Iterator<Item =
     });
 }
 
-/// The rows themselves are the index on `_id`.
+/// Shows a scan of rows as an `IXSCAN` of `_id_`, since rows are stored in `_id` order.
 fn id_scan(bounds: RawDoc<'_>, backwards: bool) -> PlanNode {
     let details = build(|details| {
         details.append_with("keyPattern", |key| {

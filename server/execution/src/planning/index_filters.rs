@@ -1,6 +1,7 @@
-//! Which indexes queries of some shapes may use, as `planCacheSetFilter` tells.
+//! Index filters (`planCacheSetFilter`): restrict the indexes that a query shape may use.
 //!
-//! Each node knows its own, until it ends. They stay with a collection whatever becomes of its indexes.
+//! Filters are local to a member and are lost on restart. They survive changes to the collection's
+//! indexes.
 
 use super::{Hint, PlanShape, UsableIndexes};
 use parking_lot::Mutex;
@@ -11,25 +12,26 @@ use quire_query::filter::Filter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// So many filters a collection has at most: every query is held against each.
+/// Maximum number of index filters per collection. Every query is compared with each.
 const FILTERS_MAX: usize = 200;
-/// What all of them take together as they are listed, which one reply has to hold.
+/// Maximum total size of a collection's index filters, which must fit into one
+/// `planCacheListFilters` reply.
 const SHOWN_BYTES_MAX: usize = 1 << 20;
 
-/// The only indexes that queries of one shape may use.
+/// Restricts the indexes that queries of one shape may use.
 #[derive(Clone, Debug)]
 pub struct IndexFilter {
     pub shape: PlanShape,
-    /// As it is listed.
+    /// The filter as reported by `planCacheListFilters`.
     pub shown: DocBuf,
-    /// An array of names and key patterns.
+    /// An array of index names and key patterns.
     pub indexes: DocBuf,
 }
 
-/// Those of one collection.
+/// The index filters of one collection.
 #[derive(Debug, Default)]
 pub struct IndexFilters {
-    /// Every query asks, and hardly ever is there any.
+    /// Lets queries skip the lock in the common case of no filters.
     any: AtomicBool,
     filters: Mutex<Vec<IndexFilter>>,
 }
@@ -39,7 +41,8 @@ impl IndexFilters {
         collection.lasting.value()
     }
 
-    /// Puts a filter in the place of the one for the same shape. Refuses more than a collection can have.
+    /// Adds a filter, replacing any for the same shape. Fails if the collection's limits would be
+    /// exceeded.
     pub fn set(&self, filter: IndexFilter) -> Result<()> {
         let mut filters = self.filters.lock();
         let others = || filters.iter().filter(|other| other.shape != filter.shape);
@@ -47,8 +50,8 @@ impl IndexFilters {
         let bytes = others().map(length).sum::<usize>() + length(&filter);
         if others().count() >= FILTERS_MAX || bytes > SHOWN_BYTES_MAX {
             return Err(CommandError::bad_value(format!(
-                "A collection has at most {FILTERS_MAX} index filters, of {SHOWN_BYTES_MAX} bytes \
-                 together"
+                "A collection can have at most {FILTERS_MAX} index filters, with a total size of \
+                 {SHOWN_BYTES_MAX} bytes"
             )));
         }
         filters.retain(|other| other.shape != filter.shape);
@@ -57,7 +60,7 @@ impl IndexFilters {
         Ok(())
     }
 
-    /// Forgets the filter for a shape, or all.
+    /// Removes the filter for `shape`, or all filters if it is `None`.
     pub fn clear(&self, shape: Option<&PlanShape>) {
         let mut filters = self.filters.lock();
         filters.retain(|filter| shape.is_some_and(|shape| filter.shape != *shape));
@@ -68,7 +71,7 @@ impl IndexFilters {
         self.filters.lock().iter().map(|filter| filter.shown.clone()).collect()
     }
 
-    /// The indexes that a query may use, if that is told.
+    /// Returns the indexes that the query may use, or `None` if no index filter matches its shape.
     pub(super) fn allowed(
         &self,
         filter: &Filter,
@@ -89,7 +92,7 @@ impl IndexFilters {
     }
 }
 
-/// The look at all documents that a list asks for in which no index stands.
+/// Returns a `$natural` hint if the list of allowed indexes contains only `$natural` patterns.
 pub(super) fn only_natural(allowed: RawDoc<'_>) -> Option<Hint> {
     let is_natural = |value: RawValue<'_>| {
         let first = value.as_document().and_then(|pattern| pattern.nth(0));
@@ -103,7 +106,7 @@ pub(super) fn only_natural(allowed: RawDoc<'_>) -> Option<Hint> {
 }
 
 impl UsableIndexes {
-    /// Those of them that a list has, by their names or key patterns.
+    /// Returns the indexes whose name or key pattern appears in `allowed`.
     pub(super) fn among(&self, allowed: RawDoc<'_>) -> UsableIndexes {
         let is_allowed = |index: &Index| {
             allowed.iter().any(|allowed| match allowed.value() {

@@ -1,6 +1,7 @@
-//! How many keys of a collection lie in a range, and how soon a plan finds something, as the planner asks it.
+//! Cardinality estimates and trial runs for the query planner.
 //!
-//! Looks at the state of now, whichever the query reads: a plan is good for both.
+//! Always reads the current state, even if the query reads an older snapshot; the plan is valid for
+//! both.
 
 use super::{PlanCacheEntry, UsableIndexes, access};
 use crate::known::plans_of;
@@ -17,25 +18,26 @@ use std::cell::OnceCell;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// A trial ends after so many slices of time, however slow its documents or the filter are.
+/// Maximum number of time slices for a plan's trial run.
 const TRIAL_SLICES_MAX: usize = 8;
 
-/// The keys of a collection's indexes, and of its rows.
+/// Provides the planner with key counts from a collection's indexes and rows.
 #[derive(Debug)]
 pub(super) struct StoredNumbers<'a> {
     pub(super) documents: &'a Documents,
     pub(super) collection: &'a Collection,
     pub(super) indexes: &'a UsableIndexes,
-    /// The query that is planned.
+    /// The filter of the query being planned.
     pub(super) filter: &'a Filter,
     pub(super) sort: &'a [(String, i32)],
-    /// What is remembered of such queries, and what they take; empty as long as there is no choice.
+    /// The query shape's plan cache entry and its typical work. Set only if there are several
+    /// candidate plans.
     pub(super) known: OnceCell<(Arc<PlanCacheEntry>, Option<u64>)>,
 }
 
 impl StoredNumbers<'_> {
-    /// An index that the planner was told of. The rows are those of the index on `_id`, if they are in its
-    /// order.
+    /// Returns the index at a planner position. `None` means the rows themselves, which form the
+    /// `_id` index.
     fn index(&self, index: Option<usize>) -> Option<&Index> {
         match index {
             Some(place) => self.indexes.get(place).map(|index| &**index),
@@ -43,17 +45,18 @@ impl StoredNumbers<'_> {
         }
     }
 
-    /// Whether a document matches. One at which the filter fails does not: the query may never come to it.
+    /// Evaluates the filter, treating an evaluation error as no match, since the real query may
+    /// never reach that document.
     fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
         match self.filter.matches(doc) {
-            // Who has to stop is told so again.
+            // Propagate the error only if the operation was interrupted.
             Err(_) => checkpoint().map(|()| false),
             matches => matches,
         }
     }
 }
 
-/// Asks for a trial whether it has to stop. What it looks at is no part of what the query does.
+/// Checks a trial run for interruption without adding to the query's execution statistics.
 struct TrialWatch;
 
 impl Watch for TrialWatch {
@@ -67,7 +70,7 @@ impl Watch for TrialWatch {
 impl IndexNumbers for StoredNumbers<'_> {
     fn count(&self, index: Option<usize>, ranges: &[Range], most: u64) -> Result<u64> {
         let Some(index) = self.index(index) else { return self.documents() };
-        // To look for a range that has nothing takes as long as a key.
+        // Seeking to a range costs as much as reading a key, even if the range is empty.
         let mut count = ranges.len() as u64;
         if count < most {
             let view = self.documents.live();
@@ -102,7 +105,7 @@ impl IndexNumbers for StoredNumbers<'_> {
     fn try_plan(&self, plan: &QueryPlan, sought: u64, most: u64) -> Result<PlanTrial> {
         let mut access = access(&plan.access, self.indexes);
         if let ScanAccess::Index { checks, key_filter, entry_use, .. } = &mut access {
-            // Each key leads to its document, so that those who count documents have counted keys.
+            // Fetch a document for every key, so that the document count equals the key count.
             (*checks, *key_filter, *entry_use) = (KeyChecks::default(), None, EntryUse::Documents);
         }
         let everything = Arc::new(Filter::everything());

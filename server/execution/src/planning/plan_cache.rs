@@ -1,11 +1,9 @@
-//! What is remembered of queries that had a choice between indexes.
+//! Plan cache: statistics for query shapes that have several candidate plans.
 //!
-//! Owns an account for each shape of query: which plan was taken last, and how much work such queries take. No plan
-//! is used again: other values may want another one, and to plan takes microseconds. What it would take time to
-//! count, the planner counts as far as these accounts tell it to be worth ([`IndexNumbers::usual_work`]). They go
-//! with the version of the collection's entry in the catalogue, and so with every change of its indexes.
-//!
-//! [`IndexNumbers::usual_work`]: quire_query::plan::IndexNumbers::usual_work
+//! Records each shape's latest plan and typical work. Plans are never reused, because other values
+//! may need another plan and planning takes microseconds. The planner uses the typical work to
+//! decide how much key counting is worthwhile. Any change to the collection's catalog entry,
+//! including its indexes, resets the cache.
 
 use super::PlanNode;
 use super::plan_shape::{PlanShape, PlanShapeHash};
@@ -15,42 +13,42 @@ use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_query::filter::Filter;
 use std::sync::Arc;
 
-/// So many shapes a collection remembers; who was asked longest ago makes room.
+/// Maximum number of query shapes per collection. The least recently used is evicted.
 const SHAPES_MAX: usize = 100;
 
-/// What one document may take that is kept to be shown.
+/// Maximum size of a document retained for `$planCacheStats`.
 const SHOWN_BYTES_MAX: usize = 4 << 10;
 
-/// The accounts of one collection, as long as nothing about it changes that a plan could depend on.
+/// The plan cache for one version of a collection.
 #[derive(Debug, Default)]
 pub struct PlanCache {
-    /// Who was asked last stands last.
+    /// Ordered from least to most recently used.
     shapes: Mutex<Vec<Arc<PlanCacheEntry>>>,
 }
 
-/// The account of one shape.
+/// Statistics for one query shape.
 #[derive(Debug)]
 pub struct PlanCacheEntry {
     hash: PlanShapeHash,
     made: DateTime,
-    /// The query with which the account began.
+    /// The query that created this entry.
     query: DocBuf,
     sort: DocBuf,
     pub(super) work: Arc<WorkAccount>,
     plan: Mutex<RememberedPlan>,
 }
 
-/// The plan that was taken last.
+/// The plan most recently chosen for a query shape.
 #[derive(Debug, Default)]
 struct RememberedPlan {
-    /// By which it is told from the next one.
+    /// The plan summary, used to detect a change of plan.
     summary: String,
     shown: DocBuf,
     has_index_filter: bool,
 }
 
 impl PlanCache {
-    /// The account for queries like this one.
+    /// Returns the entry for the query's shape, creating it if needed.
     pub(super) fn query(&self, filter: &Filter, sort: &[(String, i32)]) -> Arc<PlanCacheEntry> {
         let hash = PlanShape::of(filter, sort).hash();
         let mut shapes = self.shapes.lock();
@@ -65,7 +63,7 @@ impl PlanCache {
         entry
     }
 
-    /// Forgets one shape, or all.
+    /// Removes the entry for `shape`, or all entries if it is `None`.
     pub fn clear(&self, shape: Option<&PlanShape>) {
         let hash = shape.map(PlanShape::hash);
         self.shapes.lock().retain(|known| hash.is_some_and(|hash| known.hash != hash));
@@ -92,7 +90,7 @@ impl PlanCacheEntry {
         }
     }
 
-    /// A query takes this plan; somebody may have told which indexes it may use.
+    /// Records the plan that a query chose.
     pub(super) fn take(
         &self,
         summary: &str,
@@ -107,7 +105,7 @@ impl PlanCacheEntry {
         plan.has_index_filter = has_index_filter;
     }
 
-    /// Appends what `$planCacheStats` tells; `version` is that of the collection.
+    /// Appends the `$planCacheStats` fields. `version` is the collection's catalog version.
     pub fn show(&self, shown: &mut DocBuilder, version: u64) {
         let (works, plan) = (self.work.usual(), self.plan.lock());
         shown.append_str("version", "1");
@@ -124,7 +122,7 @@ impl PlanCacheEntry {
             query.append_doc("projection", RawDoc::EMPTY);
         });
         shown.append_doc("cachedPlan", plan.shown.as_raw());
-        // How a plan did that was tried is not kept, so none has figures or a score.
+        // Trial run results are not retained, so there are no statistics or scores to report.
         shown.append_array("creationExecStats", |_| {});
         shown.append_array("candidatePlanScores", |_| {});
         let kept = [&self.query, &self.sort, &plan.shown].map(|doc| doc.as_bytes().len());
@@ -133,7 +131,7 @@ impl PlanCacheEntry {
     }
 }
 
-/// A document that is kept to be shown, or in the place of a long one an empty one.
+/// Returns the document, or an empty one if it is too large to retain.
 fn short(document: DocBuf) -> DocBuf {
     if document.as_bytes().len() <= SHOWN_BYTES_MAX { document } else { DocBuf::new() }
 }
@@ -152,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn shapes_nobody_asks_for_make_room() {
+    fn least_recently_used_shape_is_evicted() {
         let cache = PlanCache::default();
         let first = cache.query(&on("first"), &[]);
         for n in 0..SHAPES_MAX - 1 {
@@ -161,7 +159,7 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &cache.query(&on("first"), &[])));
         cache.query(&on("another"), &[]);
         assert_eq!(cache.list().len(), SHAPES_MAX);
-        assert!(Arc::ptr_eq(&first, &cache.query(&on("first"), &[])), "it was asked for");
+        assert!(Arc::ptr_eq(&first, &cache.query(&on("first"), &[])), "a recently used shape must be retained");
         cache.clear(None);
         assert!(cache.list().is_empty());
     }

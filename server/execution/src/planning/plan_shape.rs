@@ -1,21 +1,21 @@
-//! What queries have in common between which the planner makes no difference.
+//! Query shapes for planning (`planCacheShapeHash`): queries with their values removed.
 
 use quire_bson::DocBuf;
 use quire_query::ValueOrder;
 use quire_query::filter::Filter;
 
-/// The shape by which index filters and the plan cache know queries.
+/// The query shape that keys index filters and the plan cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanShape {
-    /// [`Filter::shape`].
+    /// The result of [`Filter::shape`].
     pub filter: DocBuf,
     pub sort: Vec<(String, i32)>,
     pub order: ValueOrder,
-    /// Tells index filters apart, and changes no plan.
+    /// Distinguishes index filters, but does not affect the plan.
     pub projection: DocBuf,
 }
 
-/// The number of a [`PlanShape`], the same on every member.
+/// The hash of a [`PlanShape`], identical on every member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlanShapeHash(u32);
 
@@ -44,21 +44,20 @@ impl PlanShape {
 }
 
 impl PlanShapeHash {
-    /// The number for the same shape where other indexes may serve it.
+    /// Returns the `planCacheKey`: the shape hash combined with the collection's catalog version.
     pub fn with_version(self, version: u64) -> PlanShapeHash {
         let mut hash = Fnv(self.0);
         hash.add(&version.to_le_bytes());
         PlanShapeHash(hash.0)
     }
 
-    /// As logs and tools show it.
+    /// Formats the hash as shown in logs and tools.
     pub fn text(self) -> String {
         format!("{:08X}", self.0)
     }
 }
 
-/// The hash of Fowler, Noll and Vo: short, and never another one. What it tells apart are a few queries, of which
-/// nobody gains anything who makes two alike.
+/// FNV-1a hash, chosen for being short and stable. Crafted collisions are harmless here.
 struct Fnv(u32);
 
 impl Default for Fnv {
@@ -91,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_is_the_published_one() {
+    fn fnv_matches_published_vectors() {
         for (text, expected) in [("", 0x811c_9dc5), ("a", 0xe40c_292c), ("foobar", 0xbf9c_f968)] {
             let mut hash = Fnv::default();
             hash.add(text.as_bytes());
@@ -100,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn shapes_have_numbers_of_their_own() {
+    fn different_shapes_have_different_hashes() {
         let one = hash(&doc! {"a": 1}, &[]);
         assert_eq!(one, hash(&doc! {"a": 2}, &[]));
         for other in [

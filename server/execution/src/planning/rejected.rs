@@ -1,5 +1,4 @@
-//! The plans that were not taken, for whoever wants to see them. They are found again when he asks: most queries run
-//! unasked.
+//! Rejected plans for `explain`, recomputed on demand so that ordinary queries do not pay for them.
 
 use super::explain::{shown, sorted_above};
 use super::{ExplainablePlan, PlanNode, PlanShape, PlanShapeHash, access};
@@ -8,19 +7,19 @@ use quire_documents::{Collection, Layout};
 use quire_query::filter::Filter;
 use quire_query::plan::{PlanOptions, candidates};
 
-/// What the planner was asked besides the filter.
+/// The planner's inputs other than the filter, retained to recompute the candidate plans.
 #[derive(Debug)]
 pub(super) struct PlannedQuestion {
     pub(super) sort: Vec<(String, i32)>,
     pub(super) wanted: Option<u64>,
-    /// The client named the plan.
+    /// True if the client supplied a hint.
     pub(super) is_hinted: bool,
     clustered: bool,
     natural_by_id: bool,
     version: u64,
 }
 
-/// A plan that would have found the same documents.
+/// A candidate plan that was not chosen.
 #[derive(Debug)]
 pub struct RejectedPlan {
     pub tree: PlanNode,
@@ -46,7 +45,7 @@ impl PlannedQuestion {
 }
 
 impl ExplainablePlan {
-    /// Those between which and the chosen one there was a choice, the best by the rules first.
+    /// Returns the candidate plans that were not chosen, best first by the planner's rules.
     pub fn rejected(&self, filter: &Filter) -> Vec<RejectedPlan> {
         let PlannedQuestion { sort, wanted, is_hinted, clustered, natural_by_id, .. } = &self.asked;
         if *is_hinted {
@@ -61,13 +60,14 @@ impl ExplainablePlan {
             min: None,
             max: None,
             wanted: *wanted,
-            // They are shown as ones that read documents.
+            // Show rejected plans as fetching documents, never as covered.
             needed: None,
             any_order: false,
             numbers: None,
             sort_order: filter.order(),
         };
-        // The query ran by the same filter, so a failure here is one of time, which others tell of.
+        // Planning already succeeded for this filter, so an error here is an interruption, which is
+        // reported elsewhere.
         let plans = candidates(filter, sort, &self.indexes.descriptions, &options);
         let mut told = vec![shown(&self.plan.access, &self.indexes, filter)];
         let mut rejected = Vec::new();
@@ -84,7 +84,7 @@ impl ExplainablePlan {
         rejected
     }
 
-    /// The number of the query's shape, and that of the shape with the indexes that there are.
+    /// Returns the `planCacheShapeHash` and the `planCacheKey`.
     pub fn hashes(&self, filter: &Filter) -> [PlanShapeHash; 2] {
         let hash = PlanShape::of(filter, &self.asked.sort).hash();
         [hash, hash.with_version(self.asked.version)]

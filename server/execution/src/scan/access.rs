@@ -1,4 +1,4 @@
-//! The ranges of a plan in the order they are walked.
+//! Access paths: the key ranges that a plan scans, in scan order.
 
 use super::merged::SortedPart;
 use super::natural::ArrivalOrder;
@@ -7,43 +7,44 @@ use quire_documents::{Arrivals, Collection, Direction, Index, Range};
 use quire_query::plan::{KeyChecks, KeyFilter};
 use std::sync::Arc;
 
-/// How the documents of a query are reached.
+/// The access path of a query.
 #[derive(Clone, Debug)]
 pub enum ScanAccess {
-    /// Straight over the rows. Ranges stand in the order they are walked in.
+    /// Scans ranges of row keys, listed in scan order.
     Rows { ranges: Vec<Range>, direction: Direction },
-    /// All rows as they arrived, where that is noted because their keys do not tell it.
+    /// Scans all rows in natural order through the insertion-order index.
     Natural { arrivals: Arrivals, order: Index, direction: Direction, effort: Option<Effort> },
-    /// The rows with these keys, in this order.
+    /// Looks up the rows with these keys, in this order.
     Lookups { row_keys: Vec<Vec<u8>> },
-    /// Over entries of an index, then the rows they name. `repeats` when a document may come up
-    /// more than once.
+    /// Scans an index and fetches the rows. `repeats` is true if a document can appear more than
+    /// once.
     Index {
         index: Arc<Index>,
         ranges: Vec<Range>,
-        /// What keys within the ranges have to be like.
+        /// Additional conditions on keys within the ranges.
         checks: KeyChecks,
-        /// What entries are asked before their rows are looked up.
+        /// Filter evaluated on index entries before fetching their rows.
         key_filter: Option<KeyFilter>,
         direction: Direction,
         repeats: bool,
         entry_use: EntryUse,
-        /// All turns read the state of the first. A document whose values change moves in the index, and would come up
-        /// twice or not at all, where a look at every document would have found it once.
+        /// Pins the first step's snapshot for the whole scan. Otherwise a concurrently updated
+        /// document could move in the index and appear twice or not at all, unlike in a collection
+        /// scan.
         is_of_one_moment: bool,
     },
-    /// Stretches of indexes side by side, whose keys are in one order behind what each stretch begins with.
+    /// Sort-merge of index ranges whose keys share a sort order after each range's prefix.
     Merged { parts: Vec<SortedPart>, direction: Direction, repeats: bool },
-    /// What entries of each of these stretches lead to. All entries of one have the same key.
+    /// Index intersection: the rows present in all parts. Each part covers a single index key.
     Intersection(Vec<SortedPart>),
-    /// For those who only want to know how many documents there are.
+    /// Counts documents from the collection's stored count.
     Number,
-    /// One after the other; a document found by several is shown once.
+    /// Runs each branch in turn, returning a document found by several only once.
     Union(Vec<ScanAccess>),
 }
 
-/// How far a scan keeps to the order of arrival in a collection whose documents take more than `bytes`.
-/// Each of them is read from somewhere else, and what does not fit into memory is read again and again.
+/// Limits an insertion-order scan to `rows` rows in a collection larger than `bytes`. Such a scan
+/// reads rows at random, which thrashes the cache when the data exceeds memory.
 #[derive(Clone, Copy, Debug)]
 pub struct Effort {
     pub rows: u64,
@@ -51,25 +52,25 @@ pub struct Effort {
 }
 
 impl Effort {
-    /// For those who did not ask for natural order by its name.
+    /// The limit for queries that do not request `$natural` order explicitly.
     pub const USUAL: Effort = Effort { rows: 1_000_000, bytes: 4 << 30 };
 }
 
-/// One stretch of ranges over the same keys.
+/// One sequential part of a scan.
 #[derive(Clone, Debug)]
 pub(super) enum ScanLeaf {
     Rows {
         ranges: Arc<[Range]>,
         direction: Direction,
     },
-    /// Rows whose arrival is not noted, in the range where they are.
+    /// Rows that predate the insertion-order index, within their key range.
     Unnoted {
         range: Range,
         direction: Direction,
         arrivals: Arc<Arrivals>,
     },
     Noted(ArrivalOrder),
-    /// What is left of those once the order is not kept to any more.
+    /// The rows that remain after the scan stops following insertion order.
     Rest {
         direction: Direction,
         arrivals: Arc<Arrivals>,
@@ -94,7 +95,7 @@ pub(super) enum ScanLeaf {
 }
 
 impl ScanLeaf {
-    /// The indexes whose entries lead to the documents, some of them several times.
+    /// Returns the indexes that this leaf scans, possibly with repeats.
     pub(super) fn indexes(&self) -> impl Iterator<Item = &Arc<Index>> {
         let index = match self {
             ScanLeaf::Index { index, .. } => Some(index),
@@ -107,7 +108,7 @@ impl ScanLeaf {
         index.into_iter().chain(parts.iter().map(|part| &part.index))
     }
 
-    /// What the keys that are walked have to be like, if that is not told by their ranges alone.
+    /// Returns the conditions on keys that the ranges do not express, if any.
     pub(super) fn checks(&self) -> Option<&KeyChecks> {
         match self {
             ScanLeaf::Index { checks, .. } if !checks.is_empty() => Some(checks),
@@ -115,7 +116,7 @@ impl ScanLeaf {
         }
     }
 
-    /// What the entries that are walked are asked before their rows are looked up.
+    /// Returns the filter evaluated on index entries before fetching their rows.
     pub(super) fn key_filter(&self) -> Option<&KeyFilter> {
         match self {
             ScanLeaf::Index { key_filter, .. } => key_filter.as_ref(),
@@ -123,7 +124,8 @@ impl ScanLeaf {
         }
     }
 
-    /// Whether the rows are their own index on `_id`, of which a part is read.
+    /// Returns true if this leaf reads a subset of rows by key, which counts as using the `_id`
+    /// index.
     pub(super) fn is_on_rows_by_id(&self) -> bool {
         match self {
             ScanLeaf::Rows { ranges, .. } => ranges.first() != Some(&Range::ALL),
@@ -132,7 +134,7 @@ impl ScanLeaf {
         }
     }
 
-    /// How many ranges, or rows, are to be visited.
+    /// Returns the number of ranges or row keys to visit.
     pub(super) fn len(&self) -> usize {
         match self {
             ScanLeaf::Rows { ranges, .. } | ScanLeaf::Index { ranges, .. } => ranges.len(),
@@ -148,12 +150,12 @@ impl ScanLeaf {
 }
 
 impl ScanAccess {
-    /// Every row, in the order of its key.
+    /// Scans all rows in key order.
     pub fn everything(direction: Direction) -> ScanAccess {
         ScanAccess::Rows { ranges: vec![Range::ALL], direction }
     }
 
-    /// Every row, in the order in which they arrived.
+    /// Scans all rows in natural (insertion) order.
     pub fn natural(collection: &Collection, direction: Direction) -> ScanAccess {
         match collection.arrivals.clone().zip(collection.arrival_index()) {
             Some((arrivals, order)) => {
@@ -163,7 +165,7 @@ impl ScanAccess {
         }
     }
 
-    /// Keeps to the order of arrival only so far.
+    /// Limits how far the scan follows insertion order.
     #[must_use]
     pub fn within(mut self, most: Effort) -> ScanAccess {
         if let ScanAccess::Natural { effort, .. } = &mut self {
@@ -172,7 +174,7 @@ impl ScanAccess {
         self
     }
 
-    /// The stretches, and whether a document may come up more than once.
+    /// Returns the scan's leaves, and whether a document can appear more than once.
     pub(super) fn into_leaves(self) -> (Vec<ScanLeaf>, bool) {
         match self {
             ScanAccess::Rows { ranges, direction } => {

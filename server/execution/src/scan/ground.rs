@@ -1,22 +1,22 @@
-//! What a resting scan stands on, and whether it is still there.
+//! Detects whether the collection or indexes of a suspended scan were dropped or renamed.
 
 use super::access::ScanLeaf;
 use quire_documents::{Catalog, Collection, CollectionId, IndexId, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// The collection and indexes a scan was planned over.
+/// The collection and indexes that a scan was planned against.
 #[derive(Clone, Debug)]
 pub(super) struct Ground {
     collection: CollectionId,
     namespace: Namespace,
     uuid: [u8; 16],
     indexes: Vec<(IndexId, String)>,
-    /// Some index had arrays when the scan was planned.
+    /// True if one of the indexes was multikey at planning time.
     multikey: bool,
-    /// Rows go by themselves, so the place a scan rests at may be lost.
+    /// True for a capped collection, where eviction can remove the scan's position.
     pub(super) evicts: bool,
-    /// Documents are told apart by the keys of their rows.
+    /// True for a clustered collection, whose record ids are its row keys.
     pub(super) is_clustered: bool,
 }
 
@@ -25,7 +25,7 @@ impl Ground {
         let indexes = || leaves.iter().flat_map(ScanLeaf::indexes);
         let mut named: Vec<(IndexId, String)> = Vec::new();
         for index in indexes() {
-            // An `$or` may go over one index thousands of times.
+            // An `$or` may scan the same index thousands of times.
             if named.iter().all(|(id, _)| *id != index.id) {
                 named.push((index.id, index.spec.name.clone()));
             }
@@ -41,8 +41,8 @@ impl Ground {
         }
     }
 
-    /// True when the first arrays came into an index after the scan was planned, so that it meets
-    /// documents twice which it does not expect.
+    /// Returns true if an index became multikey after planning, so the scan must start
+    /// deduplicating.
     pub(super) fn is_multikey_now(&self, catalog: &Catalog) -> bool {
         if self.multikey || self.indexes.is_empty() {
             return false;
@@ -52,7 +52,7 @@ impl Ground {
         self.indexes.iter().filter_map(|(id, _)| index(id)).any(|index| index.is_multikey())
     }
 
-    /// Fails with the words by which drivers know that a cursor's collection or index went away.
+    /// Fails with MongoDB's `QueryPlanKilled` messages if the collection or an index is gone.
     pub(super) fn check(&self, catalog: &Catalog) -> Result<()> {
         let collection = find_again(catalog, self.collection, &self.namespace, self.uuid)?;
         match self.indexes.iter().find(|(id, _)| collection.index(*id).is_none()) {
@@ -62,7 +62,7 @@ impl Ground {
     }
 }
 
-/// The collection as a newer catalogue knows it, unless it is gone or has another name.
+/// Looks up the collection in a newer catalog. Fails if it was dropped or renamed.
 pub(crate) fn find_again<'c>(
     catalog: &'c Catalog,
     id: CollectionId,
@@ -86,7 +86,7 @@ fn killed(message: String) -> CommandError {
     CommandError::new(Code::QueryPlanKilled, message)
 }
 
-/// The usual form with four dashes.
+/// Formats a UUID in the standard hyphenated form.
 fn uuid_text(uuid: [u8; 16]) -> String {
     let mut text = String::with_capacity(36);
     for (n, byte) in uuid.iter().enumerate() {

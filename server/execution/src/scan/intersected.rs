@@ -1,7 +1,8 @@
-//! Rows to which entries of several indexes lead, each of which has one value in all of its fields.
+//! Index intersection (`AND_SORTED`) of point ranges.
 //!
-//! Entries of one key are in the order of their rows, whichever index they are in. So each stretch is sought for
-//! the row that the others have come to, and what lies between is not read.
+//! Entries with the same index key are ordered by row key in every index. Each index therefore
+//! seeks to the row that the others have reached, skipping the entries in between (a leapfrog
+//! join).
 
 use super::ShowHit;
 use super::merged::{KeyEnd, SortedPart};
@@ -13,19 +14,19 @@ use quire_query::pipeline::Stopped;
 use std::collections::VecDeque;
 use std::ops::{Bound, ControlFlow};
 
-/// So many entries are read at once. To seek one takes as long as to read some.
+/// Number of entries read ahead per seek, since a seek costs as much as reading several.
 const AHEAD_MAX: usize = 32;
 
-/// Entries of one stretch that are read ahead, by what stands behind their common beginning.
+/// Read-ahead buffer for one index range, holding each key without the common prefix.
 #[derive(Default)]
 struct Stretch {
     ahead: VecDeque<KeyEnd>,
-    /// How many were read.
+    /// Number of entries read.
     examined: u64,
 }
 
 impl Stretch {
-    /// The first entry that does not come before a place.
+    /// Returns the first entry at or after `position`.
     fn seek(
         &mut self,
         place: &[u8],
@@ -59,7 +60,7 @@ impl Stretch {
 }
 
 impl WalkContext<'_> {
-    /// Shows the rows that entries of all parts lead to.
+    /// Visits the rows that appear in all parts.
     pub(super) fn intersection(
         &mut self,
         parts: &[SortedPart],
@@ -67,7 +68,7 @@ impl WalkContext<'_> {
     ) -> Result<Option<Stopped>> {
         let view = self.view;
         let mut stretches: Vec<Stretch> = parts.iter().map(|_| Stretch::default()).collect();
-        // The next one behind the last that counts as visited.
+        // Start at the smallest key after the last one visited.
         let after = self.after.as_deref();
         let mut place = after.map_or_else(Vec::new, |after| [after, &[0]].concat());
         let mut found: Vec<KeyEnd> = Vec::new();
@@ -97,7 +98,8 @@ impl WalkContext<'_> {
                 return Ok(None);
             }
             if is_over {
-                // With a zero behind it, that does not come behind the place to go on from.
+                // Resuming appends a zero byte, so drop the last byte to avoid skipping past
+                // `position`.
                 self.stand_at(place.split_last().map_or(&[][..], |(_, before)| before));
                 return Ok(Some(Stopped::Yield));
             }
@@ -107,18 +109,18 @@ impl WalkContext<'_> {
     }
 }
 
-/// How far all stretches have come together.
+/// The result of searching for the next entry common to all ranges.
 enum Progress {
     End,
     Found(KeyEnd),
-    /// There is nothing yet that all have. It is time to look at the time.
+    /// No common entry yet. The caller must check its time slice.
     Between,
 }
 
-/// So many places are tried before somebody looks at the time.
+/// Maximum number of seeks between time slice checks.
 const PLACES_MAX: usize = 256;
 
-/// The first entry at or behind a place that all stretches have. The place moves on with them.
+/// Finds the first entry at or after `position` that all ranges contain, advancing `position`.
 fn next_common(
     stretches: &mut [Stretch],
     parts: &[SortedPart],
@@ -132,7 +134,7 @@ fn next_common(
             if end.bytes() != place.as_slice() {
                 place.clear();
                 place.extend_from_slice(end.bytes());
-                // Those before it have not come so far.
+                // Earlier ranges have not reached the new position.
                 is_common = n == 0;
             }
         }

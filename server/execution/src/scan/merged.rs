@@ -1,9 +1,8 @@
-//! Stretches of indexes walked side by side, in the order that their keys have in common.
+//! Sort-merge scan (`SORT_MERGE`): merges several index ranges into one sort order.
 //!
-//! Owns which key comes next. Each stretch has a beginning that all of its keys share, and what stands behind
-//! it is in the order of a sort. So the place where the scan rests is the same for all of them: the end of the
-//! last key. Keys that are read ahead of it are kept within a batch, as long as nothing is written meanwhile, and
-//! forgotten behind it.
+//! The keys of each range share a prefix, and their suffixes follow the requested sort order. The
+//! suffix of the last key is therefore the resume position for all ranges. Read-ahead keys are
+//! retained only within a batch, and only while no write is applied.
 
 use super::ShowHit;
 use super::stoppable::scan_index;
@@ -18,21 +17,21 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// Keys of an index that begin alike.
+/// Index ranges whose keys share a prefix.
 #[derive(Clone, Debug)]
 pub struct SortedPart {
     pub index: Arc<Index>,
-    /// What all of them begin with.
+    /// The prefix common to all keys.
     pub prefix: Vec<u8>,
-    /// In the order in which they are walked.
+    /// Listed in scan order.
     pub ranges: Vec<Range>,
 }
 
-/// So many keys of a stretch are read at once, and of long ones fewer.
+/// Maximum number of keys read ahead per range. Fewer are read if they are long.
 const AHEAD_MAX: usize = 64;
 const AHEAD_BYTES: usize = 16 << 10;
 
-/// What stands behind the beginning of a key. It ends in the key of a row.
+/// An index key without its common prefix. It ends with the row key.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct KeyEnd {
     bytes: Vec<u8>,
@@ -55,7 +54,7 @@ impl KeyEnd {
     }
 }
 
-/// The next key of a stretch.
+/// The next key of one merge input.
 #[derive(Debug, PartialEq, Eq)]
 struct Next {
     end: KeyEnd,
@@ -64,7 +63,7 @@ struct Next {
 }
 
 impl Ord for Next {
-    /// What comes first is the greatest.
+    /// Orders keys so that the next one in scan order is the greatest, for use in a max-heap.
     fn cmp(&self, other: &Next) -> Ordering {
         let order = self.end.bytes.cmp(&other.end.bytes);
         let order = match self.direction {
@@ -81,9 +80,9 @@ impl PartialOrd for Next {
     }
 }
 
-/// How far a stretch is read.
+/// Read position of one merge input.
 struct Strand {
-    /// Which of its ranges comes next.
+    /// Index of the next range to read.
     range: usize,
     after: Option<Vec<u8>>,
     ahead: VecDeque<KeyEnd>,
@@ -91,7 +90,7 @@ struct Strand {
 }
 
 impl Strand {
-    /// The next key, if there is one.
+    /// Returns the input's next key, if any.
     fn next(
         &mut self,
         part: &SortedPart,
@@ -138,7 +137,7 @@ impl Strand {
     }
 }
 
-/// Takes a key and all that was walked before it from a range, which may lie elsewhere.
+/// Narrows `range` to the keys that follow `key` in scan order. `key` may lie outside the range.
 fn leave_behind(range: &mut Range, key: Vec<u8>, direction: Direction) {
     let (begin, before) = match direction {
         Direction::Forward => (&mut range.lower, Ordering::Less),
@@ -153,24 +152,24 @@ fn leave_behind(range: &mut Range, key: Vec<u8>, direction: Direction) {
     }
 }
 
-/// A walk over stretches side by side.
+/// State of a sort-merge scan.
 pub(super) struct MergedWalk {
     strands: Vec<Strand>,
     next: BinaryHeap<Next>,
-    /// Keys in their order whose rows are still to be looked up.
+    /// Merged keys whose rows have not been fetched yet.
     queue: VecDeque<KeyEnd>,
-    /// The state that the keys were read from.
+    /// The applied position at which the keys were read.
     position: AppliedPosition,
 }
 
 impl MergedWalk {
-    /// Whether its keys are still those of a view. Others may lead to documents that have other keys by now, which
-    /// would come up out of order, and once more.
+    /// Returns true if the buffered keys are still valid for `view`. Stale keys could return
+    /// updated documents out of order or twice.
     pub(super) fn is_of(&self, view: &ReadView) -> Result<bool> {
         Ok(self.position == view.applied().map_err(local_failure)?)
     }
 
-    /// Begins behind the place where `walk` rests.
+    /// Starts the merge after the scan's current position.
     pub(super) fn begin(
         parts: &[SortedPart],
         direction: Direction,
@@ -211,7 +210,7 @@ impl MergedWalk {
         Ok(())
     }
 
-    /// Goes on as far as one turn goes. Gives why it stopped before the last key, if it did.
+    /// Runs one step. Returns why it stopped, or `None` if it reached the last key.
     pub(super) fn run(
         &mut self,
         parts: &[SortedPart],
@@ -231,7 +230,7 @@ impl MergedWalk {
                     continue;
                 }
                 if self.queue.is_empty() {
-                    // Whoever begins again need not pass it again.
+                    // Record the position so that a restarted merge skips this key.
                     walk.stand_at(&end.bytes);
                 }
                 if walk.slice.is_over() {
@@ -269,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_only_loses_what_lies_before_the_key() {
+    fn range_is_trimmed_only_before_key() {
         let cut = |key: &[u8], direction| {
             let mut range = range(b"d", b"m");
             leave_behind(&mut range, key.to_vec(), direction);
@@ -285,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_key_is_the_first_of_all_strands_in_either_direction() {
+    fn heap_yields_keys_in_scan_order() {
         let order = |direction| {
             let next = |(strand, key): (usize, &str)| Next {
                 end: KeyEnd { bytes: key.as_bytes().to_vec(), row_key: 0 },

@@ -1,9 +1,8 @@
-//! Rows in the order of their arrival, where that is noted.
+//! Natural-order scans through the insertion-order index.
 //!
-//! Owns how they are reached: by the entries of that order, each of which leads to a row that lies
-//! somewhere among all others. This takes several times as long as going straight over the rows. Where
-//! few documents match, a *sweep* does just that: it keeps which rows match, and shows them as they
-//! arrived once it has seen all.
+//! Each index entry needs a random row lookup, which is several times slower than a sequential
+//! scan. For selective filters the scan switches to a *sweep*: it scans all rows sequentially,
+//! collects the matches, and returns them in insertion order.
 
 use super::access::Effort;
 use super::stoppable::scan_rows;
@@ -18,46 +17,49 @@ use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The rows whose arrival is noted.
+/// A scan over the insertion-order index.
 #[derive(Clone, Debug)]
 pub(super) struct ArrivalOrder {
-    /// As it was when the scan was planned. What is noted later of rows from before was shown before.
+    /// The index's state at planning time. Rows backfilled later are returned with the unindexed
+    /// rows instead.
     pub(super) arrivals: Arc<Arrivals>,
     pub(super) order: Arc<Index>,
     pub(super) direction: Direction,
     pub(super) effort: Option<Effort>,
 }
 
-/// So many rows are looked at one by one before a sweep, and one of so many that there are.
+/// A sweep starts only after examining this many rows, and at least `1 / WALKED_PART` of the
+/// collection.
 const WALKED_LEAST: u64 = 1000;
 const WALKED_PART: u64 = 32;
 
-/// A sweep is for filters that let one of so many documents pass at the most.
+/// A sweep is used only if at most one in this many documents matches.
 const RARE: u64 = 8;
 
-/// The matches that a sweep keeps: those that come first.
+/// Maximum number of matches that a sweep retains, keeping the earliest.
 const KEPT_MAX: usize = 4096;
 
-/// How a scan goes over noted rows.
+/// State of a natural-order scan.
 #[derive(Default)]
 pub(super) struct Course {
-    /// Rows that were looked at one by one, and those of them that were shown.
+    /// Rows examined through the index since the last sweep; `found` counts those that matched.
     examined: u64,
     found: u64,
-    /// The same over all stretches between sweeps.
+    /// Total rows examined through the index, across sweeps.
     walked: u64,
-    /// Where the order was given up.
+    /// The insertion timestamp at which the scan stopped following insertion order.
     left_at: Option<Timestamp>,
     sweep: Option<Sweep>,
 }
 
 impl Course {
-    /// The last row that came in its order, if others are left.
+    /// Returns the last insertion timestamp visited in order, if the scan stopped following
+    /// insertion order.
     pub(super) fn left_at(&self) -> Option<Timestamp> {
         self.left_at
     }
 
-    /// Goes on as far as one turn goes. Gives why it stopped before the last row, if it did.
+    /// Runs one step. Returns why it stopped, or `None` if it reached the last row.
     pub(super) fn run(
         &mut self,
         noted: &ArrivalOrder,
@@ -96,8 +98,8 @@ impl Course {
         Ok(stopped)
     }
 
-    /// Whether a sweep is likely to be quicker. As long as nobody knows how many documents match, no
-    /// more time is spent one by one than a sweep may take.
+    /// Returns true if a sweep is likely to be faster. While selectivity is unknown, the index scan
+    /// runs no longer than a sweep would take.
     fn is_slow(&self, walk: &WalkContext<'_>) -> Result<bool> {
         if self.examined < WALKED_LEAST || self.found.saturating_mul(RARE) > self.examined {
             return Ok(false);
@@ -114,30 +116,30 @@ fn is_larger(walk: &WalkContext<'_>, bytes: u64) -> Result<bool> {
     Ok(walk.view.counts(walk.collection).map_err(local_failure)?.bytes > bytes)
 }
 
-/// A walk over all rows as they lie, for those that match.
+/// A sequential scan in key order that collects matching rows.
 struct Sweep {
-    /// The row that was looked at last in the order of arrival.
+    /// Insertion timestamp of the last row examined before the sweep.
     from: Option<Timestamp>,
-    /// Rows that arrive later are looked at behind the sweep.
+    /// Rows inserted after this timestamp are examined after the sweep.
     until: Timestamp,
-    /// The last row that was swept.
+    /// Key of the last row swept.
     after: Option<Vec<u8>>,
     kept: BinaryHeap<Match>,
-    /// Some that match may not be among those that were kept, and come behind them.
+    /// True if later matches may have been dropped because of the size limit.
     is_cut: bool,
-    /// The rows to show, and how many of them were.
+    /// The row keys to return, and how many have been returned.
     showing: Option<(Vec<Vec<u8>>, usize)>,
     last: Option<Timestamp>,
 }
 
-/// A row that matched, ordered by its turn.
+/// A matching row, ordered by its rank in the scan.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Match {
     turn: u64,
     row_key: Vec<u8>,
 }
 
-/// When it is the turn of a row: the lesser number is first.
+/// Maps an insertion timestamp to its rank in scan order. Lower ranks come first.
 pub(super) fn turn(arrival: Timestamp, direction: Direction) -> u64 {
     match direction {
         Direction::Forward => arrival.0,
@@ -167,14 +169,15 @@ impl Sweep {
                 return Ok(Some(stopped));
             }
             let kept = std::mem::take(&mut self.kept).into_sorted_vec();
-            // Turning twice gives the arrival again.
+            // The rank mapping is its own inverse.
             let arrival = |last: &Match| Timestamp(turn(Timestamp(last.turn), noted.direction));
             self.last = kept.last().map(arrival);
             self.showing = Some((kept.into_iter().map(|found| found.row_key).collect(), 0));
         }
         let Some((row_keys, shown)) = &mut self.showing else { return Ok(None) };
         let until = self.until;
-        // A row that was deleted meanwhile and came again has its turn later.
+        // Skip a row that was deleted and reinserted in the meantime; it comes later in insertion
+        // order.
         let mut show = |hit: Hit<'_>| {
             if hit.row.arrival <= until { show(hit) } else { Ok(Flow::More) }
         };
@@ -219,7 +222,7 @@ impl Sweep {
         outcome
     }
 
-    /// Whether a row would be kept if it matched.
+    /// Returns true if a match with this rank would be retained.
     fn has_room(&mut self, turn: u64) -> bool {
         let is_behind = self.kept.peek().is_some_and(|last| last.turn < turn);
         if self.kept.len() >= KEPT_MAX && is_behind {
@@ -237,7 +240,7 @@ impl Sweep {
         }
     }
 
-    /// From where to go on one by one.
+    /// Returns the position from which the index scan continues.
     fn end(&self, direction: Direction) -> Vec<u8> {
         let last = self.last.filter(|_| self.is_cut);
         let end = match direction {

@@ -1,11 +1,11 @@
-//! What is left of several ranges.
+//! Trimming a list of scan ranges to a resume position.
 //!
-//! They lie one behind the other in the direction of a walk, so the last key that it came by tells where it goes on.
+//! The ranges are sorted in scan direction, so the last key visited determines what remains.
 
 use quire_documents::{Direction, Range};
 use std::ops::Bound;
 
-/// What is left of ranges from a place on.
+/// Returns the parts of `ranges` from `position` onwards.
 pub(super) fn from_place(
     ranges: &[Range],
     place: &Bound<Vec<u8>>,
@@ -17,7 +17,7 @@ pub(super) fn from_place(
     };
     let passed = ranges.iter().take_while(|range| cut(range).is_empty()).count();
     let mut left = ranges.get(passed..).unwrap_or_default().to_vec();
-    // The place may also lie before the next range.
+    // The position may lie in the gap before the next range.
     if let Some(first) = left.first_mut()
         && let Bound::Included(key) | Bound::Excluded(key) = place
         && first.contains(key)
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_of_ranges_is_what_lies_behind_a_place() {
+    fn remaining_ranges_start_at_position() {
         let included = |key: u8| Bound::Included(vec![key]);
         let excluded = |key: u8| Bound::Excluded(vec![key]);
         let ranges = [
@@ -47,7 +47,7 @@ mod tests {
             for key in 0..16 {
                 let is_there = has(&ranges, key);
                 let behind = from_place(&ranges, &excluded(place), Direction::Forward);
-                assert_eq!(has(&behind, key), is_there && key > place, "{key} behind {place}");
+                assert_eq!(has(&behind, key), is_there && key > place, "{key} after {place}");
                 let from = from_place(&ranges, &included(place), Direction::Forward);
                 assert_eq!(has(&from, key), is_there && key >= place, "{key} from {place}");
                 let before = from_place(&backwards, &excluded(place), Direction::Backward);

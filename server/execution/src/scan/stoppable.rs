@@ -1,7 +1,8 @@
-//! Looks at rows and entries that end in time where there are none any more.
+//! Row and index scans that stay interruptible while skipping deleted entries.
 //!
-//! Whoever walks looks at the time with each row that he is shown. What was deleted since a state was saved is still
-//! stored, and shown to nobody, be it a million rows: there the walk itself asks whether it has to stop.
+//! Callers check for interruption only on visited rows. Rows deleted since a named snapshot remain
+//! stored but are not visited, and there may be millions, so these wrappers check while skipping
+//! them.
 
 use crate::local_failure;
 use quire_documents::{CollectionId, Direction, Index, Range, ReadView, Row, VisitEntry};
@@ -9,7 +10,7 @@ use quire_errors::Result;
 use quire_query::interruption::checkpoint;
 use std::ops::ControlFlow;
 
-/// [`ReadView::scan_rows`] for a request.
+/// Interruptible version of [`ReadView::scan_rows`].
 pub(super) fn scan_rows(
     view: &ReadView,
     (collection, range, direction): (CollectionId, &Range, Direction),
@@ -21,7 +22,7 @@ pub(super) fn scan_rows(
     asked
 }
 
-/// [`ReadView::scan_index`] for a request.
+/// Interruptible version of [`ReadView::scan_index`].
 pub(super) fn scan_index(
     view: &ReadView,
     (index, range, direction): (&Index, &Range, Direction),
@@ -30,7 +31,7 @@ pub(super) fn scan_index(
     scan_index_ranges(view, (index, std::slice::from_ref(range), direction), visit)
 }
 
-/// The same over several ranges, which lie one behind the other in this direction.
+/// Interruptibly scans several index ranges, which must be sorted in scan direction.
 pub(crate) fn scan_index_ranges(
     view: &ReadView,
     (index, ranges, direction): (&Index, &[Range], Direction),

@@ -1,6 +1,6 @@
-//! Ranges of an index that are walked together.
+//! Batched scans of several index ranges.
 //!
-//! Owns how many. Their rows are looked up at once, and the engine goes from one to the next without beginning anew.
+//! The engine reuses one iterator across the ranges, and their rows are fetched together.
 
 use super::ShowHit;
 use super::ranges::from_place;
@@ -12,12 +12,12 @@ use quire_query::pipeline::Stopped;
 use std::borrow::Cow;
 use std::ops::Bound;
 
-/// So many are walked together. What is left of them is copied wherever a walk goes on.
+/// Maximum number of ranges per batch. The remaining ranges are copied each time the scan resumes.
 const RANGES_AT_ONCE: usize = 32;
 
 impl WalkContext<'_> {
-    /// Over ranges of an index, in the order in which they stand, from the one with the number `at`. Gives why it
-    /// stopped, or moves on to the last one that it came to the end of.
+    /// Scans a batch of index ranges, starting at range `at`. Returns why it stopped, or advances
+    /// `at` to the last range completed.
     pub(super) fn index_ranges(
         &mut self,
         (index, ranges, direction): (&Index, &[Range], Direction),
@@ -25,7 +25,7 @@ impl WalkContext<'_> {
         at: &mut usize,
         show: &mut ShowHit<'_>,
     ) -> Result<Option<Stopped>> {
-        // Once there are arrays, entries do not tell enough.
+        // Entries of a multikey index cannot cover a query.
         let entry_use = if self.seen.is_none() { entry_use } else { EntryUse::Documents };
         let most = if matches!(entry_use, EntryUse::Distinct { .. }) { 1 } else { RANGES_AT_ONCE };
         let left = ranges.get(*at..).unwrap_or_default();
@@ -46,7 +46,7 @@ impl WalkContext<'_> {
         Ok(stopped)
     }
 
-    /// What is left of ranges behind the place where the walk stands.
+    /// Returns the parts of `ranges` after the scan's current position.
     pub(super) fn left_of<'r>(
         &self,
         ranges: &'r [Range],

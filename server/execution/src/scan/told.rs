@@ -16,28 +16,28 @@ use quire_query::pipeline::Stopped;
 use quire_query::plan::{KeyFilter, ToldFields};
 use std::ops::ControlFlow;
 
-/// So many documents are read one by one. Where entries tell nothing they are read together.
+/// After this many single-row fetches, a covered scan falls back to batched fetching.
 const READ_SINGLY_MAX: u32 = 16;
 
-/// Makes one document after the other.
+/// Builds partial documents from index entries, reusing its buffers.
 pub(super) struct ToldDocuments<'i> {
     index: &'i Index,
     told: ToldFields,
     made: ScratchBuffer,
-    /// The values of the entry at hand.
+    /// The covered values of the current entry.
     values: Vec<ToldValue>,
-    /// The bytes of one of them.
+    /// Scratch buffer for decoding one value.
     bytes: Vec<u8>,
-    /// How many entries did not tell enough.
+    /// Number of entries that could not cover the query.
     silent: u32,
 }
 
-/// A value of an entry that goes into the document.
+/// A value in an index entry that belongs in the output document.
 #[derive(Clone, Copy)]
 struct ToldValue {
-    /// The place of its field in the index.
+    /// The field's position in the index.
     field: usize,
-    /// Where its bytes are among those of all fields.
+    /// The value's byte range within the entry's encoded fields.
     start: usize,
     end: usize,
     value_type: u8,
@@ -49,7 +49,8 @@ impl<'i> ToldDocuments<'i> {
         ToldDocuments { index, told, made, values, bytes, silent: 0 }
     }
 
-    /// What an entry tells; `None` where that is not all that is wanted.
+    /// Builds the document for an entry, or returns `None` if the entry cannot supply all covered
+    /// fields.
     fn of(&mut self, entry: &IndexEntry<'_>) -> Option<RawDoc<'_>> {
         let (index, told) = (self.index, self.told);
         let (id_type, types) = entry.types.split_last()?;
@@ -76,7 +77,7 @@ impl<'i> ToldDocuments<'i> {
     }
 }
 
-/// Entries that are asked whether their documents may match, before those are read.
+/// Evaluates a filter on index entries, to avoid fetching rows that cannot match.
 pub(super) struct AskedEntries<'w> {
     documents: ToldDocuments<'w>,
     filter: &'w Filter,
@@ -93,15 +94,15 @@ impl<'w> AskedEntries<'w> {
         AskedEntries { documents, filter: &asked.filter, variables }
     }
 
-    /// Whether an entry leaves it open that its document matches. What cannot be said of it fails with the
-    /// document.
+    /// Returns false only if the entry proves that its document does not match. Errors are deferred
+    /// to evaluation on the full document.
     pub(super) fn leave_open(&mut self, entry: &IndexEntry<'_>) -> bool {
         let Some(doc) = self.documents.of(entry) else { return true };
         self.filter.matches_in(&Env::new(doc, self.variables)).unwrap_or(true)
     }
 }
 
-/// Appends values to the document in which their paths go on behind so many bytes.
+/// Appends values to the subdocument identified by the first `before` bytes of their paths.
 fn append(
     doc: &mut DocBuilder,
     (index, entry): (&Index, &IndexEntry<'_>),
@@ -119,7 +120,7 @@ fn append(
                 let encoded = entry.fields.get(first.start..first.end)?;
                 doc.append(name, decode_value(encoded, first.value_type, bytes)?);
             } else if before > 0 {
-                // Whether there is a document around it, or something else, is not told.
+                // The entry does not record whether a missing field's parent is a document.
                 return None;
             }
             rest = others;
@@ -137,7 +138,7 @@ fn append(
 }
 
 impl WalkContext<'_> {
-    /// Shows what entries tell of the documents that match.
+    /// Runs a covered scan, visiting a partial document for each matching entry.
     pub(super) fn told(
         &mut self,
         index: &Index,
@@ -170,7 +171,8 @@ impl WalkContext<'_> {
         outcome
     }
 
-    /// Shows what an entry tells of its document, or that itself. `is_match` says that it is known to match.
+    /// Visits the document built from an entry, or fetches the row if necessary. `is_match` skips
+    /// the filter.
     pub(super) fn show_told(
         &mut self,
         entry: &IndexEntry<'_>,

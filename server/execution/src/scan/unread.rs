@@ -1,6 +1,4 @@
-//! Scans that leave documents unread.
-//!
-//! Owns the walks for those who count documents, or want one of each kind.
+//! Count scans and distinct scans, which avoid fetching most documents.
 
 use super::stoppable::scan_index;
 use super::told::ToldDocuments;
@@ -16,29 +14,30 @@ use quire_query::pipeline::Stopped;
 use quire_query::plan::ToldFields;
 use std::ops::ControlFlow;
 
-/// What is made of the entries of an index.
+/// How a scan uses index entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryUse {
-    /// Each leads to a document.
+    /// Fetch the document for each entry.
     Documents,
-    /// Each tells so much of its document that nobody has to read it.
+    /// Covered query: build these fields from the entry without fetching the document.
     Fields(ToldFields),
-    /// Each stands for a document that matches, which nobody looks at.
+    /// Count each entry as one matching document.
     Count,
-    /// All that have the same in so many fields stand for documents that match, of which one is enough, or what
-    /// its entry tells.
+    /// Return one document for each distinct value of the first `fields` fields, built from the
+    /// entry if covered.
     Distinct { fields: usize, told: Option<ToldFields> },
 }
 
-/// So many entries that have nothing new are passed one by one. To seek the next value takes as long.
+/// Number of duplicate entries to skip before seeking to the next value, which costs about the
+/// same.
 const PASSED_MAX: usize = 16;
 
-/// A document that nobody looks at.
+/// Placeholder row for scans whose documents are only counted.
 const UNREAD: Row<'static> =
     Row { revision: Timestamp::ZERO, arrival: Timestamp::ZERO, doc: RawDoc::EMPTY };
 
 impl WalkContext<'_> {
-    /// Shows something for each document that there is.
+    /// Visits one placeholder per document, using the collection's stored count.
     pub(super) fn number(&mut self, show: &mut ShowHit<'_>) -> Result<Option<Stopped>> {
         let documents = self.view.counts(self.collection).map_err(local_failure)?.documents;
         let after = self.after.as_deref().and_then(|after| after.try_into().ok());
@@ -52,7 +51,7 @@ impl WalkContext<'_> {
         Ok(None)
     }
 
-    /// Shows something for each entry.
+    /// Visits one placeholder per index entry.
     pub(super) fn keys(
         &mut self,
         index: &Index,
@@ -77,7 +76,7 @@ impl WalkContext<'_> {
         outcome
     }
 
-    /// Shows one document for all entries that have the same in the first fields.
+    /// Visits one document for each distinct value of the leading index fields.
     pub(super) fn distinct(
         &mut self,
         index: &Index,
@@ -91,10 +90,10 @@ impl WalkContext<'_> {
         let mut documents = told.map(|told| ToldDocuments::new(index, told));
         let view = self.view;
         loop {
-            // What the last document has in those fields.
+            // The leading fields of the last document visited.
             let mut last: Vec<u8> = Vec::new();
             let mut passed = 0;
-            // Those that are not read ahead of.
+            // Keys examined that are not counted by the read-ahead buffer.
             let mut examined = 0;
             let mut outcome = Ok(None);
             let walked = scan_index(view, (index, &rest, direction), &mut |entry| {
@@ -143,8 +142,8 @@ impl WalkContext<'_> {
     }
 }
 
-/// The first fields of an entry; `None` where the last of them is null, which is the key of what is missing,
-/// too.
+/// Returns the first `fields` fields of a key, or `None` if the last is null, which also encodes a
+/// missing field.
 fn beginning(key: &[u8], fields: usize) -> Option<&[u8]> {
     let (mut start, mut end) = (0, 0);
     for _ in 0..fields {

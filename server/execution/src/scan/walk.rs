@@ -1,7 +1,6 @@
-//! One range of a plan, walked as far as one turn goes.
+//! Executes one step of a scan over a range.
 //!
-//! Owns what happens to a row on the way: the filter, the memory of what was shown before, and the
-//! place to go on from, which is noted where a walk stops and not at each step.
+//! Applies the filter, deduplicates rows, and records the resume position when the step stops.
 
 use super::access::ScanLeaf;
 use super::natural::turn;
@@ -23,58 +22,58 @@ use quire_query::plan::{KeyChecks, KeyFilter};
 use std::borrow::Cow;
 use std::ops::{Bound, ControlFlow};
 
-/// Rows looked up in one go at the most.
+/// Maximum number of rows fetched in one batch.
 const LOOKUPS_MAX: u64 = 128;
 
-/// So many entries are passed in one go whose rows nobody has to look up.
+/// Maximum number of rejected index entries per batch.
 const PASSED_MAX: u32 = 1024;
 
-/// After so many keys in a row that are not let pass, the next place is sought where some may be. That takes as
-/// long.
+/// Skip scan: after this many consecutive keys fail the key checks, seek to the next possible
+/// match, which costs about the same.
 const STRAYS_MAX: u32 = 16;
 
-/// What all walks of a turn have in common.
+/// State shared by all range scans in one step.
 pub(super) struct WalkContext<'w> {
     pub(super) view: &'w ReadView,
     pub(super) collection: CollectionId,
     pub(super) filter: &'w Filter,
-    /// Those that the filter asks for.
+    /// Values of the variables that the filter references.
     pub(super) variables: &'w Variables,
     pub(super) watch: &'w dyn Watch,
     pub(super) slice: &'w mut TimeSlice,
-    /// So many documents will be taken at the least, if there are so many.
+    /// The minimum number of documents that the caller will accept.
     pub(super) wanted: u64,
-    /// Only for scans that may come by a document twice.
+    /// Row keys already visited. Set only if the scan can reach a document twice.
     pub(super) seen: &'w mut Option<Seen>,
-    /// The last key that counts as visited.
+    /// The last key visited, after which the scan resumes.
     pub(super) after: &'w mut Option<Vec<u8>>,
-    /// The end of the range is a place to go on from, too.
+    /// Whether to record the position even at the end of the range, for tailable cursors.
     pub(super) notes_end: bool,
     pub(super) part: WalkedRows<'w>,
-    /// What the keys of an index have to be like.
+    /// Conditions on index keys beyond the scan ranges.
     pub(super) checks: Option<&'w KeyChecks>,
-    /// What its entries are asked before their rows are looked up.
+    /// Filter evaluated on index entries before fetching their rows.
     pub(super) key_filter: Option<&'w KeyFilter>,
-    /// Rows that an index led to, and how many there may be in this turn.
+    /// Rows fetched through an index in this step, and the limit on that number.
     pub(super) examined: u64,
     pub(super) most: u64,
 }
 
-/// What is called for each entry that a walk comes by, with whether its key is let pass.
+/// Callback for each index entry scanned. The flag is true if the key passes the key checks.
 type VisitWalked<'v, W> = dyn FnMut(&mut W, IndexEntry<'_>, bool) -> ControlFlow<()> + 'v;
 
-/// Which of the rows that it comes by a walk is about.
+/// Selects rows by their membership in the insertion-order index.
 #[derive(Clone, Copy)]
 pub(super) enum WalkedRows<'w> {
     All,
     Noted(&'w Arrivals),
     Unnoted(&'w Arrivals),
-    /// Noted rows that come behind one that arrived then.
+    /// Rows in the insertion-order index that follow this insertion timestamp.
     Behind(&'w Arrivals, Timestamp, Direction),
 }
 
 impl<'w> WalkedRows<'w> {
-    /// `left_at` is where the order of arrival was given up.
+    /// `left_at` is the timestamp at which the scan stopped following insertion order.
     pub(super) fn of(leaf: &'w ScanLeaf, left_at: Option<Timestamp>) -> WalkedRows<'w> {
         match leaf {
             ScanLeaf::Rest { direction, arrivals } => {
@@ -105,7 +104,7 @@ impl<'w> WalkedRows<'w> {
 }
 
 impl WalkContext<'_> {
-    /// Straight over the rows. Gives why it stopped before the range's end, if it did.
+    /// Scans a range of rows. Returns why it stopped, or `None` at the end of the range.
     pub(super) fn rows(
         &mut self,
         range: &Range,
@@ -134,8 +133,8 @@ impl WalkContext<'_> {
         outcome
     }
 
-    /// [`WalkContext::rows`] over rows that are not noted, unless all of them are gone. What was noted since
-    /// the scan was planned is still shown here.
+    /// Scans the rows that predate the insertion-order index, if any remain. Includes rows
+    /// backfilled since planning.
     pub(super) fn unnoted(
         &mut self,
         range: &Range,
@@ -156,8 +155,8 @@ impl WalkContext<'_> {
         self.rows(range, direction, show)
     }
 
-    /// Shows the entries of some ranges to `visit`, and whether their keys leave it open that their rows match. Where
-    /// many in a row do not, it passes over what lies between the places where they may.
+    /// Passes each entry in the ranges to `visit`, with the result of its key checks. Seeks ahead
+    /// after a run of failing keys.
     pub(super) fn each_entry(
         &mut self,
         index: &Index,
@@ -176,7 +175,7 @@ impl WalkContext<'_> {
                 if strays == STRAYS_MAX {
                     let backwards = direction == Direction::Backward;
                     let place = checks.and_then(|it| it.next_place(entry.fields, backwards));
-                    // Whatever stands in a damaged key, the walk goes on and never back.
+                    // Never seek backwards, even if a key is corrupt.
                     next = place.filter(|next| (next.as_slice() <= entry.key) == backwards);
                 }
                 if next.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -191,7 +190,7 @@ impl WalkContext<'_> {
         Ok(())
     }
 
-    /// Over the entries of an index to the rows they name, some of which are looked up together.
+    /// Scans index entries and fetches their rows in batches.
     pub(super) fn entries(
         &mut self,
         index: &Index,
@@ -199,7 +198,7 @@ impl WalkContext<'_> {
         direction: Direction,
         show: &mut ShowHit<'_>,
     ) -> Result<Option<Stopped>> {
-        // The order of arrival is no index to those who count keys.
+        // Entries of the insertion-order index do not count towards `keysExamined`.
         let mut ahead = match index.spec.fields.is_empty() {
             true => Ahead::default(),
             false => Ahead::of_keys(),
@@ -208,7 +207,7 @@ impl WalkContext<'_> {
         let mut outcome = Ok(None);
         let mut asked =
             self.key_filter.map(|asked| AskedEntries::new(index, asked, self.variables));
-        // Those read ahead of, for scans that may come by a document twice.
+        // Row keys in the current batch, for scans that need deduplication.
         let mut named: HashSet<RepeatableKey> =
             HashSet::with_capacity(if self.seen.is_some() { at_once } else { 0 });
         self.each_entry(index, ranges, direction, &mut |walk, entry, passes| {
@@ -234,7 +233,7 @@ impl WalkContext<'_> {
         }
     }
 
-    /// To rows that are known by their keys. Counts in `visited` how many it came by.
+    /// Fetches rows by key, adding the number processed to `visited`.
     pub(super) fn lookups(
         &mut self,
         row_keys: &[Vec<u8>],
@@ -265,8 +264,8 @@ impl WalkContext<'_> {
         self.most.saturating_sub(self.examined).clamp(1, LOOKUPS_MAX) as usize
     }
 
-    /// Shows the rows that were read ahead of, and stands where that stopped. Unless more follow, the time
-    /// does not matter any more.
+    /// Fetches and visits the buffered rows, and records the resume position. Checks the time slice
+    /// only if `more_follow` is set.
     pub(super) fn visit(
         &mut self,
         ahead: &mut Ahead,
@@ -293,8 +292,8 @@ impl WalkContext<'_> {
         outcome
     }
 
-    /// Looks rows up and shows them in the order of their keys, until it has to stop. Gives how many
-    /// it came by.
+    /// Fetches rows and visits them in the order of `row_keys` until stopped. Returns the number
+    /// processed.
     pub(super) fn look_up(
         &mut self,
         row_keys: &[&[u8]],
@@ -318,7 +317,7 @@ impl WalkContext<'_> {
         }
     }
 
-    /// Most rows come up once, so that only those are remembered that were shown.
+    /// Filters before deduplicating: most rows appear once, so only matches need to be recorded.
     fn offer_row(&mut self, hit: Hit<'_>, show: &mut ShowHit<'_>) -> Result<Option<Stopped>> {
         let shows = self.part.has(hit) && self.matches(hit.row.doc)? && self.is_new(hit.row_key)?;
         self.after_showing(shows, hit, show)
@@ -334,7 +333,7 @@ impl WalkContext<'_> {
         self.filter.matches_in(&Env::new(doc, self.variables))
     }
 
-    /// Whether the row came up before.
+    /// Returns true if the row was already visited.
     pub(super) fn has_seen(&self, row_key: &[u8]) -> bool {
         self.seen.as_ref().is_some_and(|seen| seen.has(row_key))
     }
@@ -364,7 +363,7 @@ impl WalkContext<'_> {
     }
 }
 
-/// Shows a row. Says why to stop, if whoever takes it wants that.
+/// Passes a row to the consumer. Returns the reason to stop, if the consumer requests it.
 #[inline]
 fn offer(hit: Hit<'_>, show: &mut ShowHit<'_>) -> Result<Option<Stopped>> {
     Ok(match show(hit)? {
@@ -375,44 +374,44 @@ fn offer(hit: Hit<'_>, show: &mut ShowHit<'_>) -> Result<Option<Stopped>> {
     })
 }
 
-/// Entries of an index whose rows are still to be looked up.
+/// Read-ahead buffer of index entries whose rows have not been fetched yet.
 #[derive(Default)]
 pub(super) struct Ahead {
-    /// The entries, one behind the other.
+    /// The concatenated entry keys.
     bytes: Vec<u8>,
-    /// Those whose rows are wanted.
+    /// The entries whose rows must be fetched.
     rows: Vec<Entry>,
-    /// The newest one, wanted or not.
+    /// The most recent entry, whether or not its row is needed.
     newest: Option<Entry>,
-    /// How many were not wanted.
+    /// Number of entries whose rows are not needed.
     passed: u32,
-    /// As how many keys each of them counts.
+    /// How much each entry adds to `keysExamined`: 0 or 1.
     counted: u64,
 }
 
-/// Where an entry lies.
+/// The offsets of an entry in the read-ahead buffer.
 #[derive(Clone, Copy)]
 struct Entry {
     start: usize,
     row_key: usize,
     end: usize,
-    /// How many keys were examined up to it.
+    /// Number of keys examined up to and including this entry.
     position: u64,
 }
 
 impl Ahead {
-    /// For entries each of which counts as a key.
+    /// Creates a buffer whose entries count towards `keysExamined`.
     pub(super) fn of_keys() -> Ahead {
         Ahead { counted: 1, ..Ahead::default() }
     }
 
-    /// How many rows are to be looked up.
+    /// Returns the number of rows to fetch.
     pub(super) fn len(&self) -> usize {
         self.rows.len()
     }
 
     pub(super) fn push(&mut self, entry: IndexEntry<'_>, is_wanted: bool) {
-        // Of those that are not wanted only the last is a place to go on from.
+        // Of the unneeded entries, only the latest is retained, as a resume position.
         let kept = self.rows.last().map_or(0, |last| last.end);
         self.bytes.truncate(kept);
         let start = self.bytes.len();

@@ -1,7 +1,6 @@
-//! What goes into the log besides the writes of documents.
+//! Sequencing of catalog changes, membership changes and effects that need no validation.
 //!
-//! Owns changes of the catalogue, which are planned under the lock over the newest one, memberships of the
-//! set, and effects that need no check.
+//! Catalog changes are planned under the sequencer's lock, against the latest catalog.
 
 use super::refusal::lost;
 use super::{ProposalPace, Sequencer};
@@ -15,8 +14,8 @@ use quire_log::Timestamp;
 use quire_query::interruption::supervised;
 
 impl Sequencer {
-    /// Changes the catalogue, or whatever else is decided from it: `plan` sees the newest catalogue
-    /// and gives the effects. Returns once they are applied.
+    /// Runs `plan` against the latest catalog, proposes the effects that it returns, and waits
+    /// until they are applied.
     pub async fn change_catalog<T>(
         &self,
         plan: impl FnMut(&Catalog) -> Result<(Vec<Effect>, T)>,
@@ -24,9 +23,8 @@ impl Sequencer {
         self.change_catalog_within(&CommitDeadline::endless(), plan).await
     }
 
-    /// [`Sequencer::change_catalog`] for a command whose answer is known before the change is
-    /// applied: returns without that when its deadline passed. Fails when that was before
-    /// anything could be planned, since an earlier change is on its way.
+    /// Like [`Sequencer::change_catalog`], but returns at the deadline without waiting for the
+    /// change to be applied. Fails if the deadline passes before the change could be proposed.
     pub async fn change_catalog_within<T>(
         &self,
         deadline: &CommitDeadline,
@@ -35,8 +33,8 @@ impl Sequencer {
         self.change_catalog_by_contents(deadline, |catalog, _| plan(catalog)).await
     }
 
-    /// [`Sequencer::change_catalog_within`] for a plan that is shorter where a collection has no documents: it can
-    /// ask whether that is certain, and stays so until the change is applied.
+    /// Like [`Sequencer::change_catalog_within`], but `plan` can also test whether a collection is
+    /// certain to stay empty until the change is applied.
     pub async fn change_catalog_by_contents<T>(
         &self,
         deadline: &CommitDeadline,
@@ -54,7 +52,7 @@ impl Sequencer {
                     deadline.wait_first(self.applied.changed_since(generation)).await?;
                 }
                 Err(BatchRefusal::Claimed { by, collection }) => {
-                    // Otherwise the next transaction would be there before this one is over.
+                    // Block new transactions on the collection, or they could starve this change.
                     closed.push(self.close_to_transactions(collection));
                     deadline.wait_first(self.transaction_over(by)).await?;
                 }
@@ -71,13 +69,14 @@ impl Sequencer {
         let mut state = self.lock_for_writes()?;
         state.control.check_not_busy()?;
         let catalog = state.control.with_reserved_ids(self.documents.catalog());
-        // Rows that are on their way are not counted yet. Those that come later are planned anew.
+        // Counts exclude pending rows, so they are exact only if nothing is pending. Later writers
+        // replan against the new catalog.
         let is_all_applied = state.control.is_all_applied();
         let live = self.documents.live();
         let is_empty = |collection| {
             is_all_applied && live.counts(collection).is_ok_and(|counts| counts.documents == 0)
         };
-        // Others wait for the lock, so this thread must not be made to wait.
+        // Other writers wait for the sequencer's lock, so this thread must not be suspended.
         let planned = supervised(&mut None, || plan(&catalog, &is_empty));
         let (effects, value) = planned?;
         if effects.is_empty() {
@@ -90,17 +89,18 @@ impl Sequencer {
         Ok((Some(submitted), value))
     }
 
-    /// Has every later index get an id from this one on, so that those of two logs are not taken for each other.
+    /// Assigns index ids from `first` onwards, so that ids from different logs do not collide.
     pub fn begin_index_ids(&self, first: IndexId) {
         self.state.lock().control.begin_index_ids(first);
     }
 
-    /// Lets every later timestamp be greater than this one, which a client has seen elsewhere.
+    /// Ensures that all later timestamps exceed `seen`, a timestamp that a client observed
+    /// elsewhere.
     pub fn stamp_after(&self, seen: Timestamp) {
         self.state.lock().control.stamp_after(seen);
     }
 
-    /// Proposes the next membership of the set, in order with all other writes.
+    /// Proposes a replica set membership change, ordered with all other writes.
     pub fn propose_membership(&self, next: &Membership) -> Result<Ticket> {
         let mut state = self.lock();
         let timestamp = state.control.next_timestamp(self.clock.now_millis());
@@ -111,7 +111,7 @@ impl Sequencer {
         Ok(ticket)
     }
 
-    /// Proposes effects that need no check.
+    /// Proposes effects that need no validation, and waits for the commit.
     pub async fn append(&self, effects: Vec<Effect>) -> Result<()> {
         self.append_with_cost(effects, 0).await
     }

@@ -1,24 +1,24 @@
-//! Letting writers wait, or refusing them.
+//! Write blocking: the fsync lock, per-collection holds and disk-full handling.
 //!
-//! Owns who asked for that: all writes wait while somebody copies the files, those of one collection
-//! while it is made anew, and a disk that is full takes none.
+//! The fsync lock blocks all writes during a file backup. A collection hold blocks its writers
+//! while it is rebuilt. A full disk rejects writes.
 
 use super::{Sequencer, State};
 use crate::concurrency::{BatchRefusal, WriteBatch};
 use quire_documents::CollectionId;
 
-/// How much the disk still takes.
+/// Which writes the remaining disk space allows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiskRoom {
-    /// Not even what a deletion writes.
+    /// No writes, not even deletes.
     None,
-    /// What gives space back.
+    /// Only writes that free space.
     ForDeletions,
     #[default]
     Plenty,
 }
 
-/// Lets everybody wait who writes documents of a collection, until it is dropped.
+/// Blocks all document writes to a collection until dropped.
 pub struct CollectionHold<'a> {
     sequencer: &'a Sequencer,
     collection: CollectionId,
@@ -35,15 +35,15 @@ impl State {
         if is_held { Err(self.busy()) } else { Ok(()) }
     }
 
-    /// The generation was read under the lock that a release needs, so it cannot ring before this is
-    /// waited for.
+    /// Returns a `CatalogBusy` rejection. The generation is read under the lock that a release also
+    /// takes, so no wakeup is lost.
     pub(super) fn busy(&self) -> BatchRefusal {
         BatchRefusal::CatalogBusy { generation: self.control.progress().generation }
     }
 }
 
 impl Sequencer {
-    /// Refuses writes, or allows them again, as the disk fills and empties. Gives what was before.
+    /// Sets which writes the disk has space for. Returns the previous setting.
     pub fn set_disk_room(&self, room: DiskRoom) -> DiskRoom {
         std::mem::replace(&mut *self.disk_room.lock(), room)
     }
@@ -52,15 +52,14 @@ impl Sequencer {
         *self.disk_room.lock()
     }
 
-    /// Lets every later write wait until [`Sequencer::release_writes`] was called as often. Gives how
-    /// often that is now.
+    /// Acquires the fsync lock (reentrant), blocking all later writes. Returns the new lock count.
     pub fn hold_writes(&self) -> u32 {
         let mut state = self.state.lock();
         state.holds = state.holds.saturating_add(1);
         state.holds
     }
 
-    /// Takes one hold back and gives how many are left; `None` when there was none.
+    /// Releases the fsync lock once. Returns the remaining count, or `None` if it was not held.
     pub fn release_writes(&self) -> Option<u32> {
         let left = {
             let mut state = self.state.lock();
@@ -73,13 +72,13 @@ impl Sequencer {
         Some(left)
     }
 
-    /// How often writes are held.
+    /// Returns the fsync lock count.
     pub fn holds(&self) -> u32 {
         self.state.lock().holds
     }
 
-    /// Holds the writers of a collection, and waits until what they wrote before can be read. A
-    /// transaction that has written there before comes to its end.
+    /// Blocks a collection's writers, then waits for its open transactions to end and its pending
+    /// writes to be applied.
     pub async fn hold_collection(&self, collection: CollectionId) -> CollectionHold<'_> {
         self.state.lock().held.push(collection);
         let hold = CollectionHold { sequencer: self, collection };
@@ -93,7 +92,7 @@ impl Drop for CollectionHold<'_> {
     fn drop(&mut self) {
         {
             let held = &mut self.sequencer.state.lock().held;
-            // Another may hold the same collection.
+            // Remove only one occurrence: other callers may hold the same collection.
             if let Some(own) = held.iter().position(|id| *id == self.collection) {
                 held.swap_remove(own);
             }

@@ -1,9 +1,8 @@
-//! Turns at the lock that take long.
+//! Lets writers wait asynchronously while the sequencer's lock is held for a long time.
 //!
-//! Owns that nobody spends them waiting on a thread that serves others. The commit of a large transaction is planned
-//! and put into bytes under the lock, because whatever is planned next rests on it and comes behind it in the log.
-//! For a few hundred megabytes that is a second, in which all threads would soon stand at the lock, and reads with
-//! them. So those who write wait for its end as they do for a change of the catalogue.
+//! A large commit is planned and encoded under the lock, because later writes depend on it. A few
+//! hundred megabytes take about a second, during which every runtime thread could block on the lock
+//! and stall reads too. Writers therefore wait on a signal, as they do for a catalog change.
 
 use crate::wait::Signal;
 use std::sync::Arc;
@@ -11,11 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(super) struct LongTurns {
     is_one: AtomicBool,
-    /// Rings when one is over, among other things.
+    /// Fires when a long hold ends, but also for other events.
     over: Arc<Signal>,
 }
 
-/// One of them, until it is dropped. There is one at a time, because it has the lock.
+/// Marks the sequencer's lock as held for a long time, until dropped.
 pub(super) struct LongTurn<'a>(&'a LongTurns);
 
 impl LongTurns {
@@ -23,20 +22,20 @@ impl LongTurns {
         LongTurns { is_one: AtomicBool::new(false), over }
     }
 
-    /// To be called by whoever has the lock.
+    /// Starts a long hold. The caller must hold the sequencer's lock.
     pub(super) fn begin(&self) -> LongTurn<'_> {
         self.is_one.store(true, Ordering::Release);
         LongTurn(self)
     }
 
-    /// The generation of the signal past which to wait; `None` when the lock is soon free.
+    /// Returns the signal generation to wait past, or `None` if there is no long hold.
     pub(super) fn generation(&self) -> Option<u64> {
         let is_one = || self.is_one.load(Ordering::Acquire);
-        // Looked at again: the signal may have rung before its generation was read.
+        // Check again: the signal may have fired before its generation was read.
         is_one().then(|| self.over.generation()).filter(|_| is_one())
     }
 
-    /// Waits until the lock is soon free.
+    /// Waits until no long hold is in progress.
     pub(super) async fn passed(&self) {
         while let Some(generation) = self.generation() {
             self.over.changed_since(generation).await;
@@ -60,7 +59,7 @@ mod tests {
     use std::task::{Context, Waker};
 
     #[test]
-    fn who_comes_during_a_long_turn_waits_until_it_is_over_and_nobody_else_does() {
+    fn callers_wait_only_during_long_hold() {
         let signal = Arc::new(Signal::default());
         let turns = LongTurns::new(signal.clone());
         let mut cx = Context::from_waker(Waker::noop());
@@ -70,7 +69,7 @@ mod tests {
         let mut waiting = pin!(turns.passed());
         assert!(waiting.as_mut().poll(&mut cx).is_pending());
         signal.notify();
-        assert!(waiting.as_mut().poll(&mut cx).is_pending(), "it rang for something else");
+        assert!(waiting.as_mut().poll(&mut cx).is_pending(), "an unrelated signal must not end the wait");
         let seen = turns.generation().unwrap();
         drop(turn);
         assert!(signal.generation() > seen);

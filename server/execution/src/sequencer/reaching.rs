@@ -1,7 +1,7 @@
-//! Waiting for what is in the log.
+//! Waiting for proposed writes to be applied.
 //!
-//! Owns when the outcome of a batch may be told. A verdict rests on pending writes, which may still
-//! be lost, so it is told once they are certain.
+//! A batch's verdicts depend on pending writes that may still be lost, so they are reported only
+//! once those writes have committed.
 
 use super::{Sequencer, lost};
 use crate::concurrency::{ChangeVerdict, ProposedPosition};
@@ -9,32 +9,32 @@ use quire_consensus::{Submitted, Ticket};
 use quire_errors::Result;
 use quire_log::{StateMachine, Timestamp};
 
-/// A batch that has its place in the log.
+/// A validated batch whose accepted changes have been proposed to the log.
 pub struct Sequenced {
     pub verdicts: Vec<ChangeVerdict>,
     pub(super) place: BatchPlace,
-    /// The pending writes that the verdicts rest on.
+    /// Log position of the pending writes that the verdicts depend on.
     pub(super) rests_on: ProposedPosition,
-    /// Applying its entry takes long.
+    /// True if the batch's log entry is slow to apply.
     pub(crate) is_expensive: bool,
 }
 
-/// Where a batch is on its way.
+/// The state of a batch's proposal.
 pub(super) enum BatchPlace {
-    /// Nothing of it was accepted.
+    /// No change was accepted, so nothing was proposed.
     Nowhere,
     Submitted(Submitted),
     Awaited(Ticket),
 }
 
 impl Sequenced {
-    /// Waits until the accepted changes are committed and can be read. `None` when nothing was
-    /// accepted and the pending writes that stood against it were lost: plan again.
+    /// Waits until the accepted changes are committed and readable. Returns `None` if nothing was
+    /// accepted and the conflicting pending writes were lost; the caller must then replan.
     pub async fn committed(mut self, sequencer: &Sequencer) -> Result<Option<Vec<ChangeVerdict>>> {
         Ok(self.is_certain(sequencer).await?.then_some(self.verdicts))
     }
 
-    /// Waits as [`Sequenced::committed`] does; false where that gives `None`. Who gives up in between
+    /// Like [`Sequenced::committed`], but returns false instead of `None`. Cancel-safe: the caller
     /// may wait again later.
     pub(crate) async fn is_certain(&mut self, sequencer: &Sequencer) -> Result<bool> {
         self.place = match std::mem::replace(&mut self.place, BatchPlace::Nowhere) {
@@ -51,15 +51,15 @@ impl Sequenced {
 }
 
 impl Sequencer {
-    /// Waits until all that is in the log's queue now can be read, or is lost.
+    /// Waits until all currently pending writes are applied or lost.
     pub async fn caught_up(&self) {
         self.past_long_turns().await;
         self.reach(self.horizon()).await;
     }
 
-    /// Waits until a write of this revision can be read. False when it is lost, or may be, which
-    /// makes void whatever was concluded from it.
-    #[must_use = "a lost write must not be told to anybody"]
+    /// Waits until the write at `revision` is readable. Returns false if it may have been lost,
+    /// which invalidates any result derived from it.
+    #[must_use = "a result that depends on a lost write must not be returned"]
     pub async fn reached(&self, revision: Timestamp) -> bool {
         self.past_long_turns().await;
         let horizon = self.lock().control.horizon_of(revision);
@@ -69,17 +69,17 @@ impl Sequencer {
         }
     }
 
-    /// The place of the newest entry in the log's queue.
+    /// Returns the position of the last proposed entry.
     pub fn horizon(&self) -> ProposedPosition {
         self.lock().control.horizon()
     }
 
-    /// Waits until all that is in the queue up to there can be read, or is lost.
+    /// Waits until all entries up to the given position are applied or lost.
     pub async fn passed(&self, horizon: ProposedPosition) {
         self.reach(horizon).await;
     }
 
-    /// Whether [`Sequencer::passed`] would not wait.
+    /// Returns true if all entries up to the given position are applied or lost.
     pub fn has_passed(&self, horizon: ProposedPosition) -> bool {
         let applied = self.documents.applied().timestamp;
         applied >= horizon.revision || self.replica.epoch() != horizon.epoch
@@ -87,9 +87,9 @@ impl Sequencer {
 
     async fn reach(&self, ProposedPosition { revision, epoch }: ProposedPosition) -> bool {
         loop {
-            // Read first: whatever changes from here on ends the wait.
+            // Read the generation first, so that any later change ends the wait.
             let generation = self.applied.generation();
-            // The stamp of a lost write is passed too, but only in a later epoch.
+            // The applied timestamp can also pass a lost write, but only in a later epoch.
             let applied = self.documents.applied().timestamp;
             if self.replica.epoch() != epoch {
                 return false;

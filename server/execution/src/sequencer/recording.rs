@@ -1,8 +1,8 @@
-//! Numbered writes: those that a client may send again.
+//! Session records for retryable writes.
 //!
-//! Owns reading what is known of a session. A statement that is carried out is recorded by the very entry
-//! that carries it out, and the record is read only where writes are taken, so it holds all that was ever
-//! committed; the epoch tells whether that is still so when the batch is put in order.
+//! A statement is recorded in the same log entry that executes it. Records are read only on the
+//! writable primary, where they include every committed statement. The epoch detects whether that
+//! changed before the batch is sequenced.
 
 use super::Sequencer;
 use crate::concurrency::{BatchRefusal, StatementRecord};
@@ -10,33 +10,33 @@ use quire_consensus::{Lost, LostCause};
 use quire_documents::{SessionHeader, SessionKey};
 use quire_errors::Result;
 
-/// What a batch of a numbered command brings with it.
+/// The retryable write information that accompanies a batch.
 pub struct Recording<'a> {
     pub record: StatementRecord,
-    /// `None` for a batch that belongs to the commit of the one before it.
+    /// `None` if the batch is part of the same commit as the previous one.
     pub gate: Option<&'a dyn CommitGate>,
 }
 
-/// Asked when numbered writes are about to be proposed. Must not wait.
+/// Hook called just before retryable writes are proposed. Must not block.
 pub trait CommitGate: Send + Sync {
-    /// Fails when they must not be.
+    /// Fails if the writes must not be proposed.
     fn pass(&self) -> Result<()>;
 }
 
-/// What is known of a session where writes are taken.
+/// A session's record, as read on the primary.
 #[derive(Debug)]
 pub struct SessionStatus {
-    /// The epoch in which this holds.
+    /// The epoch in which the record was read.
     pub epoch: u64,
     pub header: Option<SessionHeader>,
 }
 
 impl Sequencer {
-    /// Looks a session up where writes are taken. Who looks makes sure that nobody else writes in the
-    /// session, and that what was written before has its fate.
+    /// Reads a session's record; fails unless this member is writable. The caller must ensure that
+    /// the session has no concurrent or unresolved writes.
     pub fn session_status(&self, session: &SessionKey) -> Result<SessionStatus> {
-        // In this order: a leader has applied all that was committed before its first own write, and
-        // the epoch changes whenever it becomes one.
+        // Read the epoch first: it changes whenever this member becomes leader, and a writable
+        // leader has applied all earlier commits.
         let epoch = self.replica.epoch();
         if !self.replica.is_writable() {
             let refused = Lost { cause: self.replica.refusal().unwrap_or(LostCause::NotLeader) };

@@ -1,10 +1,10 @@
-//! What clients are told of writes that were refused or lost.
+//! Client errors for writes that the log rejected or lost.
 
 use crate::concurrency::BatchRefusal;
 use quire_consensus::{ENTRY_BYTES_MAX, Lost, LostCause};
 use quire_errors::{Code, CommandError};
 
-/// The error for a write whose outcome is not known, or which was refused.
+/// Returns the error for a write that was rejected or whose outcome is unknown.
 pub fn lost(lost: Lost) -> CommandError {
     match lost.cause {
         LostCause::NotLeader => {
@@ -23,22 +23,22 @@ pub fn lost(lost: Lost) -> CommandError {
         LostCause::TooLong => CommandError::new(
             Code::BSONObjectTooLarge,
             format!(
-                "the write is larger than the {ENTRY_BYTES_MAX} bytes that the log takes at once"
+                "the write exceeds the maximum log entry size of {ENTRY_BYTES_MAX} bytes"
             ),
         ),
         LostCause::Superseded => superseded(),
         LostCause::Stalled => CommandError::new(
             Code::InterruptedDueToReplStateChange,
-            "the write is in the log and could not be applied yet; its outcome is not known here",
+            "the write is in the log but could not be applied yet; its outcome is unknown",
         ),
         LostCause::Unapplied { no_space: true } => CommandError::new(
             Code::OutOfDiskSpace,
-            "the disk is full: the write is in the log and takes effect when space returns",
+            "the disk is full: the write is in the log and will be applied once space is freed",
         ),
         LostCause::Unapplied { no_space: false } => CommandError::new(
             Code::InternalError,
-            "the disk failed: the write is in the log and takes effect when it can be applied; see \
-             the server's log",
+            "disk I/O error: the write is in the log and will be applied once the disk recovers; \
+             see the server's log",
         ),
         LostCause::Corrupt => CommandError::new(
             Code::InterruptedDueToReplStateChange,
@@ -47,7 +47,8 @@ pub fn lost(lost: Lost) -> CommandError {
         ),
         LostCause::Failed => CommandError::new(
             Code::InternalError,
-            "the log failed, the outcome of the write is unknown; see the server's log",
+            "writing the replication log failed, so the outcome of the write is unknown; see the \
+             server's log",
         ),
     }
 }
@@ -55,24 +56,25 @@ pub fn lost(lost: Lost) -> CommandError {
 pub(super) fn disk_full() -> CommandError {
     CommandError::new(
         Code::OutOfDiskSpace,
-        "the disk is full: until space returns only reads, deletions and drops are served",
+        "the disk is full: only reads, deletes and drops are allowed until space is freed",
     )
 }
 
-/// The error for an answer that rested on a write which was lost with its term.
+/// Returns the error for a result that depended on a write lost in a leader change.
 pub(crate) fn superseded() -> CommandError {
     CommandError::new(
         Code::InterruptedDueToReplStateChange,
-        "a write that the answer rested on was lost when the primary changed; try again",
+        "the result depended on a write that was lost when the primary changed; retry the \
+         operation",
     )
 }
 
 impl BatchRefusal {
-    /// Of a proposal that was refused.
+    /// Converts the log's rejection of a proposal.
     pub(super) fn from_lost(refused: Lost) -> BatchRefusal {
         match refused.cause {
             LostCause::Superseded => BatchRefusal::CatalogChanged,
-            // Refused and not lost: nothing was written.
+            // The proposal was rejected up front, so nothing was written.
             LostCause::NotLeader => {
                 BatchRefusal::Error(CommandError::new(Code::NotWritablePrimary, "not primary"))
             }
@@ -86,7 +88,7 @@ impl BatchRefusal {
             BatchRefusal::CatalogChanged
             | BatchRefusal::CatalogBusy { .. }
             | BatchRefusal::Claimed { .. } => {
-                CommandError::new(Code::WriteConflict, "the collection was changed meanwhile")
+                CommandError::new(Code::WriteConflict, "the collection was modified concurrently; retry the operation")
             }
         }
     }

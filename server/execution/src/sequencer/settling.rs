@@ -1,9 +1,9 @@
-//! Noting rows from before, once they are few among others.
+//! Backfill of the insertion-order index.
 //!
-//! Where a collection had many rows when it began to note arrivals, its natural order begins with a walk
-//! over all keys among which those lie. That is as quick as any while most of these rows are meant.
-//! When as many others are there, the rows from before are noted too, the last ones first: no more
-//! small keys are written than rows were inserted since.
+//! If a collection was large when its insertion-order index started, a natural-order scan first
+//! reads the key range of the older rows. That is efficient while they are the majority. Once newer
+//! rows equal them in number, the older rows are indexed too, last first, so the backfill writes no
+//! more keys than the inserts did.
 
 use super::{ProposalPace, Sequencer, lost};
 use crate::concurrency::{BatchRefusal, EarlierRows};
@@ -14,12 +14,12 @@ use quire_documents::{Collection, CollectionId, Direction, ReadView};
 use quire_errors::Result;
 use std::ops::ControlFlow;
 
-/// Rows that one entry notes, and rows and bytes that are looked at for them.
+/// Limits per log entry: rows backfilled, rows examined and bytes examined.
 const ROWS_MAX: usize = 500;
 const EXAMINED_MAX: usize = 2000;
 const EXAMINED_BYTES_MAX: usize = 4 << 20;
 
-/// Notes rows from before in all collections where that is worth it.
+/// Backfills the insertion-order index of every collection where that is worthwhile.
 pub async fn settle_arrivals(sequencer: &Sequencer, watch: &dyn Watch) -> Result<()> {
     let catalog = sequencer.documents().catalog();
     let has_unnoted = |collection: &&std::sync::Arc<Collection>| {
@@ -38,8 +38,8 @@ pub async fn settle_arrivals(sequencer: &Sequencer, watch: &dyn Watch) -> Result
     Ok(())
 }
 
-/// The last rows that are not noted, as many as go into one entry; `None` where they may stay as they
-/// are.
+/// Reads the last unindexed rows, up to one log entry's worth. Returns `None` if no backfill is
+/// needed.
 fn read(view: &ReadView, id: CollectionId, watch: &dyn Watch) -> Result<Option<EarlierRows>> {
     let Some(arrivals) = view.catalog().collection(id).and_then(|found| found.arrivals.clone())
     else {
@@ -84,7 +84,8 @@ impl Sequencer {
         }
     }
 
-    /// Nothing is proposed where the collection is no longer what it was.
+    /// Proposes a backfill batch, unless the collection's insertion-order index changed in the
+    /// meantime.
     fn propose_earlier(&self, earlier: EarlierRows) -> Result<Option<Submitted>, BatchRefusal> {
         let mut state = self.lock_for_writes()?;
         let (live, now) = (self.documents.live(), self.clock.now_millis());

@@ -1,4 +1,4 @@
-//! Capped collections that writes alone do not bring back within their bounds.
+//! Sequencer support for trimming capped collections that writes leave over their limits.
 
 use super::Sequencer;
 use crate::concurrency::RowChange;
@@ -7,8 +7,9 @@ use quire_documents::{Collection, CollectionId};
 use quire_errors::Result;
 
 impl Sequencer {
-    /// Deletions of the oldest rows of a capped collection, as many as should go at once, and the key
-    /// up to which none is left when all of them hold. Reads without the lock; the newest row stays.
+    /// Returns one batch of deletions for a capped collection's oldest rows, and the key up to
+    /// which no rows remain if all succeed. Scans without the lock, and never deletes the newest
+    /// row.
     pub(crate) fn surplus_of(
         &self,
         collection: &Collection,
@@ -22,12 +23,12 @@ impl Sequencer {
         surplus.map_or(Ok((Vec::new(), None)), |surplus| surplus.read(&view, collection.id))
     }
 
-    /// None of a collection's rows is left up to this key.
+    /// Records that all of a capped collection's rows up to this key are evicted.
     pub(crate) fn note_evicted(&self, collection: CollectionId, through: &[u8]) {
         self.state.lock().control.note_evicted(collection, through);
     }
 
-    /// Rings when a capped collection stays above its bounds.
+    /// Returns the signal that fires when a write leaves a capped collection over its limits.
     pub fn surplus_signal(&self) -> &Signal {
         &self.surplus
     }

@@ -1,8 +1,7 @@
-//! Transactions among other writers.
+//! Sequencing of transactions, and waiting for their locks.
 //!
-//! Owns the waiting that comes of them: other writers wait for a transaction that has written their rows,
-//! whoever alters a collection waits for all that write there, and those that would begin to write there
-//! wait for him.
+//! Writers wait for a transaction that has locked their rows. A catalog change waits for all
+//! transactions that write to the collection, and blocks new ones meanwhile.
 
 use super::reaching::BatchPlace;
 use super::{ProposalPace, Sequenced, Sequencer, State};
@@ -12,27 +11,27 @@ use quire_documents::{CollectionId, NextIds, SessionKey, UncommittedState};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// The commit of a transaction that keeps more than this has the lock for some milliseconds and longer.
+/// Committing a transaction larger than this holds the sequencer's lock for milliseconds or more.
 const SHORT_BYTES_MAX: usize = 2 << 20;
 
-/// Why what a transaction wrote is not claimed.
+/// The reason a transaction could not acquire its write locks.
 pub(crate) enum ClaimRefusal {
-    /// A change of the catalogue is in the log; wait past this generation.
+    /// A catalog change is pending. Wait past this generation.
     Busy { generation: u64 },
-    /// Somebody wants to alter one of the collections; the same.
+    /// A catalog change is waiting for one of the collections. Wait past this generation.
     Closed { generation: u64 },
-    /// The transaction is over.
+    /// The transaction must abort.
     Error(CommandError),
 }
 
-/// Keeps transactions from beginning to write to a collection, until it is dropped.
+/// Prevents transactions from starting to write to a collection, until dropped.
 pub(super) struct ClosedCollection<'a> {
     sequencer: &'a Sequencer,
     collection: CollectionId,
 }
 
 impl State {
-    /// Who waits for a transaction is to be told that it is over, unless it still has claims.
+    /// Removes and returns the signal for a transaction's waiters, unless it still holds locks.
     fn awaited_no_more(&mut self, id: TransactionId) -> Option<Arc<Signal>> {
         if self.control.has_claims(id) { None } else { self.awaited.remove(&id) }
     }
@@ -47,7 +46,7 @@ impl Sequencer {
         self.lock().control.begin_transaction(state, name, self.left_out_from())
     }
 
-    /// Claims what a transaction has written since the last time.
+    /// Acquires write locks for the transaction's changes since the last call.
     pub(crate) fn claim(&self, transaction: &mut Transaction) -> Result<(), ClaimRefusal> {
         let mut state = self.lock_for_writes()?;
         let id = transaction.id();
@@ -64,7 +63,7 @@ impl Sequencer {
         Ok(state.control.claim(&self.documents.live(), transaction)?)
     }
 
-    /// Ids for a collection and so many indexes that a transaction makes.
+    /// Reserves ids for a collection and `indexes` indexes that a transaction creates.
     pub(crate) fn reserve_ids(&self, indexes: u32) -> Result<NextIds, ClaimRefusal> {
         let mut state = self.lock();
         Ok(state.control.reserve_ids(&self.documents.catalog(), indexes)?)
@@ -78,7 +77,8 @@ impl Sequencer {
         let long_turn;
         let (proposed, awaited) = {
             let mut state = self.lock_for_writes()?;
-            // Whoever gives up waiting for a commit has its memory back, though the log's queue still holds it.
+            // Queue only one split commit at a time: a client that stops waiting releases its
+            // memory charge while the log's queue still holds the data.
             if state.control.takes_several(transaction) && self.replica.has_parts_waiting() {
                 return Err(state.busy());
             }
@@ -95,12 +95,12 @@ impl Sequencer {
             (proposed, state.awaited_no_more(transaction.id()))
         };
         drop(long_turn);
-        // What it wrote is pending now, so those who waited see it.
+        // The transaction's writes are now pending, so the woken writers see them.
         awaited.iter().for_each(|over| over.notify());
         proposed
     }
 
-    /// Nothing comes of a transaction any more.
+    /// Ends a transaction, releases its locks and wakes its waiters.
     pub(crate) fn end_transaction(&self, id: TransactionId) {
         let awaited = {
             let mut state = self.lock();
@@ -110,7 +110,7 @@ impl Sequencer {
         awaited.iter().for_each(|over| over.notify());
     }
 
-    /// Waits until a transaction is over, whatever came of it.
+    /// Waits until a transaction has committed or aborted.
     pub async fn transaction_over(&self, id: TransactionId) {
         let over = {
             let mut state = self.lock();
@@ -119,11 +119,11 @@ impl Sequencer {
             }
             state.awaited.entry(id).or_default().clone()
         };
-        // It rings once.
+        // The signal fires only once.
         over.changed_since(0).await;
     }
 
-    /// Waits until no transaction has written to a collection.
+    /// Waits until no open transaction has written to the collection.
     pub(super) async fn free_of_transactions(&self, collection: CollectionId) {
         loop {
             let claimant = self.lock().control.claimant_in(collection);
@@ -142,7 +142,7 @@ impl Drop for ClosedCollection<'_> {
     fn drop(&mut self) {
         {
             let closed = &mut self.sequencer.state.lock().closed;
-            // Another may have closed the same collection.
+            // Remove only one occurrence: other callers may have closed the same collection.
             if let Some(own) = closed.iter().position(|id| *id == self.collection) {
                 closed.swap_remove(own);
             }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 const COLLECTION: CollectionId = CollectionId(1);
 
-/// A state in which the number of documents tells how many entries were applied.
+/// A state machine whose document count equals the number of inserts applied.
 struct Log {
     machine: Announcing,
     next: u64,
@@ -43,7 +43,7 @@ impl Log {
         Entry { index, term: Term(1), timestamp, kind: EntryKind::Effects, payload }
     }
 
-    /// Applies a document at each of these times as one step.
+    /// Inserts one document at each timestamp, in a single batch.
     fn write(&mut self, times: &[Timestamp]) {
         self.write_padded(times, "");
     }
@@ -69,7 +69,7 @@ impl Log {
         self.machine.history()
     }
 
-    /// The documents that there were at a time; `None` when nobody can say.
+    /// Returns the document count at a timestamp, or `None` if no snapshot covers it.
     fn documents_at(&self, time: Timestamp) -> Option<u64> {
         match self.history().at(time) {
             Ok(snapshot) => Some(snapshot.view().unwrap().counts(COLLECTION).unwrap().documents),
@@ -84,7 +84,7 @@ fn at(seconds: u32, increment: u32) -> Timestamp {
 }
 
 #[test]
-fn nothing_is_kept_before_somebody_reads_the_past() {
+fn nothing_is_retained_before_first_snapshot_read() {
     let mut log = Log::new();
     log.write(&[at(10, 1)]);
     log.write(&[at(10, 2)]);
@@ -93,7 +93,7 @@ fn nothing_is_kept_before_somebody_reads_the_past() {
 }
 
 #[test]
-fn after_a_read_every_state_is_kept_however_entries_are_applied() {
+fn every_state_is_retained_after_snapshot_read() {
     let mut log = Log::new();
     log.write(&[at(10, 1)]);
     log.history().is_read().unwrap();
@@ -116,7 +116,7 @@ fn after_a_read_every_state_is_kept_however_entries_are_applied() {
 }
 
 #[test]
-fn a_moment_stays_as_it_was_chosen() {
+fn snapshot_is_unaffected_by_later_writes() {
     let mut log = Log::new();
     log.write(&[at(10, 1)]);
     let snapshot = log.history().newest().unwrap();
@@ -134,7 +134,7 @@ fn flood(log: &mut Log, second: u32) {
 }
 
 #[test]
-fn a_state_that_was_read_lasts_for_the_window() {
+fn pinned_snapshot_lasts_for_window() {
     let mut log = Log::new();
     log.write(&[at(10, 1)]);
     drop(log.history().newest().unwrap());
@@ -146,7 +146,7 @@ fn a_state_that_was_read_lasts_for_the_window() {
 }
 
 #[test]
-fn states_read_on_other_members_are_pinned_whether_past_or_future() {
+fn remote_pins_work_for_past_and_future() {
     let mut log = Log::new();
     log.history().is_read().unwrap();
     log.write(&[at(10, 1), at(10, 2), at(10, 3)]);
@@ -159,7 +159,7 @@ fn states_read_on_other_members_are_pinned_whether_past_or_future() {
 }
 
 #[test]
-fn unread_states_retain_a_bounded_number_of_bytes() {
+fn unpinned_snapshots_retain_bounded_bytes() {
     let mut log = Log::new();
     log.history().is_read().unwrap();
     let padding = "x".repeat(usize::try_from(RECENT_BYTES_MAX / 4).unwrap());
@@ -170,13 +170,13 @@ fn unread_states_retain_a_bounded_number_of_bytes() {
 }
 
 #[test]
-fn the_window_ends_what_is_held_too() {
+fn window_expires_held_snapshots() {
     let mut log = Log::new();
     log.history().set_window(20);
     log.write(&[at(10, 1)]);
     let held = log.history().newest().unwrap();
     log.write(&[at(11, 1)]);
-    // A later read of the newest state does not make the old one younger.
+    // A later read of the newest state does not extend the old snapshot's life.
     log.write(&[at(25, 1)]);
     log.history().is_read().unwrap();
     log.write(&[at(31, 1)]);
@@ -188,7 +188,7 @@ fn the_window_ends_what_is_held_too() {
 }
 
 #[test]
-fn nothing_is_kept_any_more_once_nobody_has_read_for_the_window() {
+fn retention_stops_after_idle_window() {
     let mut log = Log::new();
     log.history().set_window(20);
     log.write(&[at(10, 1)]);
@@ -202,7 +202,7 @@ fn nothing_is_kept_any_more_once_nobody_has_read_for_the_window() {
 }
 
 #[test]
-fn the_states_of_a_busy_second_are_bounded() {
+fn recent_snapshot_count_is_bounded() {
     let mut log = Log::new();
     log.history().is_read().unwrap();
     let many = u32::try_from(RECENT_MAX).unwrap() + 100;
@@ -214,7 +214,7 @@ fn the_states_of_a_busy_second_are_bounded() {
 }
 
 #[test]
-fn a_step_that_is_given_again_passes_over_what_is_applied() {
+fn reapplied_batch_skips_applied_entries() {
     let mut log = Log::new();
     log.history().is_read().unwrap();
     let doc = |n: i32| DocBuf::from(&doc! {"_id": n});

@@ -1,4 +1,4 @@
-//! Documents of a clustered collection, which expire by the dates that are their `_id`s.
+//! TTL expiry for clustered collections, whose documents expire by the date in `_id`.
 
 use super::{CHUNK, delete};
 use crate::concurrency::ENTRY_BYTES_AIM;
@@ -9,7 +9,7 @@ use quire_documents::{Collection, CollectionId, Direction, Layout, Range, id_row
 use quire_errors::Result;
 use std::ops::{Bound, ControlFlow};
 
-/// Deletes what has expired at `now_millis`; nothing in a collection that is not clustered.
+/// Deletes the documents expired at `now_millis`. Does nothing unless the collection is clustered.
 pub(super) async fn delete_expired(
     sequencer: &Sequencer,
     id: CollectionId,
@@ -19,7 +19,7 @@ pub(super) async fn delete_expired(
     let mut deleted = 0u64;
     loop {
         watch.check()?;
-        // It may be changed or dropped between two turns.
+        // The collection may be altered or dropped between batches.
         let catalog = sequencer.documents().catalog();
         let Some(collection) = catalog.collection(id) else { return Ok(deleted) };
         let Some(seconds) = expires_after(collection) else { return Ok(deleted) };
@@ -48,7 +48,7 @@ fn expires_after(collection: &Collection) -> Option<i64> {
     seconds.to_exact_i64()
 }
 
-/// The first rows whose `_id` is a date that is old enough.
+/// Returns the keys of the first batch of rows whose `_id` is an expired date.
 fn expired(sequencer: &Sequencer, id: CollectionId, threshold: i64) -> Result<Vec<Vec<u8>>> {
     let key = |millis| id_row_key(RawValue::DateTime(millis));
     let range = Range {

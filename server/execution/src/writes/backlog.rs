@@ -1,9 +1,8 @@
-//! Writes of one command that are in the log's queue and not waited for yet.
+//! Deferred commit waits for commands that write several log entries.
 //!
-//! Owns the waiting of commands that write more than once: their entries follow each other into the
-//! queue and share syncs, and the command waits for all of them before it answers, until its
-//! deadline. Statements in between see the writes before them because rows are read with what is
-//! pending; whoever looks at the applied state alone must settle first, however long that takes.
+//! The entries are queued back to back and share syncs; the command waits for all of them, up to
+//! its deadline, before replying. Later statements see earlier writes because row lookups include
+//! pending writes. A scan of the applied state must first drain the backlog, with no deadline.
 
 use crate::sequencer::superseded;
 use crate::{ChangeVerdict, CommitDeadline, Sequenced, Sequencer};
@@ -13,56 +12,56 @@ use quire_log::Timestamp;
 use std::collections::VecDeque;
 use std::pin::pin;
 
-/// Entries of one command that may be in the queue at once.
+/// Maximum number of uncommitted log entries per command.
 const ENTRIES_MAX: usize = 64;
 
-/// What a command has yet to wait for.
+/// The commits that a command must still wait for.
 #[derive(Default)]
 pub struct CommitBacklog {
     waiting: Mutex<VecDeque<Sequenced>>,
-    /// The newest pending row that the command has seen and let be.
+    /// The newest pending revision that the command read without modifying.
     seen: Mutex<Timestamp>,
 }
 
 impl CommitBacklog {
-    /// Puts off waiting for a batch; waits for the oldest one when there are many.
+    /// Defers the wait for a batch. Waits for the oldest batches if the backlog is full.
     pub(super) async fn add(
         &self,
         sequencer: &Sequencer,
         deadline: &CommitDeadline,
         sequenced: Sequenced,
     ) -> Result<Vec<ChangeVerdict>> {
-        // Other clients' writes queue behind these entries, so only one expensive entry may wait.
+        // Other clients' writes queue after these entries, so allow only one expensive entry at a
+        // time.
         let entries_max = if sequenced.is_expensive { 1 } else { ENTRIES_MAX };
         let verdicts = self.keep(sequenced);
-        // Whose deadline has passed leaves it to the log to take no more.
+        // Past the deadline, stop waiting and rely on the log's own backpressure.
         while self.waiting.lock().len() > entries_max
             && self.settle_oldest(sequencer, deadline).await?
         {}
         Ok(verdicts)
     }
 
-    /// Remembers a batch that is waited for when the applied state has to be looked at.
+    /// Adds a batch to the backlog without enforcing the size limit.
     pub(super) fn keep(&self, mut sequenced: Sequenced) -> Vec<ChangeVerdict> {
         let verdicts = std::mem::take(&mut sequenced.verdicts);
         self.waiting.lock().push_back(sequenced);
         verdicts
     }
 
-    /// Remembers that an answer depends on a row that may be pending.
+    /// Records that the reply depends on a possibly pending revision.
     pub(super) fn note(&self, revision: Timestamp) {
         let mut seen = self.seen.lock();
         *seen = revision.max(*seen);
     }
 
-    /// Waits until all that was put off is committed and can be read: the applied state is looked at
-    /// next.
+    /// Waits, with no deadline, until all deferred batches are committed and readable.
     pub(super) async fn settle(&self, sequencer: &Sequencer) -> Result<()> {
         self.settle_within(sequencer, &CommitDeadline::endless()).await
     }
 
-    /// Waits likewise at the end of a command or statement, whose results are known already: no
-    /// longer than its deadline allows. What is not certain then stays in the backlog.
+    /// Waits for all deferred batches until the deadline. Batches that have not committed by then
+    /// remain in the backlog.
     pub async fn settle_within(
         &self,
         sequencer: &Sequencer,
@@ -82,9 +81,8 @@ impl CommitBacklog {
         }
     }
 
-    /// Waits until the oldest batch's verdicts can be told. The statement behind them is over and
-    /// cannot be planned again, so the command fails when they are void. False when there is none,
-    /// or when it does not come in time.
+    /// Waits for the oldest batch. Returns false if there is none or the deadline passes. Fails if
+    /// its verdicts depended on lost writes, since the statement can no longer be replanned.
     async fn settle_oldest(
         &self,
         sequencer: &Sequencer,

@@ -1,4 +1,4 @@
-//! Deleting documents.
+//! The delete statement.
 
 use super::WriteContext;
 use super::editing::{Edit, Editor, edit_all, edit_one};
@@ -7,11 +7,10 @@ use crate::{CurrentRow, DocumentRules};
 use quire_documents::Collection;
 use quire_errors::Result;
 
-/// One delete statement.
 #[derive(Debug)]
 pub struct DeleteStatement {
     pub selection: Selection,
-    /// All documents that match, not only the first.
+    /// Deletes all matching documents, not just the first.
     pub multi: bool,
 }
 
@@ -31,7 +30,7 @@ impl Editor for Deleting<'_> {
     }
 }
 
-/// Runs a delete statement and tells how many documents it deleted.
+/// Runs a delete statement and returns the number of documents deleted.
 pub async fn delete(writer: &WriteContext<'_>, statement: &DeleteStatement) -> Result<u64> {
     let selection = &statement.selection;
     let editor = Deleting(selection);

@@ -1,8 +1,7 @@
-//! Carrying an edit through races.
+//! The optimistic retry loop shared by updates and deletes.
 //!
-//! Owns what happens between finding a row and having its change in the log. A candidate's edit is
-//! evaluated over the row as it was found; when the sequencer says that somebody was quicker, the row
-//! is read again, pending writes included, and the edit evaluated anew.
+//! An edit is evaluated against the row as found. If the sequencer reports a conflicting write, the
+//! row is read again, including pending writes, and the edit is re-evaluated.
 
 use super::selection::{Search, Selection};
 use super::submit::{Put, put};
@@ -20,15 +19,15 @@ use quire_query::interruption::checkpoint;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Rows that are looked up together, and with them the entries of the log.
+/// Maximum number of rows per chunk of a multi-document write, which also bounds its log entries.
 const CHUNK_ROWS_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 
-/// What becomes of a row.
+/// The result of evaluating a statement against a row.
 pub(super) enum Edit {
-    /// The statement does not mean it, or not any more.
+    /// The row does not match, or no longer matches.
     Unmatched,
-    /// It already is what the statement asks for.
+    /// The row matches but needs no change.
     Unchanged,
     Write {
         doc: DocBuf,
@@ -37,23 +36,24 @@ pub(super) enum Edit {
     Delete,
 }
 
-/// How a document came into the place of another.
+/// Whether a write is logged as a replacement or as a partial update.
 pub(super) enum WriteManner {
     Replaced,
-    /// The other was changed in places; `whole` are the values that operators have made.
+    /// A partial update. `whole` lists the values that update operators set in full.
     Updated {
         whole: Option<WholeValues>,
     },
 }
 
-/// Decides what becomes of a row.
+/// Computes the edit that a statement makes to a row.
 pub(super) trait Editor: Send + Sync {
-    /// Refuses what may not be done to the collection, whatever documents are there.
+    /// Rejects a statement that is not allowed on the collection, regardless of its documents.
     fn check(&self, _: &Collection) -> Result<()> {
         Ok(())
     }
 
-    /// `matched` says that this version of the row is known to match the filter.
+    /// Evaluates the statement against a row. `matched` is true if this row version is already
+    /// known to match.
     fn edit(
         &self,
         collection: &Collection,
@@ -63,31 +63,31 @@ pub(super) trait Editor: Send + Sync {
     ) -> Result<Edit>;
 }
 
-/// A row that was edited.
+/// The outcome of editing one row.
 #[derive(Debug)]
 pub(super) struct Edited {
     pub(super) before: Arc<DocBuf>,
-    /// The row as it is now; `None` when it was deleted.
+    /// The new document, or `None` if the row was deleted.
     pub(super) after: Option<Arc<DocBuf>>,
     pub(super) modified: bool,
 }
 
-/// How many rows were meant, and how many of them were changed.
+/// The numbers of rows matched and modified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
     pub(super) matched: u64,
     pub(super) modified: u64,
 }
 
-/// What came of trying to edit one row.
+/// The result of an attempt to edit one row.
 enum Attempt {
     Done(Edited),
-    /// The row is not meant, or not there, which rests on this write.
+    /// The row is missing or does not match. The result depends on the write at this timestamp.
     Unmatched(Timestamp),
     Replan,
 }
 
-/// Refuses what may not be done to the collection, also where no row is meant.
+/// Rejects a statement that is not allowed on the collection, even if no row matches.
 fn check(writer: &WriteContext<'_>, editor: &dyn Editor, collection: &Collection) -> Result<()> {
     if writer.transaction.is_some() {
         crate::open_transaction::refuse_capped(collection)?;
@@ -95,7 +95,7 @@ fn check(writer: &WriteContext<'_>, editor: &dyn Editor, collection: &Collection
     editor.check(collection)
 }
 
-/// Edits the first row that the selection means. `None` when there is none.
+/// Edits the first matching row. Returns `None` if no row matches.
 pub(super) async fn edit_one(
     writer: &WriteContext<'_>,
     selection: &Selection,
@@ -106,7 +106,7 @@ pub(super) async fn edit_one(
         check(writer, editor, &collection)?;
         let attempt = match selection.only_row(&collection) {
             Some(row_key) => edit_by_key(writer, &collection, row_key, editor).await?,
-            // Whoever names a row would have room for the search too.
+            // Boxed to keep the future small for writes by `_id`.
             None => Box::pin(edit_first(writer, selection, editor)).await?,
         };
         match attempt {
@@ -123,7 +123,7 @@ async fn edit_by_key(
     row_key: &[u8],
     editor: &dyn Editor,
 ) -> Result<Attempt> {
-    // A command may have thousands of such statements.
+    // Check for interruption, since a command may contain thousands of statements.
     checkpoint()?;
     writer.sequencer.past_long_turns().await;
     writer.watch.planned(EXPRESS.into());
@@ -147,7 +147,7 @@ async fn edit_first(
         let mut newest = Timestamp::ZERO;
         while let Some(found) = search.next(writer.watch).await? {
             match attempt_found(writer, collection, found, editor).await? {
-                // Only who finds nothing at all has to wait for those who were quicker.
+                // Wait for the conflicting writes only if no row matches at all.
                 Attempt::Unmatched(rests_on) => newest = newest.max(rests_on),
                 settled => return Ok(settled),
             }
@@ -160,7 +160,7 @@ async fn edit_first(
     drop(search);
     match attempt_found(writer, collection, first, editor).await? {
         Attempt::Unmatched(_) => {
-            // Another row is the first now. The one that took it away must be seen by the next search.
+            // Another row now sorts first. Wait so that the next search sees the conflicting write.
             writer.sequencer.caught_up().await;
             Ok(Attempt::Replan)
         }
@@ -179,7 +179,7 @@ async fn attempt_found(
     attempt(writer, collection, found.row_key, applied, true, editor).await
 }
 
-/// Edits one row, again and again until no other writer comes in between.
+/// Edits one row, retrying until there is no write conflict.
 async fn attempt(
     writer: &WriteContext<'_>,
     collection: &Collection,
@@ -250,7 +250,7 @@ fn write(
     })
 }
 
-/// Edits every row that the selection means, a chunk at a time.
+/// Edits all matching rows, in chunks.
 pub(super) async fn edit_all(
     writer: &WriteContext<'_>,
     selection: &Selection,
@@ -295,7 +295,7 @@ async fn next_chunk(search: &mut Search, writer: &WriteContext<'_>) -> Result<Ve
     Ok(chunk)
 }
 
-/// A statement over many rows on its way.
+/// A multi-document update or delete in progress.
 struct EditAll<'a, 'w> {
     writer: &'a WriteContext<'w>,
     collection: Arc<Collection>,
@@ -304,7 +304,7 @@ struct EditAll<'a, 'w> {
 }
 
 impl EditAll<'_, '_> {
-    /// Edits what the search finds, a chunk at a time.
+    /// Edits the search results in chunks.
     async fn run(mut self, mut search: Search) -> Result<Tally> {
         loop {
             let chunk = next_chunk(&mut search, self.writer).await?;
@@ -316,15 +316,15 @@ impl EditAll<'_, '_> {
         }
     }
 
-    /// Edits the rows of a chunk in their order. An edit that fails ends the statement, but what
-    /// stands before it is written.
+    /// Edits a chunk's rows in order. A failing edit ends the statement, but the edits before it
+    /// are still written.
     async fn edit_chunk(&mut self, mut chunk: VecDeque<Candidate>) -> Result<()> {
         let mut failed = None;
         while !chunk.is_empty() {
             let mut candidates = Vec::new();
             let mut changes = Vec::new();
             if let Err(error) = self.evaluate(&mut chunk, &mut candidates, &mut changes) {
-                // Rows behind it are left alone; those before it may still have to be tried again.
+                // Discard the later rows. Earlier ones may still need a retry.
                 chunk.clear();
                 failed = Some(error);
             }
@@ -339,7 +339,7 @@ impl EditAll<'_, '_> {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Evaluates candidates until an entry of the log is full or the turn on the thread is over.
+    /// Evaluates candidates until a log entry is full or the time slice expires.
     fn evaluate(
         &mut self,
         chunk: &mut VecDeque<Candidate>,
@@ -377,7 +377,7 @@ impl EditAll<'_, '_> {
         Ok(())
     }
 
-    /// Puts changes in order; gives back the candidates that must be evaluated again.
+    /// Sequences the changes and returns the candidates that must be evaluated again.
     async fn submit(
         &mut self,
         candidates: Vec<Candidate>,
@@ -416,7 +416,7 @@ impl EditAll<'_, '_> {
         Ok(again)
     }
 
-    /// The same collection under the newest catalogue.
+    /// Looks up the collection again in the latest catalog.
     fn altered_collection(&self) -> Result<Arc<Collection>> {
         let catalog = self.writer.catalog();
         let Collection { id, namespace, uuid, .. } = self.collection.as_ref();

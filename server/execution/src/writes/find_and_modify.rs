@@ -1,4 +1,4 @@
-//! Changing one document and showing it.
+//! `findAndModify`: updates or deletes one document and returns it.
 
 use super::WriteContext;
 use super::delete::Deleting;

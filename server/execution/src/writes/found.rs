@@ -1,16 +1,16 @@
-//! What `findAndModify` found, which a retry is told too.
+//! The result of `findAndModify`, which is also recorded for retries.
 
 use quire_bson::{Bson, DocBuf};
 use std::sync::Arc;
 
-/// What was found and what became of it.
+/// The document that `findAndModify` matched, before and after the change.
 #[derive(Debug, Default)]
 pub struct FoundAndModified {
-    /// The document before, unless it was inserted.
+    /// The old document, or `None` for an upsert.
     pub before: Option<Arc<DocBuf>>,
-    /// The document after, unless it was deleted.
+    /// The new document, or `None` for a delete.
     pub after: Option<Arc<DocBuf>>,
     pub modified: bool,
-    /// The `_id` of the document that was inserted.
+    /// The `_id` of the upserted document.
     pub upserted: Option<Bson>,
 }

@@ -1,7 +1,6 @@
-//! Inserting documents.
+//! The insert statement.
 //!
-//! Owns what a document must be to be stored, and the batches: as many documents as one entry of the
-//! log should carry go there together.
+//! Checks and normalises documents for storage, and groups them into batches of one log entry each.
 
 use super::submit::{Put, ends_command, put};
 use super::time_series::{check_measurement, with_sorted_meta};
@@ -16,32 +15,32 @@ use quire_query::interruption::checkpoint;
 use quire_query::update::{check_id, fill_timestamps};
 use std::sync::Arc;
 
-/// Documents that one entry of the log carries at most.
+/// Maximum number of documents per log entry.
 const BATCH_DOCUMENTS_MAX: usize = 1000;
 
-/// How documents are inserted.
 #[derive(Clone, Copy, Debug)]
 pub struct InsertOptions {
     /// Stops at the first document that cannot be inserted.
     pub ordered: bool,
-    /// Empty timestamps are stored as they are.
+    /// Stores empty timestamps unchanged instead of replacing them with the current time.
     pub keep_empty_timestamps: bool,
-    /// Says what else a document must not be.
+    /// An additional check that can reject a document.
     pub refuse: Option<fn(RawDoc<'_>) -> Result<()>>,
 }
 
-/// What an insert did.
+/// The result of an insert.
 #[derive(Debug, Default)]
 pub struct InsertOutcome {
     pub count: u64,
-    /// What failed, by the position of the document.
+    /// Write errors, by document position.
     pub errors: Vec<(usize, CommandError)>,
-    /// The positions of documents that an earlier attempt has inserted; they are not counted.
+    /// Positions of documents inserted by an earlier attempt of a retryable write. Not included in
+    /// `count`.
     pub retried: Vec<usize>,
 }
 
-/// Inserts documents. A failure that is no document's fault is the result's `Err`; what was inserted
-/// before it stays. Positions count from the first of them.
+/// Inserts documents, reporting per-document errors in the outcome. Other failures return `Err` and
+/// leave earlier inserts in place.
 pub async fn insert(
     writer: &WriteContext<'_>,
     documents: &[RawDoc<'_>],
@@ -88,7 +87,8 @@ async fn insert_all(
             }
         }
         if inserting.batch.is_full() {
-            // How many documents an entry takes is nobody's business but ours: it is one commit.
+            // Splitting by document count is an internal detail, so both batches count as one
+            // commit.
             let goes_on = inserting.batch.bytes < ENTRY_BYTES_AIM;
             inserting.flush().await?;
             inserting.goes_on = goes_on;
@@ -104,7 +104,7 @@ async fn insert_all(
     Ok(done)
 }
 
-/// Documents that go into one entry of the log, with their positions.
+/// The documents for one log entry, with their positions in the command.
 #[derive(Default)]
 struct Batch {
     documents: Vec<(usize, Arc<DocBuf>)>,
@@ -122,24 +122,24 @@ impl Batch {
     }
 }
 
-/// An insert on its way.
+/// An insert statement in progress.
 struct Inserting<'a, 'w> {
     writer: &'a WriteContext<'w>,
     options: InsertOptions,
     batch: Batch,
-    /// The batch belongs to the commit of the one before it.
+    /// True if this batch is part of the same commit as the previous one.
     goes_on: bool,
     done: InsertOutcome,
     details: ErrorDetailBudget,
 }
 
 impl Inserting<'_, '_> {
-    /// True when an ordered insert has failed.
+    /// Returns true if an ordered insert has failed.
     fn is_over(&self) -> bool {
         self.options.ordered && !self.done.errors.is_empty()
     }
 
-    /// True when an earlier attempt of the same command has inserted the document.
+    /// Returns true if an earlier attempt of this retryable write inserted the document.
     fn was_inserted(&self, position: usize) -> Result<bool> {
         match &self.writer.numbering {
             Some(numbering) => numbering.was_carried_out(position),
@@ -147,7 +147,7 @@ impl Inserting<'_, '_> {
         }
     }
 
-    /// Inserts what is collected.
+    /// Inserts the buffered documents.
     async fn flush(&mut self) -> Result<()> {
         let documents = std::mem::take(&mut self.batch).documents;
         if documents.is_empty() || self.is_over() {
@@ -158,7 +158,7 @@ impl Inserting<'_, '_> {
             Ok(()) => Ok(()),
             Err(error) if ends_command(&error) => Err(error),
             Err(error) => {
-                // It would be the same for each of them.
+                // The error applies to every remaining document.
                 let failed = if self.options.ordered { 1 } else { rest.len() };
                 for (position, _) in rest.iter().take(failed) {
                     self.done.errors.push((*position, self.details.limit(error.clone())));
@@ -233,7 +233,7 @@ impl Inserting<'_, '_> {
         Ok(RowChange::Insert { doc, partial })
     }
 
-    /// Returns the position of the first document that was deferred.
+    /// Records the verdicts and returns the position of the first deferred document.
     fn note(&mut self, positions: Vec<usize>, verdicts: Vec<ChangeVerdict>) -> Option<usize> {
         for (position, verdict) in positions.into_iter().zip(verdicts) {
             match verdict {
@@ -241,7 +241,8 @@ impl Inserting<'_, '_> {
                 ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
                     self.done.errors.push((position, self.details.limit(error)));
                 }
-                // An insert saw no row that could be stale; what is skipped follows an error.
+                // An insert cannot be stale, and a skipped one follows an error that is already
+                // recorded.
                 ChangeVerdict::Stale | ChangeVerdict::Skipped => {}
                 ChangeVerdict::Deferred => return Some(position),
             }
@@ -250,7 +251,7 @@ impl Inserting<'_, '_> {
     }
 }
 
-/// Refuses a document that no capped collection of this size can hold.
+/// Rejects a document larger than the capped collection's size limit.
 pub(super) fn check_capped(collection: &Collection, doc: &DocBuf) -> Result<()> {
     let Some(capped) = collection.capped() else { return Ok(()) };
     let bytes_max = usize::try_from(capped.bytes_max).unwrap_or(0);
@@ -260,7 +261,7 @@ pub(super) fn check_capped(collection: &Collection, doc: &DocBuf) -> Result<()> 
     Err(CommandError::bad_value("object to insert exceeds cappedMaxSize"))
 }
 
-/// The document as it is stored: with an `_id` in first place.
+/// Validates a document and returns its stored form, with `_id` as the first field.
 fn storable(doc: RawDoc<'_>, writer: &WriteContext<'_>, options: InsertOptions) -> Result<DocBuf> {
     let bytes = doc.as_bytes().len();
     if bytes > USER_BYTES_MAX {
@@ -291,7 +292,7 @@ fn storable(doc: RawDoc<'_>, writer: &WriteContext<'_>, options: InsertOptions) 
     })
 }
 
-/// What has to be known of a document before it is stored, most of whose fields are nothing special.
+/// Properties of a document to insert, collected in a single pass over its fields.
 #[derive(Default)]
 struct Seen<'a> {
     /// The first `_id`, and its position.
@@ -320,7 +321,7 @@ impl<'a> Seen<'a> {
         seen
     }
 
-    /// The `_id`, if there is one, which is fit to be one then.
+    /// Returns the `_id` field, if any. Fails if it is duplicated or invalid.
     fn only_id(&self) -> Result<Option<(usize, RawElement<'a>)>> {
         let Some((position, id)) = self.id else { return Ok(None) };
         if self.has_second_id {
@@ -331,7 +332,7 @@ impl<'a> Seen<'a> {
     }
 }
 
-/// The document with this `_id` in first place.
+/// Returns a copy of the document with `id` as its first field.
 pub(super) fn with_id(doc: RawDoc<'_>, id: RawValue<'_>) -> DocBuf {
     let mut out = DocBuilder::in_buffer(Vec::with_capacity(doc.as_bytes().len() + 17));
     out.append("_id", id);

@@ -1,21 +1,9 @@
-//! Writing documents: from a client's statement to changes in their order.
+//! Execution of write statements: insert, update, delete and `findAndModify`.
 //!
-//! Owns how a statement is planned: which rows it means, what becomes of each, and what is done when
-//! somebody else was quicker. Statements are evaluated outside of any lock over the applied state and
-//! what is pending; the sequencer then accepts a change only if the row still is the one that was
-//! evaluated. Never writes by itself: everything leaves through [`Sequencer::sequence`], or stays with the
-//! transaction that the statement belongs to.
-//!
-//! | file | what it owns |
-//! |---|---|
-//! | `insert` | documents that are new |
-//! | `update`, `delete`, `find_and_modify` | the statements over documents that are there |
-//! | `selection` | which rows a statement means, and how they are searched |
-//! | `editing` | carrying an edit through races, one row or many |
-//! | `time_series` | what may be written to a time series |
-//! | `submit` | one batch through the sequencer |
-//! | `numbering` | what is recorded of statements that a client may send again |
-//! | `backlog` | what a command waits for at its end instead of in between |
+//! A statement selects its rows and computes their changes without holding a lock, reading both
+//! applied and pending writes. The sequencer accepts a change only if the row is still the version
+//! that was read; otherwise the statement is evaluated again. All changes go through
+//! [`Sequencer::sequence`] or are buffered in the statement's transaction.
 
 mod backlog;
 mod delete;
@@ -52,33 +40,35 @@ use quire_log::Timestamp;
 use quire_query::Constants;
 use std::sync::Arc;
 
-/// What a statement may reach, for as long as one command runs.
+/// The context in which a command's write statements run.
 #[derive(Clone, Copy)]
 pub struct WriteContext<'a> {
     pub sequencer: &'a Sequencer,
-    /// What the statement reads and writes in place of the state that everybody has.
+    /// The transaction to read and write through, instead of the shared state.
     pub transaction: Option<&'a OpenTransaction>,
     pub watch: &'a dyn Watch,
     pub identities: &'a dyn IdentitySource,
     pub namespace: &'a Namespace,
-    /// The only collection that may have that name, by its uuid: none is made, and none that
-    /// somebody else made is written to.
+    /// If set, writes only to the existing collection with this UUID and never creates one
+    /// implicitly.
     pub only: Option<[u8; 16]>,
     pub constants: &'a Arc<Constants>,
-    /// The collection's validator is not asked.
+    /// Skips document validation (`bypassDocumentValidation`).
     pub bypass_validation: bool,
-    /// How long the command waits for its commits; in a transaction, for those who alter a collection.
+    /// Deadline for waiting on commits. In a transaction, the deadline for waiting on catalog
+    /// changes.
     pub deadline: &'a CommitDeadline,
-    /// Where the waiting of a command with several statements is put off to. Its owner settles it.
+    /// Collects deferred commit waits for a multi-statement command. Its owner must wait for them
+    /// before replying.
     pub backlog: Option<&'a CommitBacklog>,
-    /// The command writes again before it looks at the applied state.
+    /// True if the command will write again before it reads the applied state.
     pub more_follows: bool,
-    /// The client may send the command again, so what the statement does is recorded.
+    /// Set for retryable writes, whose results are recorded in the session.
     pub numbering: Option<StatementNumbering<'a>>,
 }
 
 impl WriteContext<'_> {
-    /// Waits until the applied state has all that this command wrote so far.
+    /// Waits until all of this command's earlier writes are applied.
     async fn settled(&self) -> Result<()> {
         match self.backlog {
             Some(backlog) => backlog.settle(self.sequencer).await,
@@ -86,8 +76,9 @@ impl WriteContext<'_> {
         }
     }
 
-    /// Waits, now or at the end of the command, until a row of this revision is certain: nobody may
-    /// hear of a write that could still be lost, unless the answer says so. False when it is lost.
+    /// Waits until the write at `revision` commits, or defers that wait to the end of the command.
+    /// Returns false if the write was lost. A reply may depend on an uncommitted write only if it
+    /// reports a timeout.
     async fn certain(&self, revision: Timestamp) -> bool {
         match self.backlog {
             Some(backlog) => {
@@ -98,7 +89,7 @@ impl WriteContext<'_> {
         }
     }
 
-    /// The state in which rows are searched for.
+    /// Returns the state in which the statement searches for rows.
     fn view(&self) -> Result<ReadView> {
         match self.transaction {
             Some(transaction) => transaction.view(),
@@ -113,7 +104,7 @@ impl WriteContext<'_> {
         }
     }
 
-    /// The row as the next writer has to see it.
+    /// Looks up a row, including pending or transactional writes.
     fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
         match self.transaction {
             Some(transaction) => transaction.look_up(collection, row_key),
@@ -121,7 +112,7 @@ impl WriteContext<'_> {
         }
     }
 
-    /// The collection as it is now; a view is refused.
+    /// Returns the target collection if it exists. Fails for a view.
     fn collection(&self) -> Result<Option<Arc<Collection>>> {
         let catalog = self.catalog();
         let Some(collection) = catalog.find(self.namespace) else { return Ok(None) };
@@ -129,14 +120,14 @@ impl WriteContext<'_> {
         Ok(Some(collection.clone()))
     }
 
-    /// The collection as it is now, created when it is not there.
+    /// Returns the target collection, creating it implicitly if needed.
     async fn ensured_collection(&self) -> Result<Arc<Collection>> {
         let there = self.collection()?;
         if let Some(uuid) = self.only {
             let there = there.filter(|there| there.uuid == uuid);
             return there.ok_or_else(|| {
                 let namespace = self.namespace;
-                let message = format!("the collection {namespace} was dropped meanwhile");
+                let message = format!("collection {namespace} was dropped during the operation");
                 CommandError::new(Code::NamespaceNotFound, message)
             });
         }
@@ -147,14 +138,14 @@ impl WriteContext<'_> {
             return Box::pin(self.made_collection(transaction)).await;
         }
         let WriteContext { sequencer, identities, namespace, deadline, .. } = *self;
-        // Once in a collection's life, and every write would have room for it.
+        // Boxed to keep the future small in the common case, where the collection exists.
         let ensured = Box::pin(crate::ensure_collection(sequencer, identities, namespace));
         let collection = deadline.wait_first(ensured).await??;
         refuse_view(&collection)?;
         Ok(collection)
     }
 
-    /// The collection, made for the transaction alone.
+    /// Creates the target collection within the transaction.
     async fn made_collection(&self, transaction: &OpenTransaction) -> Result<Arc<Collection>> {
         let (namespace, options) = (self.namespace.clone(), DocBuf::new());
         let new = NewCollection { namespace, options, layout: Layout::ById };
@@ -163,7 +154,7 @@ impl WriteContext<'_> {
             Creation::Created => {
                 let made = transaction.catalog().find(self.namespace).cloned();
                 made.ok_or_else(|| {
-                    CommandError::internal("a collection that was made is not there")
+                    CommandError::internal("a newly created collection is missing from the transaction's catalog")
                 })
             }
         }

@@ -1,7 +1,4 @@
-//! Commands that a client may send again under the number it gave them.
-//!
-//! Owns what such a command knows of itself: the ids of its statements, which of them were carried
-//! out before and what they did, and what is recorded of those that are carried out now.
+//! Retryable writes: statement ids, results of earlier attempts, and records for new statements.
 
 use super::FoundAndModified;
 use crate::{CommitGate, Recording, StatementRecord};
@@ -12,13 +9,13 @@ use quire_errors::{Code, CommandError, Result};
 /// The ids of a command's statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StatementIds {
-    /// One after the other, from this one on.
+    /// Consecutive ids starting at this value.
     From(i32),
     Each(Vec<i32>),
 }
 
 impl StatementIds {
-    /// The id of the statement at a position.
+    /// Returns the id of the statement at a position.
     pub fn at(&self, position: usize) -> i32 {
         match self {
             StatementIds::From(first) => {
@@ -29,53 +26,55 @@ impl StatementIds {
     }
 }
 
-/// A command with a number.
+/// A retryable write command: its session, transaction number and history.
 #[derive(Debug)]
 pub struct Numbered {
     pub session: SessionKey,
     pub number: i64,
-    /// The epoch in which the record was read.
+    /// The epoch in which the session record was read.
     pub epoch: u64,
     pub ids: StatementIds,
-    /// What is known of an earlier attempt.
+    /// The session's record of an earlier attempt.
     pub record: Option<SessionRecord>,
 }
 
 impl Numbered {
-    /// What the statement at a position did in an earlier attempt, if it was carried out.
+    /// Returns the recorded result of the statement at a position, if an earlier attempt executed
+    /// it.
     pub fn result(&self, position: usize) -> Result<Option<&StatementResult>> {
         let Some(record) = &self.record else { return Ok(None) };
         match record.result(self.ids.at(position)) {
             None if !record.is_complete => Err(CommandError::new(
                 Code::IncompleteTransactionHistory,
-                format!("the record of command {} of the session is not complete", self.number),
+                format!("incomplete history for transaction number {} of this session", self.number),
             )),
             known => Ok(known),
         }
     }
 }
 
-/// Tells what is recorded of a document that is shown to the client.
+/// Callback that builds the recorded result for a statement that returns its document.
 pub type Show<'a> = dyn Fn(&FoundAndModified) -> Result<StatementResult> + Send + Sync + 'a;
 
-/// One statement of a numbered command, or the first of those that are carried out together.
+/// One statement of a retryable write, or the first of a batch of statements.
 #[derive(Clone, Copy)]
 pub struct StatementNumbering<'a> {
     pub command: &'a Numbered,
     pub position: usize,
-    /// For a statement that shows its document.
+    /// Set for a statement that returns its document (`findAndModify`).
     pub show: Option<&'a Show<'a>>,
     pub gate: &'a dyn CommitGate,
 }
 
 impl<'a> StatementNumbering<'a> {
-    /// Whether an earlier attempt has carried out the statement that is this many behind.
+    /// Returns true if an earlier attempt executed the statement `offset` positions after this one.
     pub(super) fn was_carried_out(&self, behind: usize) -> Result<bool> {
         let result = self.command.result(self.position.saturating_add(behind))?;
         Ok(result.is_some())
     }
 
-    /// What is recorded of inserted documents; they may belong to the commit of those before them.
+    /// Builds the session record for inserted documents. `continues_commit` is true if they share
+    /// the previous batch's commit.
     pub(super) fn inserts(&self, positions: &[usize], goes_on: bool) -> Recording<'a> {
         let inserted = |position: &usize| {
             let position = self.position.saturating_add(*position);
@@ -85,7 +84,7 @@ impl<'a> StatementNumbering<'a> {
         Recording { gate: recording.gate.filter(|_| !goes_on), ..recording }
     }
 
-    /// What is recorded of the one document that the statement changes.
+    /// Builds the session record for a statement that changes one document.
     pub(super) fn change(&self, found: &FoundAndModified) -> Result<Recording<'a>> {
         let result = match self.show {
             Some(show) => show(found)?,

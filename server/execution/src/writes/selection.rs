@@ -1,8 +1,8 @@
-//! Which documents a statement means, and searching them.
+//! Finding the target documents of an update or delete.
 //!
-//! Owns the short way to a document named by its `_id`, and the search over everything else: one
-//! snapshot for the whole statement, so that no document comes up twice because it was changed, given
-//! out a turn at a time. A candidate is only that: whoever edits it looks at the row again.
+//! An `_id` equality is a direct lookup. Other filters scan one snapshot for the whole statement,
+//! so that an updated document is not visited twice. Results are only candidates: each row is
+//! revalidated when it is written.
 
 use super::WriteContext;
 use crate::{
@@ -19,13 +19,13 @@ use quire_query::{Constants, PipelineRow, ValueOrder};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The documents a statement means.
+/// The filter, sort and hint that select a write statement's documents.
 #[derive(Debug)]
 pub struct Selection {
     pub(super) filter: Arc<Filter>,
     pub(super) sort: SortPattern,
     hint: Option<Hint>,
-    /// The key of the only row that can match, where rows are keyed by `_id`.
+    /// The key of the only row that can match, if rows are keyed by `_id`.
     row_key: Option<Vec<u8>>,
 }
 
@@ -46,7 +46,7 @@ impl Selection {
         Ok(Selection {
             filter: Arc::new(parsed),
             sort,
-            // Who gives a hint wants it checked.
+            // A hint must be validated, so it disables the `_id` fast path.
             row_key: if hint.is_none() { pinned_row(filter, &constants.order) } else { None },
             hint,
         })
@@ -56,7 +56,7 @@ impl Selection {
         &self.filter
     }
 
-    /// Whether a document of this collection is meant.
+    /// Returns true if a document of this collection matches the filter.
     pub(super) fn means(&self, collection: &Collection, doc: RawDoc<'_>) -> Result<bool> {
         match self.filter.searches_text() {
             true => filter_for(collection, self.filter.clone())?.matches(doc),
@@ -64,13 +64,14 @@ impl Selection {
         }
     }
 
-    /// The key of the only row of this collection that can match, if the filter tells it.
+    /// Returns the key of the only row that can match, if the filter is an `_id` equality.
     pub(super) fn only_row(&self, collection: &Collection) -> Option<&[u8]> {
         if collection.layout == Layout::ById { self.row_key.as_deref() } else { None }
     }
 }
 
-/// The row key that an equality on `_id` pins. By a collation, strings equal more than themselves.
+/// Returns the row key for an `_id` equality. Returns `None` if a collation could make other
+/// strings compare equal.
 fn pinned_row(filter: RawDoc<'_>, order: &ValueOrder) -> Option<Vec<u8>> {
     let value = match filter.get("_id")? {
         RawValue::Document(operators) if is_operator_document(operators) => {
@@ -83,34 +84,33 @@ fn pinned_row(filter: RawDoc<'_>, order: &ValueOrder) -> Option<Vec<u8>> {
         }
         value => value,
     };
-    // Regular expressions are patterns, and an array equals more than itself.
+    // A regular expression or an array can match values other than itself.
     let plain = !matches!(value, RawValue::Regex { .. } | RawValue::Array(_) | RawValue::Undefined);
     let exact = order.around(value).collation().is_none();
     (plain && exact).then(|| id_row_key(value))
 }
 
-/// Candidates found in one go: few at first, for those who want only one.
+/// Initial number of candidates fetched at once. Small, because many statements need only one.
 const CHUNK_FIRST: usize = 4;
 const CHUNK_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 
-/// A search in progress.
+/// A scan for a write statement's candidate rows.
 pub(super) struct Search {
     view: ReadView,
     scan: Scan,
     slice: TimeSlice,
-    /// Candidates that were found and not given out yet.
+    /// Candidates found but not yet returned.
     found: VecDeque<KeptHit>,
     chunk: usize,
     ended: bool,
-    /// The candidates come in the order of the sort.
+    /// True if candidates arrive in sort order.
     sorted: bool,
 }
 
 impl Search {
-    /// Begins a search of the applied state, which has all that this command wrote before. Gives the
-    /// collection as that state knows it; `None` when there is none. `limited` says that the first
-    /// row will do.
+    /// Starts a search after this command's earlier writes are applied. Also returns the
+    /// collection, or `None` if it does not exist. `limited` is true if one row is enough.
     pub(super) async fn begin(
         writer: &WriteContext<'_>,
         selection: &Selection,
@@ -149,7 +149,7 @@ impl Search {
         Ok(Some((search, collection)))
     }
 
-    /// The next candidate.
+    /// Returns the next candidate.
     pub(super) async fn next(&mut self, watch: &dyn Watch) -> Result<Option<KeptHit>> {
         loop {
             if let Some(found) = self.found.pop_front() {
@@ -175,7 +175,7 @@ impl Search {
         }
     }
 
-    /// The candidate that comes first in the order of `sort`.
+    /// Returns the candidate that sorts first.
     pub(super) async fn first_by(
         &mut self,
         sort: &SortPattern,
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn an_equality_on_the_id_pins_the_row() {
+    fn id_equality_selects_single_row() {
         for (filter, id) in [
             (doc! {"_id": 1, "a": 2}, Bson::Int32(1)),
             (doc! {"_id": {"$eq": "x"}}, Bson::from("x")),
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_else_pins_it() {
+    fn other_filters_select_no_single_row() {
         let pattern = RawValue::Regex { pattern: "^a", options: "" }.to_bson();
         for filter in [
             doc! {},

@@ -1,4 +1,4 @@
-//! One batch through the sequencer, and what its failures mean for a command.
+//! Submits a batch of changes to the sequencer and classifies its failures.
 
 use super::WriteContext;
 use crate::{BatchOptions, BatchRefusal, ChangeVerdict, Recording, RowChange, Sequenced};
@@ -6,17 +6,17 @@ use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use std::pin::pin;
 
-/// What became of a batch.
+/// The result of submitting a batch.
 pub(super) enum Put {
     Done(Vec<ChangeVerdict>),
-    /// The collection was changed meanwhile, or what was planned over is lost: look it up and plan
-    /// again. Nothing was written.
+    /// Nothing was written because the collection changed or pending writes were lost. The caller
+    /// must look it up again and replan.
     Replan,
 }
 
-/// Puts changes in order, and waits until those that hold are committed unless more follows and the
-/// writer has a backlog to put the waiting off to. What does not commit in time is done all the same:
-/// the command's answer will say that it is not acknowledged.
+/// Sequences changes and waits for the commit, unless the wait can be deferred to the writer's
+/// backlog. A commit that misses the deadline still counts as done; the reply then reports a write
+/// concern error.
 pub(super) async fn put(
     writer: &WriteContext<'_>,
     collection: &Collection,
@@ -62,14 +62,13 @@ async fn committed(writer: &WriteContext<'_>, mut sequenced: Sequenced) -> Resul
     let certain = writer.deadline.wait(pin!(sequenced.is_certain(writer.sequencer))).await;
     Ok(match (certain.transpose()?, writer.backlog) {
         (Some(false), _) => Put::Replan,
-        // A later statement may have to see it.
+        // Keep the batch in the backlog, because a later statement may need to wait for it.
         (None, Some(backlog)) => Put::Done(backlog.keep(sequenced)),
         (Some(true), _) | (None, None) => Put::Done(sequenced.verdicts),
     })
 }
 
-/// True for failures that are no statement's fault: the whole command fails with them, and further
-/// statements are not tried.
+/// Returns true for errors that fail the whole command rather than a single statement.
 pub fn ends_command(error: &CommandError) -> bool {
     matches!(
         error.code(),

@@ -1,7 +1,7 @@
-//! What may be written to a time series.
+//! MongoDB's restrictions on writes to time series collections.
 //!
-//! Owns MongoDB's restrictions: a measurement has a date, and all that may be changed of it later is of what
-//! it was, for all that were of the same. Deletes are free.
+//! A measurement needs a date in its `timeField`. An update must be a multi-update that queries and
+//! modifies only the `metaField`. Deletes are unrestricted.
 
 use super::UpdateStatement;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
@@ -9,7 +9,7 @@ use quire_documents::{Collection, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::update::UpdateKind;
 
-/// Refuses a document that does not tell when it was measured.
+/// Rejects a measurement whose `timeField` is not a date.
 pub(super) fn check_measurement(collection: &Collection, doc: RawDoc<'_>) -> Result<()> {
     let Some(TimeSeries { time_field, .. }) = collection.time_series() else { return Ok(()) };
     match doc.get(time_field) {
@@ -20,8 +20,8 @@ pub(super) fn check_measurement(collection: &Collection, doc: RawDoc<'_>) -> Res
     }
 }
 
-/// A measurement whose description has its fields in the order of their names, if it has them in another. As in
-/// MongoDB, measurements are of the same in whatever order a client names what of.
+/// Returns a copy of a measurement with the fields of its `metaField` sorted by name, or `None` if
+/// already sorted. As in MongoDB, their order does not distinguish series.
 pub fn with_sorted_meta(collection: &Collection, doc: RawDoc<'_>) -> Option<DocBuf> {
     let meta_field = collection.time_series()?.meta_field?;
     if is_sorted(doc.get(meta_field)?) {
@@ -66,7 +66,7 @@ fn append_sorted(out: &mut DocBuilder, element: RawElement<'_>) {
     out.append(element.key(), kind(sorted.as_raw()));
 }
 
-/// Refuses an update that would change more than may be changed.
+/// Rejects an update that is not allowed on a time series collection.
 pub(super) fn check_update(collection: &Collection, statement: &UpdateStatement) -> Result<()> {
     let Some(series) = collection.time_series() else { return Ok(()) };
     let refuse = |why: &str| {

@@ -1,4 +1,4 @@
-//! Updating documents.
+//! The update statement.
 
 use super::WriteContext;
 use super::editing::{Edit, Editor, WriteManner, edit_all, edit_one};
@@ -11,23 +11,22 @@ use quire_documents::Collection;
 use quire_errors::Result;
 use quire_query::update::{Update, UpdateKind, UpdateOutcome};
 
-/// One update statement.
 #[derive(Debug)]
 pub struct UpdateStatement {
     pub selection: Selection,
     pub update: Update,
-    /// All documents that match, not only the first.
+    /// Updates all matching documents, not just the first.
     pub multi: bool,
-    /// Inserts a document when none matches.
+    /// Inserts a document if none matches.
     pub upsert: bool,
 }
 
-/// What an update statement did.
+/// The result of an update statement.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Updated {
     pub matched: u64,
     pub modified: u64,
-    /// The `_id` of the document that was inserted.
+    /// The `_id` of the upserted document.
     pub upserted: Option<Bson>,
 }
 
@@ -70,8 +69,8 @@ impl Editor for Updating<'_> {
     }
 }
 
-/// Whether the oplog and change streams tell of what a pipeline has made as of a replacement. MongoDB does so unless
-/// what differs is shorter than the document, with the fields that an entry has around it.
+/// Returns true if the oplog and change streams report a pipeline update as a replacement. MongoDB
+/// does so unless the diff plus its entry overhead is smaller than the document.
 fn is_told_whole(before: RawDoc<'_>, after: RawDoc<'_>) -> bool {
     const AROUND_BYTES: usize = 15;
     // Such a pipeline has only omitted or moved `_id`, which an empty difference would not express.

@@ -1,4 +1,4 @@
-//! Inserting the document that an update did not find.
+//! Upsert: inserts a document when an update matches none.
 
 use super::insert::with_id;
 use super::selection::Selection;
@@ -11,20 +11,20 @@ use quire_query::filter::Filter;
 use quire_query::update::Update;
 use std::sync::Arc;
 
-/// How often an upsert looks again for the document that was in its way.
+/// Maximum number of attempts when an upsert races with an insert of the same key.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// What came of an upsert.
+/// The result of an upsert.
 pub(super) enum Upserted {
     Inserted {
         id: Bson,
         doc: Arc<DocBuf>,
     },
-    /// Somebody inserted the document first: it can be found now.
+    /// Another writer inserted the document first, so the update must be retried.
     Overtaken,
 }
 
-/// Inserts what the update makes of nothing. `attempt` counts from one.
+/// Inserts the document built from the update and the filter's equalities. `attempt` starts at one.
 pub(super) async fn upsert(
     writer: &WriteContext<'_>,
     selection: &Selection,
@@ -79,8 +79,8 @@ pub(super) async fn upsert(
     }
 }
 
-/// True when the filter asks for exactly the values that are taken, so that whoever has them is the
-/// document the update meant.
+/// Returns true if the filter's equalities are exactly the duplicate key, so the conflicting
+/// document is the one that the update targets.
 fn is_pinned(filter: &Filter, duplicate: &CommandError) -> bool {
     let extra = RawDoc::from_validated(duplicate.extra());
     let Some(RawValue::Document(taken)) = extra.get("keyValue") else { return false };

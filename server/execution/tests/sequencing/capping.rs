@@ -1,4 +1,4 @@
-//! Capped collections that were made smaller, or whose documents expire.
+//! Tests of trimming resized capped collections, and of TTL expiry in them.
 
 use crate::node::{SequencingNode, block_on, insert};
 use quire_bson::{DateTime, DocBuf, Document, doc};
@@ -18,7 +18,7 @@ impl Watch for Always {
     fn examined(&self, _: u64, _: u64) {}
 }
 
-/// Changes what a capped collection may hold.
+/// Changes the limits of the capped collection.
 fn resize(node: &SequencingNode, size: i64, max: i64) {
     modify(node, "capped", &doc! {"capped": true, "size": size, "max": max});
 }
@@ -31,7 +31,7 @@ fn modify(node: &SequencingNode, name: &str, options: &Document) {
     block_on(changed).unwrap();
 }
 
-/// The lengths of the entries that were written since.
+/// Returns the sizes of the log entries after `index`.
 fn entries_since(node: &SequencingNode, index: quire_log::LogIndex) -> Vec<usize> {
     let range = index.0 + 1..=node.log.last_index().0;
     let entries = node.log.read(range, usize::MAX).unwrap();
@@ -39,7 +39,7 @@ fn entries_since(node: &SequencingNode, index: quire_log::LogIndex) -> Vec<usize
 }
 
 #[test]
-fn what_is_far_too_much_goes_in_steps_and_the_newest_stays() {
+fn large_excess_is_trimmed_in_batches() {
     const ROWS: i32 = 6_000;
     let node = SequencingNode::new();
     node.create("capped", doc! {"capped": true, "size": 1_i64 << 40, "max": 1_i64 << 40});
@@ -51,8 +51,8 @@ fn what_is_far_too_much_goes_in_steps_and_the_newest_stays() {
     let before = node.log.last_index();
     let surplus = node.sequencer.surplus_signal().generation();
     node.write("capped", vec![insert(&doc! {"_id": ROWS})]);
-    assert!(node.rows("capped").len() > 4_000, "one write does not do all of it");
-    assert!(node.sequencer.surplus_signal().generation() > surplus, "somebody has to go on");
+    assert!(node.rows("capped").len() > 4_000, "a single write must not evict the whole excess");
+    assert!(node.sequencer.surplus_signal().generation() > surplus, "the write must signal the background trim");
     let deleted = block_on(trim_capped(&node.sequencer, &Always)).unwrap();
     assert!(deleted > 4_000, "{deleted}");
     let kept: Vec<_> = (ROWS - 9..=ROWS).map(|n| doc! {"_id": n}).collect();
@@ -61,7 +61,7 @@ fn what_is_far_too_much_goes_in_steps_and_the_newest_stays() {
     assert!(entries.len() > 4 && entries.iter().all(|bytes| *bytes < 200_000), "{entries:?}");
     assert_eq!(block_on(trim_capped(&node.sequencer, &Always)).unwrap(), 0);
 
-    // Nothing is looked for where nothing is left, and nothing is missed there.
+    // Later inserts skip the evicted range but still find the oldest row.
     for n in ROWS + 1..ROWS + 30 {
         node.write("capped", vec![insert(&doc! {"_id": n})]);
         assert_eq!(node.rows("capped").len(), 10);
@@ -71,7 +71,7 @@ fn what_is_far_too_much_goes_in_steps_and_the_newest_stays() {
 }
 
 #[test]
-fn a_collection_that_is_smaller_than_its_newest_document_keeps_that_one() {
+fn newest_document_survives_smaller_cap() {
     let node = SequencingNode::new();
     node.create("capped", doc! {"capped": true, "size": 100_000, "max": 100});
     node.write("capped", (0..5).map(|n| insert(&doc! {"_id": n})).collect());
@@ -81,7 +81,7 @@ fn a_collection_that_is_smaller_than_its_newest_document_keeps_that_one() {
 }
 
 #[test]
-fn documents_expire_though_another_collection_takes_no_writes() {
+fn ttl_continues_after_failing_collection() {
     const NOW: i64 = 1_000_000_000_000;
     let node = SequencingNode::new();
     let expiring = doc! {"v": 2, "name": "at", "key": {"at": 1}, "expireAfterSeconds": 60};
@@ -100,7 +100,7 @@ fn documents_expire_though_another_collection_takes_no_writes() {
     };
     assert_eq!((left("stuck"), left("capped")), (vec![1, 2, 3], vec![1, 3]));
 
-    // There is room again for another one, and the oldest goes for the next.
+    // Expiry freed one slot, so only the second insert evicts the oldest row.
     node.write("capped", vec![insert(&doc! {"_id": 4})]);
     assert_eq!(left("capped"), [1, 3, 4]);
     node.write("capped", vec![insert(&doc! {"_id": 5})]);

@@ -1,9 +1,9 @@
-//! Power cuts anywhere on the write path.
+//! Randomised crash recovery tests of the write path.
 //!
-//! A seed decides what several clients write at a time, when the log's or the data's store stops
-//! taking writes, what the failing write did all the same, and how much of what was not synced is
-//! left. After each power cut the node starts again, and what it has must be one of the states that
-//! the clients were promised. `CRASH_SEED` replays one seed.
+//! A seed determines the concurrent writes, when the log or data store fails, the effect of the
+//! failing write, and how much unsynced data survives. After each simulated power cut, the
+//! restarted node must be in a state consistent with the acknowledged writes. Set `CRASH_SEED` to
+//! replay one seed.
 
 use crate::history::{BatchHistory, BatchStep, CAPPED_MAX, DocumentsModel, Fate};
 use crate::natural::{equal_keys_come_in_natural_order, natural_order};
@@ -27,7 +27,7 @@ const LIVES: u64 = 3;
 const ACTIONS: u64 = 40;
 const ACCOUNTS: i32 = 4;
 
-/// Numbers that depend on the seed alone.
+/// A seeded random number generator (SplitMix64).
 struct Dice(u64);
 
 impl Dice {
@@ -44,7 +44,7 @@ impl Dice {
             [self.roll(3) as usize]
     }
 
-    /// Of the `nth` append the write or the sync fails.
+    /// Returns a fault that fails the write or the sync of the `nth` append.
     fn file_fault(&mut self, nth: u64, error: ErrorKind) -> FileFault {
         let effect = [FileEffect::Nothing, FileEffect::Complete][self.roll(2) as usize];
         FileFault { effect, ..FileFault::once(2 * nth - self.roll(2), error) }
@@ -55,21 +55,21 @@ impl Dice {
     }
 }
 
-/// One life of a node.
+/// One run of a node, from start to crash.
 struct Life<'d> {
     node: SequencingNode,
     dice: &'d mut Dice,
     history: BatchHistory,
-    /// Batches not answered yet, with their places in the history.
+    /// Unacknowledged batches, with their positions in the history.
     waiting: Vec<(usize, AwaitedBatch)>,
-    /// Failures that were planned for the log.
+    /// Number of faults scheduled for the log.
     log_faults: usize,
-    /// How many writes the data's store takes before it takes no more.
+    /// The write count at which the data store starts failing permanently.
     data_ends: u64,
 }
 
 #[test]
-fn a_power_cut_anywhere_leaves_what_was_promised() {
+fn power_cut_preserves_acknowledged_writes() {
     let chosen = std::env::var("CRASH_SEED").ok().and_then(|seed| seed.parse().ok());
     let seeds = chosen.map_or(0..SEEDS, |seed: u64| seed..seed + 1);
     let threads = 4;
@@ -129,7 +129,7 @@ fn set_up(node: &SequencingNode) {
     node.index("capped", &doc! {"v": 2, "name": "a_1", "key": {"a": 1}}).unwrap();
 }
 
-/// Checks everything that must hold after a start, and tells which state it is.
+/// Checks all invariants after a start, and returns the recovered state.
 fn check(node: &SequencingNode, possible: &[DocumentsModel]) -> DocumentsModel {
     let rows = node.rows("c").into_iter().map(|doc| (doc.get_i32("_id").unwrap(), doc)).collect();
     let order = natural_order(node, "c", Direction::Forward);
@@ -148,9 +148,9 @@ fn check(node: &SequencingNode, possible: &[DocumentsModel]) -> DocumentsModel {
     found
 }
 
-/// Which documents differ from each state that was expected.
+/// Describes how the recovered state differs from each allowed state.
 fn told(found: &DocumentsModel, possible: &[DocumentsModel]) -> String {
-    let mut text = String::from("what is there is no state that may be there:");
+    let mut text = String::from("the recovered state matches no allowed state:");
     for model in possible {
         text += "\n-";
         let ids =
@@ -231,7 +231,7 @@ impl Life<'_> {
         }
     }
 
-    /// Waits for everything, oldest first, because that one may have the turn to commit.
+    /// Waits for all batches, oldest first, because the oldest may be leading the group commit.
     fn drain(&mut self) {
         let begun = Instant::now();
         while let Some((place, waiting)) = self.waiting.first_mut() {
@@ -242,7 +242,7 @@ impl Life<'_> {
             } else if self.is_cut() {
                 return;
             } else {
-                assert!(begun.elapsed() < Duration::from_secs(20), "a ticket was never answered");
+                assert!(begun.elapsed() < Duration::from_secs(20), "a commit ticket never resolved");
                 std::thread::sleep(Duration::from_micros(20));
             }
         }
@@ -281,10 +281,11 @@ impl Life<'_> {
         }
         let collection = self.node.collection("c");
         if self.data_ends != u64::MAX {
-            // It would be waited for, and never be applied.
+            // The change would never be applied, so waiting for it would hang.
             return;
         }
-        // A disk that fails for good while what was half written is taken back leaves it unanswered.
+        // If the disk fails permanently while a partial write is rolled back, the change never
+        // resolves.
         let is_cut = || self.is_cut();
         match collection.index_by_name("b_1").map(|index| index.id) {
             None => {
@@ -301,7 +302,7 @@ impl Life<'_> {
         }
     }
 
-    /// Moves an amount from one account to another: both or neither.
+    /// Atomically transfers an amount between two accounts.
     fn transfer(&mut self) {
         let from = self.dice.roll(ACCOUNTS as u64) as i32;
         let to = (from + 1) % ACCOUNTS;
@@ -360,7 +361,7 @@ impl Life<'_> {
         }
     }
 
-    /// True when no loss has happened that the history does not know of.
+    /// Returns true if no writes have been lost, so the history matches the node's state.
     fn all_are_known(&self) -> bool {
         let lost = self.history.batches.iter().filter(|(_, fate)| *fate == Fate::Lost).count();
         lost == 0 && self.node.replica.epoch() == 0
@@ -375,16 +376,16 @@ impl Life<'_> {
     ) {
         let sequenced = match self.node.sequence(name, changes) {
             Ok(sequenced) => sequenced,
-            // A row with an array has changed the catalogue; what was seen is out of date.
+            // A multikey write changed the catalog, so the plan is outdated.
             Err(BatchRefusal::CatalogChanged) => return,
             Err(BatchRefusal::CatalogBusy { .. }) => return self.drain(),
             Err(BatchRefusal::Claimed { .. }) => unreachable!("there are no transactions"),
             Err(BatchRefusal::Error(error)) => {
-                // While the log cannot be reopened, nobody is told what was lost.
+                // Lost writes are not reported while the log cannot be reopened.
                 let has_failed = self.node.log_files.planned() < self.log_faults;
                 let known_full = !self.all_are_known() || has_failed;
                 let is_full = error.code() == Code::OutOfDiskSpace;
-                assert!(known_full || !is_full, "refused before it was tried");
+                assert!(known_full || !is_full, "rejected as disk full without a preceding fault");
                 return;
             }
         };
@@ -398,8 +399,8 @@ impl Life<'_> {
         }
         let waiting = self.node.wait_for(sequenced);
         if accepted < steps.len() && accepted > 0 {
-            // One of the rows was seen with a write that has been lost since.
-            assert_ne!(self.node.replica.epoch(), 0, "half a batch");
+            // One of the rows was read from a write that has since been lost.
+            assert_ne!(self.node.replica.epoch(), 0, "batch was partially accepted without a lost write");
             steps.truncate(accepted);
         }
         if accepted > 0 {
@@ -408,11 +409,11 @@ impl Life<'_> {
         }
     }
 
-    /// Cuts the power: what is left, and which states it may hold.
+    /// Simulates a power cut. Returns the surviving data and the states that it may contain.
     fn end(mut self) -> (CrashRemains, Vec<DocumentsModel>) {
         let cut = EngineFault::once(EngineCall::Flush, 1, EngineError::Io("cut".to_owned()));
         self.node.data_faults.fail(EngineFault { lasting: true, ..cut });
-        // Whoever has the turn takes it; then whatever cannot end is given up.
+        // Poll each batch so that the group commit leader runs, then abandon the rest.
         for n in (0..self.waiting.len()).rev() {
             let first = poll(&mut self.waiting[n].1);
             if let Some(outcome) = first {

@@ -1,21 +1,22 @@
-//! What was sequenced in one life of a node, and what a power cut may leave of it.
+//! Model of the batches written during one run of a node, and of the states that a power cut may
+//! leave.
 
 use quire_bson::Document;
 use std::collections::BTreeMap;
 
-/// How many documents the capped collection keeps.
+/// Document limit of the capped collection.
 pub const CAPPED_MAX: usize = 4;
 
-/// The documents that there should be.
+/// The expected contents of the test collections.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DocumentsModel {
     pub rows: BTreeMap<i32, Document>,
-    /// Their ids in the order in which they came.
+    /// Document ids in insertion order.
     pub order: Vec<i32>,
     pub capped: Vec<Document>,
 }
 
-/// One change of a batch.
+/// One change in a batch.
 #[derive(Clone, Debug)]
 pub enum BatchStep {
     Put(i32, Document),
@@ -27,12 +28,12 @@ pub enum BatchStep {
 pub enum Fate {
     Waiting,
     Acknowledged,
-    /// The client was told that it is lost for certain.
+    /// The client received an error saying that the write definitely failed.
     Lost,
     Unknown,
 }
 
-/// The batches of one life, in the order of the log.
+/// The batches written during one run, in log order.
 pub struct BatchHistory {
     pub begun_with: DocumentsModel,
     pub batches: Vec<(Vec<BatchStep>, Fate)>,
@@ -60,7 +61,7 @@ impl DocumentsModel {
 }
 
 impl BatchHistory {
-    /// What the next writer has to see.
+    /// Returns the state that the next writer must see.
     pub fn latest(&self) -> DocumentsModel {
         let mut model = self.begun_with.clone();
         for (steps, _) in self.batches.iter().filter(|(_, fate)| *fate != Fate::Lost) {
@@ -69,8 +70,8 @@ impl BatchHistory {
         model
     }
 
-    /// Everything that may be there after a power cut: all that was acknowledged, nothing that is
-    /// lost for certain, and of the rest as much as comes first, whole batches.
+    /// Returns every state allowed after a power cut: all acknowledged batches, no failed ones, and
+    /// any prefix of the rest.
     pub fn possible(&self) -> Vec<DocumentsModel> {
         let acknowledged = self.batches.iter().rposition(|(_, fate)| *fate == Fate::Acknowledged);
         let certain = acknowledged.map_or(0, |last| last + 1);
@@ -82,7 +83,7 @@ impl BatchHistory {
             }
             match fate {
                 Fate::Lost => {}
-                // One of unknown fate before an acknowledged one was in the log before it.
+                // A batch with an unknown outcome is durable if a later one was acknowledged.
                 _ => model.take(steps),
             }
         }

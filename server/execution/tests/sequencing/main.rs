@@ -1,4 +1,5 @@
-//! The write path as a whole: sequencer, replica and documents over engines in memory.
+//! Integration tests of the write path: sequencer, replica and document store over in-memory
+//! engines.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,4 +1,4 @@
-//! The order in which documents come when nobody asks for one: that of their insertion.
+//! Tests of natural order, which is insertion order.
 
 use crate::node::{CrashRemains, SequencingNode, block_on, insert, replace, row_key};
 use quire_bson::{DocBuf, doc};
@@ -24,7 +24,7 @@ impl Watch for Unwatched {
     fn examined(&self, _: u64, _: u64) {}
 }
 
-/// The `_id`s of a collection in natural order, a few at a time, as a cursor reads them.
+/// Returns a collection's `_id`s in natural order, read in small batches like a cursor.
 pub fn natural_order(node: &SequencingNode, name: &str, direction: Direction) -> Vec<i32> {
     matching(node, name, direction, Filter::everything())
 }
@@ -35,7 +35,7 @@ fn matching(node: &SequencingNode, name: &str, direction: Direction, filter: Fil
     scanned(node, collection, ScanAccess::natural(collection, direction), filter, || ())
 }
 
-/// `between` is called once, behind the first documents.
+/// Scans in batches and returns the `_id`s. Calls `between` once, after the first batch.
 fn scanned(
     node: &SequencingNode,
     collection: &Collection,
@@ -64,7 +64,7 @@ fn scanned(
     }
 }
 
-/// Rows that an index does not tell apart stand in it as they arrived.
+/// Asserts that index entries with equal keys are in insertion order.
 pub fn equal_keys_come_in_natural_order(view: &ReadView, collection: &Collection) {
     let mut arrivals = HashMap::new();
     view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |row_key, row| {
@@ -105,13 +105,13 @@ fn check(node: &SequencingNode, expected: &[i32]) {
 }
 
 #[test]
-fn rising_ids_cost_nothing_and_others_are_noted_from_the_first_on() {
+fn order_index_starts_at_first_unordered_insert() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     let is_noted = || node.collection("c").arrivals.is_some();
     put(&node, [3, 5]);
     put(&node, [8]);
-    // neither an update nor a duplicate is a new row
+    // Neither an update nor a rejected duplicate inserts a row.
     let seen = node.current("c", 3).unwrap();
     node.write("c", vec![replace(3, seen, &doc! { "_id": 3, "b": 1 })]);
     let refused = node.sequence("c", vec![insert(&doc! { "_id": 5 })]).unwrap();
@@ -124,7 +124,7 @@ fn rising_ids_cost_nothing_and_others_are_noted_from_the_first_on() {
 }
 
 #[test]
-fn a_row_keeps_its_place_until_it_is_deleted() {
+fn row_keeps_position_until_deleted() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     let spec = doc! { "v": 2, "name": "a_1", "key": { "a": 1 } };
@@ -141,7 +141,7 @@ fn a_row_keeps_its_place_until_it_is_deleted() {
 }
 
 #[test]
-fn many_rows_from_before_stay_where_they_are_and_come_first() {
+fn unindexed_older_rows_come_first() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     let mut expected: Vec<i32> = (0..1500).map(|n| 10 + 2 * n).collect();
@@ -161,7 +161,7 @@ fn many_rows_from_before_stay_where_they_are_and_come_first() {
 }
 
 #[test]
-fn rows_from_before_are_noted_once_they_are_few_among_others() {
+fn older_rows_are_backfilled_once_outnumbered() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     let earlier: Vec<i32> = (0..1200).map(|n| 3 * n).collect();
@@ -171,19 +171,19 @@ fn rows_from_before_are_noted_once_they_are_few_among_others() {
     let settle = || block_on(settle_arrivals(&node.sequencer, &Unwatched)).unwrap();
     let unnoted = || node.collection("c").arrivals.clone().unwrap().unnoted;
     settle();
-    assert!(unnoted().is_some(), "too early");
+    assert!(unnoted().is_some(), "the backfill must not start yet");
     put(&node, later[700..].iter().copied());
     let all = [earlier, later].concat();
     let collection = node.collection("c");
     let access = ScanAccess::natural(&collection, Direction::Forward);
     let seen = scanned(&node, &collection, access, Filter::everything(), settle);
-    assert_eq!(seen, all, "a cursor sees each of them once");
+    assert_eq!(seen, all, "a cursor must see each row once");
     assert!(unnoted().is_none());
     check(&node, &all);
 }
 
 #[test]
-fn a_long_scan_gives_the_order_up_and_misses_nothing() {
+fn scan_past_order_limit_returns_all_rows() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     let ids: Vec<i32> = (0..400).map(|n| n * 7 % 401).collect();
@@ -193,7 +193,7 @@ fn a_long_scan_gives_the_order_up_and_misses_nothing() {
         let access = ScanAccess::natural(&collection, direction).within(Effort { rows: 99, bytes });
         scanned(&node, &collection, access, Filter::everything(), || ())
     };
-    assert_eq!(scan(Direction::Forward, 1 << 20), ids, "of a small collection");
+    assert_eq!(scan(Direction::Forward, 1 << 20), ids, "a small collection must keep insertion order");
     let mut expected = ids.clone();
     expected[99..].sort_unstable();
     assert_eq!(scan(Direction::Forward, 1), expected);
@@ -203,10 +203,10 @@ fn a_long_scan_gives_the_order_up_and_misses_nothing() {
 }
 
 #[test]
-fn rare_documents_come_in_natural_order_too() {
+fn selective_filter_preserves_natural_order() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
-    // every number up to 4,000 once, in no order
+    // A permutation of 0..=4000.
     let ids: Vec<i32> = (0..4001).map(|n| n * 1009 % 4001).collect();
     for ids in ids.chunks(1000) {
         put(&node, ids.iter().copied());
@@ -222,7 +222,7 @@ fn rare_documents_come_in_natural_order_too() {
 }
 
 #[test]
-fn what_was_written_last_before_a_start_is_known_behind_it() {
+fn greatest_key_is_recovered_after_restart() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     put(&node, [10, 20]);
@@ -236,9 +236,9 @@ fn what_was_written_last_before_a_start_is_known_behind_it() {
     check(&node, &[10, 20, 30, 15]);
 }
 
-/// They are passed by under the sequencer's lock, which nobody may hold for long.
+/// The deleted rows are skipped under the sequencer's lock, so that scan is bounded.
 #[test]
-fn many_rows_that_only_a_saved_state_has_do_not_change_the_natural_order() {
+fn rows_retained_by_snapshot_preserve_natural_order() {
     const ROWS: i32 = 34_000;
     for left in [0, 1] {
         let node = SequencingNode::new();

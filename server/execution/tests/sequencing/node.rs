@@ -1,5 +1,5 @@
-//! A node over an engine and a log in memory that can be told to fail, and whose remains can be
-//! reopened.
+//! Test node over an in-memory engine and log, with fault injection and restart after a simulated
+//! crash.
 
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, Document};
@@ -20,17 +20,17 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// Longer than anything here takes.
+/// Timeout for any wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// So small that a run goes through some of them.
+/// Small enough that a test run spans several log segments.
 const SEGMENT_BYTES: u64 = 16 << 10;
 
-/// A batch that is waited for.
+/// A future for a batch's commit.
 pub type AwaitedBatch =
     Pin<Box<dyn Future<Output = quire_errors::Result<Option<Vec<ChangeVerdict>>>>>>;
 
-/// What a power cut leaves.
+/// The data and log that survive a simulated power cut.
 pub struct CrashRemains {
     pub data: MemoryEngine,
     pub log: MemorySegments,
@@ -93,7 +93,7 @@ impl SequencingNode {
         }
     }
 
-    /// Creates `db.<name>`; with options it is capped.
+    /// Creates `db.<name>` with the given options, which may make it capped.
     pub fn create(&self, name: &str, options: Document) {
         let capped = options.contains_key("capped");
         let created = self.sequencer.change_catalog(|catalog| {
@@ -111,12 +111,12 @@ impl SequencingNode {
         block_on(created).unwrap();
     }
 
-    /// Makes an index and fills it; nothing else may be going on.
+    /// Creates and fills an index. There must be no concurrent writes.
     pub fn index(&self, name: &str, spec: &Document) -> quire_errors::Result<()> {
         block_on(self.indexing(name, spec))
     }
 
-    /// The outcome of the same, for polling.
+    /// Returns a future that creates and fills an index.
     pub fn indexing(
         &self,
         name: &str,
@@ -142,7 +142,7 @@ impl SequencingNode {
         self.documents.catalog().find_by_name("db", name).unwrap().clone()
     }
 
-    /// The documents of a collection in the order of their keys, as they are applied.
+    /// Returns a collection's applied documents in key order.
     pub fn rows(&self, name: &str) -> Vec<Document> {
         let mut rows = Vec::new();
         let view = self.documents.view();
@@ -155,7 +155,7 @@ impl SequencingNode {
         rows
     }
 
-    /// The newest version of the row with this id, pending or not.
+    /// Returns the newest version of the row with this `_id`, including pending writes.
     pub fn current(&self, name: &str, id: i32) -> Option<CurrentRow> {
         self.sequencer.current(&self.collection(name), &row_key(id)).unwrap()
     }
@@ -164,13 +164,13 @@ impl SequencingNode {
         self.sequencer.sequence(&self.collection(name), changes, true)
     }
 
-    /// The outcome of a batch, for polling.
+    /// Returns a future for the batch's outcome.
     pub fn wait_for(&self, sequenced: Sequenced) -> AwaitedBatch {
         let sequencer = self.sequencer.clone();
         Box::pin(async move { sequenced.committed(&sequencer).await })
     }
 
-    /// Writes and waits; every change must be accepted.
+    /// Writes a batch, waits for its commit and asserts that every change was accepted.
     pub fn write(&self, name: &str, changes: Vec<RowChange>) {
         let sequenced = self.sequence(name, changes).unwrap();
         let verdicts = block_on(self.wait_for(sequenced)).unwrap().unwrap();
@@ -191,7 +191,7 @@ pub fn replace(id: i32, seen: CurrentRow, doc: &Document) -> RowChange {
     RowChange::Replace { row_key, seen, doc, partial: Vec::new() }
 }
 
-/// Polls once.
+/// Polls a future once.
 pub fn poll<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
     match Pin::new(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => Some(value),
@@ -200,10 +200,10 @@ pub fn poll<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
 }
 
 pub fn block_on<F: Future>(future: F) -> F::Output {
-    block_on_unless(|| false, future).expect("it ended")
+    block_on_unless(|| false, future).expect("the future should complete")
 }
 
-/// Waits for something, or until nobody can be answered any more.
+/// Blocks on a future, returning `None` once `is_cut` reports that storage has failed.
 pub fn block_on_unless<F: Future>(is_cut: impl Fn() -> bool, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     let begun = Instant::now();
@@ -214,12 +214,12 @@ pub fn block_on_unless<F: Future>(is_cut: impl Fn() -> bool, future: F) -> Optio
         if is_cut() {
             return None;
         }
-        assert!(begun.elapsed() < PATIENCE, "the future never ended");
+        assert!(begun.elapsed() < PATIENCE, "the future timed out");
         std::thread::sleep(Duration::from_micros(50));
     }
 }
 
-/// Waits for something without asking it again until it calls its waker: finds lost wake-ups.
+/// Blocks on a future, polling it only when woken, to detect lost wakeups.
 pub fn wakes<F: Future>(future: F) -> F::Output {
     struct Unpark(std::thread::Thread, Mutex<bool>);
     impl std::task::Wake for Unpark {
@@ -238,7 +238,7 @@ pub fn wakes<F: Future>(future: F) -> F::Output {
         {
             return value;
         }
-        assert!(begun.elapsed() < PATIENCE, "nobody woke it");
+        assert!(begun.elapsed() < PATIENCE, "the future was never woken");
         std::thread::park_timeout(Duration::from_millis(10));
     }
 }

@@ -1,4 +1,4 @@
-//! Numbered batches: what is recorded of them, and when a record may be relied on.
+//! Tests of retryable write records: their contents and validity.
 
 use crate::node::{SequencingNode, block_on, insert, poll, replace, wakes};
 use quire_bson::doc;
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
-/// Counts who passes, and lets them pass unless told otherwise.
+/// A commit gate that counts its calls, and fails if `closed` is set.
 #[derive(Default)]
 struct Gate {
     asked: AtomicU32,
@@ -43,7 +43,7 @@ fn standing_epoch(node: &SequencingNode) -> u64 {
     node.sequencer.session_status(&SESSION).unwrap().epoch
 }
 
-/// Puts inserts in order, the first of which is statement `first`.
+/// Sequences inserts as a retryable write, with statement ids starting at `first`.
 fn numbered(
     node: &SequencingNode,
     first: i32,
@@ -72,7 +72,7 @@ fn known(node: &SequencingNode) -> Vec<i32> {
 }
 
 #[test]
-fn exactly_what_was_accepted_is_recorded() {
+fn only_accepted_statements_are_recorded() {
     let node = node();
     node.write("c", vec![insert(&doc! {"_id": 2})]);
     let changes = (1..=4).map(|id| insert(&doc! {"_id": id})).collect();
@@ -81,7 +81,7 @@ fn exactly_what_was_accepted_is_recorded() {
     let verdicts = block_on(node.wait_for(sequenced)).unwrap().unwrap();
     assert!(matches!(verdicts[1], ChangeVerdict::Duplicate(_)), "{verdicts:?}");
     assert_eq!(known(&node), [0, 2, 3]);
-    assert_eq!(gate.asked.load(Ordering::Relaxed), 1, "one batch is one commit");
+    assert_eq!(gate.asked.load(Ordering::Relaxed), 1, "one batch must pass the gate once");
     let sequenced =
         numbered(&node, 4, vec![insert(&doc! {"_id": 2})], standing_epoch(&node), &gate).unwrap();
     block_on(node.wait_for(sequenced)).unwrap();
@@ -90,19 +90,19 @@ fn exactly_what_was_accepted_is_recorded() {
 }
 
 #[test]
-fn what_the_gate_refuses_is_neither_written_nor_recorded() {
+fn gate_rejection_writes_and_records_nothing() {
     let node = node();
     let gate = Gate { closed: true, ..Gate::default() };
     let refused = numbered(&node, 0, vec![insert(&doc! {"_id": 1})], standing_epoch(&node), &gate);
     let refused = refused.err().unwrap();
     assert!(matches!(refused, BatchRefusal::Error(e) if e.code() == Code::HostUnreachable));
-    assert!(node.current("c", 1).is_none(), "nobody may plan over it");
+    assert!(node.current("c", 1).is_none(), "a rejected write must not be pending");
     assert_eq!(known(&node), [0; 0]);
     node.write("c", vec![insert(&doc! {"_id": 1})]);
 }
 
 #[test]
-fn a_record_that_was_read_before_writes_were_lost_decides_nothing() {
+fn record_from_earlier_epoch_is_rejected() {
     let node = node();
     let before = standing_epoch(&node);
     let sequenced = node.sequence("c", vec![insert(&doc! {"_id": 1})]).unwrap();
@@ -119,9 +119,9 @@ fn a_record_that_was_read_before_writes_were_lost_decides_nothing() {
 }
 
 #[test]
-fn who_gave_up_waiting_leaves_a_place_behind_which_the_outcome_is_known() {
+fn abandoned_write_resolves_at_last_proposed_position() {
     let node = node();
-    // The first batch has the turn to commit, and the second one queues behind it.
+    // The first batch leads the group commit, and the second queues after it.
     let mut first = node.wait_for(node.sequence("c", vec![insert(&doc! {"_id": 1})]).unwrap());
     let gate = Gate::default();
     let epoch = standing_epoch(&node);
@@ -140,7 +140,7 @@ fn who_gave_up_waiting_leaves_a_place_behind_which_the_outcome_is_known() {
 }
 
 #[test]
-fn what_could_not_be_applied_at_once_is_waited_for() {
+fn delayed_apply_is_awaited() {
     let node = node();
     let failed = EngineFault::once(EngineCall::Write, 1, EngineError::Io("planned".into()));
     node.data_faults.fail(EngineFault { nth: 1, ..failed.clone() });
@@ -158,7 +158,7 @@ fn what_could_not_be_applied_at_once_is_waited_for() {
 }
 
 #[test]
-fn every_statement_of_a_hot_row_is_a_part_of_the_record() {
+fn every_update_of_hot_row_is_recorded() {
     let node = node();
     node.write("c", vec![insert(&doc! {"_id": 1, "n": 0})]);
     let gate = Gate::default();

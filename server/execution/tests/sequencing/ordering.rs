@@ -1,7 +1,7 @@
-//! What writers see of each other, and of writes that are lost.
+//! Tests of how concurrent writers see each other's pending and lost writes.
 //!
-//! The first batch on an idle node has the turn to commit until it is polled, so whatever is
-//! sequenced before that queues behind it: every order of events here is made, not hoped for.
+//! The first batch on an idle node leads the group commit and makes no progress until polled. Later
+//! batches queue after it, which makes each interleaving deterministic.
 
 use crate::node::{AwaitedBatch, SequencingNode, block_on, insert, poll, replace, wakes};
 use quire_bson::doc;
@@ -20,7 +20,7 @@ fn node() -> SequencingNode {
     node
 }
 
-/// The next write of the log finds the disk full.
+/// Makes the next log write fail with a full disk.
 fn fill_disk(node: &SequencingNode) {
     node.log_files.fail(FileFault::once(1, ErrorKind::StorageFull));
 }
@@ -31,7 +31,7 @@ fn sequence(node: &SequencingNode, changes: Vec<RowChange>) -> (Vec<ChangeVerdic
 }
 
 #[test]
-fn pending_versions_of_a_hot_row_build_on_each_other() {
+fn pending_updates_of_hot_row_chain() {
     let node = node();
     node.write("c", vec![insert(&doc! {"_id": 1, "n": 0})]);
     let mut waiting = Vec::new();
@@ -45,7 +45,7 @@ fn pending_versions_of_a_hot_row_build_on_each_other() {
 }
 
 #[test]
-fn a_row_that_changed_since_it_was_read_is_stale() {
+fn row_with_pending_write_is_stale() {
     let node = node();
     node.write("c", vec![insert(&doc! {"_id": 1})]);
     let seen = node.current("c", 1).unwrap();
@@ -58,20 +58,20 @@ fn a_row_that_changed_since_it_was_read_is_stale() {
 }
 
 #[test]
-fn a_row_that_was_written_and_applied_since_it_was_read_is_stale() {
+fn row_with_applied_write_is_stale() {
     let node = node();
     node.write("c", vec![insert(&doc! {"_id": 1}), insert(&doc! {"_id": 2})]);
     let (seen, other) = (node.current("c", 1).unwrap(), node.current("c", 2).unwrap());
     node.write("c", vec![replace(1, seen.clone(), &doc! {"_id": 1, "by": 1})]);
     let verdicts = node.sequence("c", vec![replace(1, seen, &doc! {"_id": 1, "by": 2})]).unwrap();
     assert!(matches!(verdicts.verdicts[..], [ChangeVerdict::Stale]), "{:?}", verdicts.verdicts);
-    // Nobody else wrote this one, though it was read before the other was written.
+    // Row 2 has not changed since it was read, so the write to row 1 does not make it stale.
     node.write("c", vec![replace(2, other, &doc! {"_id": 2, "by": 3})]);
     assert_eq!(node.rows("c"), [doc! {"_id": 1, "by": 1}, doc! {"_id": 2, "by": 3}]);
 }
 
 #[test]
-fn a_row_that_was_read_with_a_write_that_is_lost_is_stale() {
+fn row_read_from_lost_write_is_stale() {
     let node = node();
     node.write("c", vec![insert(&doc! {"_id": 1, "n": 0})]);
     let seen = node.current("c", 1).unwrap();
@@ -85,7 +85,7 @@ fn a_row_that_was_read_with_a_write_that_is_lost_is_stale() {
 }
 
 #[test]
-fn a_unique_value_is_free_as_soon_as_its_holder_is_about_to_go() {
+fn pending_update_frees_unique_value() {
     let node = node();
     let spec = doc! {"v": 2, "name": "u_1", "key": {"u": 1}, "unique": true};
     node.index("c", &spec).unwrap();
@@ -105,12 +105,12 @@ fn a_unique_value_is_free_as_soon_as_its_holder_is_about_to_go() {
 }
 
 #[test]
-fn a_verdict_against_a_write_that_is_lost_is_void() {
+fn conflict_with_lost_write_requires_replan() {
     let node = node();
     let (_, mut first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let (verdicts, mut second) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     assert!(matches!(verdicts[..], [ChangeVerdict::Duplicate(_)]), "{verdicts:?}");
-    assert!(poll(&mut second).is_none(), "told before it was certain");
+    assert!(poll(&mut second).is_none(), "the verdict was returned before the conflicting write committed");
     fill_disk(&node);
     assert_eq!(block_on(&mut first).unwrap_err().code(), Code::OutOfDiskSpace);
     assert!(wakes(second).unwrap().is_none());
@@ -118,7 +118,7 @@ fn a_verdict_against_a_write_that_is_lost_is_void() {
 }
 
 #[test]
-fn a_verdict_against_a_write_that_is_committed_stands() {
+fn conflict_with_committed_write_stands() {
     let node = node();
     let (_, first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let (_, second) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
@@ -128,7 +128,7 @@ fn a_verdict_against_a_write_that_is_committed_stands() {
 }
 
 #[test]
-fn whoever_waits_for_a_write_that_is_lost_is_woken() {
+fn lost_write_wakes_its_waiters() {
     let node = node();
     let (_, mut first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let revision = node.current("c", 1).unwrap().revision;
@@ -148,7 +148,7 @@ fn whoever_waits_for_a_write_that_is_lost_is_woken() {
 }
 
 #[test]
-fn a_stamp_that_was_lost_is_never_reached_however_far_the_others_get() {
+fn lost_timestamp_is_never_reached() {
     let node = node();
     let (_, mut first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let revision = node.current("c", 1).unwrap().revision;
@@ -162,7 +162,7 @@ fn a_stamp_that_was_lost_is_never_reached_however_far_the_others_get() {
 }
 
 #[test]
-fn a_catalogue_change_that_is_lost_lets_the_next_one_in() {
+fn lost_catalog_change_unblocks_next_change() {
     let node = node();
     let (_, mut first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let create = |name: &'static str| {
@@ -202,7 +202,7 @@ fn a_catalogue_change_that_is_lost_lets_the_next_one_in() {
 }
 
 #[test]
-fn a_batch_that_is_too_much_for_a_capped_collection_leaves_its_newest_rows() {
+fn oversized_capped_batch_keeps_newest_rows() {
     let node = SequencingNode::new();
     node.create("capped", doc! {"capped": true, "size": 100_000, "max": 3});
     let batch = (0..10).map(|n| insert(&doc! {"_id": n})).collect();
@@ -215,7 +215,7 @@ fn a_batch_that_is_too_much_for_a_capped_collection_leaves_its_newest_rows() {
 }
 
 #[test]
-fn pending_rows_of_a_capped_collection_go_when_it_is_their_turn() {
+fn pending_capped_rows_are_evicted_in_order() {
     let node = SequencingNode::new();
     node.create("capped", doc! {"capped": true, "size": 100_000, "max": 3});
     let mut waiting = Vec::new();
@@ -228,7 +228,7 @@ fn pending_rows_of_a_capped_collection_go_when_it_is_their_turn() {
 }
 
 #[test]
-fn stamps_increase_whatever_the_clock_does() {
+fn timestamps_increase_despite_clock_jumps() {
     let node = node();
     let mut newest = Timestamp::ZERO;
     let (begin, minutes) = (1_000_000_000, [5, 3, 60, -100_000_000, 0, 61]);
@@ -246,13 +246,13 @@ fn stamps_increase_whatever_the_clock_does() {
 }
 
 #[test]
-fn a_full_disk_refuses_writes_until_space_returns() {
+fn full_disk_rejects_writes_until_space_is_freed() {
     let node = node();
     node.write("c", vec![insert(&doc! {"_id": 0})]);
     assert_eq!(node.sequencer.set_disk_room(DiskRoom::ForDeletions), DiskRoom::Plenty);
     let refused = node.sequence("c", vec![insert(&doc! {"_id": 1})]).err().unwrap();
     assert!(matches!(refused, BatchRefusal::Error(e) if e.code() == Code::OutOfDiskSpace));
-    assert!(node.current("c", 1).is_none(), "nobody may plan over a refused write");
+    assert!(node.current("c", 1).is_none(), "a rejected write must not be pending");
     let seen = node.current("c", 0).unwrap();
     let delete = RowChange::Delete { row_key: crate::node::row_key(0), seen };
     assert_eq!(node.sequencer.set_disk_room(DiskRoom::None), DiskRoom::ForDeletions);
@@ -264,7 +264,7 @@ fn a_full_disk_refuses_writes_until_space_returns() {
 }
 
 #[test]
-fn a_refused_proposal_leaves_nothing_to_plan_over() {
+fn rejected_proposal_leaves_no_pending_state() {
     let options = quire_consensus::ReplicaOptions { queue_entries_max: 1, ..Default::default() };
     let node = SequencingNode::start(crate::node::CrashRemains::nothing(), options);
     node.create("c", doc! {});
@@ -281,7 +281,7 @@ fn a_refused_proposal_leaves_nothing_to_plan_over() {
 }
 
 #[test]
-fn a_write_that_failed_after_it_took_effect_is_applied_once_however_often_it_fails() {
+fn retried_apply_takes_effect_exactly_once() {
     let node = node();
     for effect in
         [quire_engine::FailedCallEffect::Complete, quire_engine::FailedCallEffect::Unsynced]

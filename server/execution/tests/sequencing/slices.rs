@@ -1,4 +1,4 @@
-//! How far a scan goes before others get their turn.
+//! Tests of scans across time slice boundaries.
 
 use crate::natural::Unwatched;
 use crate::node::{SequencingNode, block_on, insert, replace, row_key};
@@ -17,9 +17,9 @@ use quire_query::sort::SortPattern;
 use quire_query::{NeededFields, ValueOrder};
 use std::sync::Arc;
 
-/// Its old key was read ahead when it changed.
+/// The document's old key is already in the read-ahead buffer when it changes.
 #[test]
-fn a_document_that_moves_while_scans_are_merged_comes_up_at_its_new_place() {
+fn sort_merge_returns_updated_document_at_new_position() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     node.write("c", (0..6).map(|id| insert(&doc! { "_id": id, "a": id % 2, "b": id })).collect());
@@ -51,9 +51,9 @@ fn a_document_that_moves_while_scans_are_merged_comes_up_at_its_new_place() {
     assert_eq!(found, [0, 1, 2, 4, 5, 9]);
 }
 
-/// It moves in the index while that is read in place of all documents.
+/// The update moves the document within an index that is scanned instead of the collection.
 #[test]
-fn a_document_that_changes_is_found_once_where_an_index_tells_all() {
+fn covered_scan_returns_updated_document_once() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     node.write("c", (0..6).map(|id| insert(&doc! { "_id": id, "a": id })).collect());
@@ -87,7 +87,7 @@ fn a_document_that_changes_is_found_once_where_an_index_tells_all() {
     assert_eq!(found, [0, 1, 2, 3, 4, 5]);
 }
 
-/// Lets nobody compute.
+/// A supervisor that interrupts every computation.
 struct Impatient;
 
 impl Supervisor for Impatient {
@@ -102,9 +102,9 @@ impl Supervisor for Impatient {
     fn ends(&self) {}
 }
 
-/// A saved state has them for as long as it is there, and no scan is shown one.
+/// A named snapshot keeps the deleted rows in storage, but scans never visit them.
 #[test]
-fn who_has_to_stop_does_so_among_deleted_rows_too() {
+fn scan_is_interruptible_among_deleted_rows() {
     let node = SequencingNode::new();
     node.create("c", doc! {});
     node.index("c", &doc! { "v": 2, "name": "a", "key": { "a": 1 } }).unwrap();

@@ -1,4 +1,4 @@
-//! Statements that meet writes which are still on their way.
+//! Tests of write statements that race with pending writes.
 
 use crate::node::{SequencingNode, block_on, insert, poll, replace};
 use quire_bson::{DocBuf, Document, ObjectId, doc};
@@ -17,7 +17,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Ends a statement that tries again without end.
+/// Interrupts a statement that retries forever.
 #[derive(Default)]
 struct Attempts(AtomicU32);
 
@@ -25,7 +25,7 @@ impl Watch for Attempts {
     fn check(&self) -> Result<()> {
         match self.0.fetch_add(1, Ordering::Relaxed) {
             0..1000 => Ok(()),
-            _ => Err(CommandError::new(Code::Interrupted, "it tries again and again")),
+            _ => Err(CommandError::new(Code::Interrupted, "too many retries")),
         }
     }
 
@@ -44,10 +44,10 @@ impl IdentitySource for Nobody {
     }
 }
 
-/// What a statement tells of the documents that it found.
+/// A statement's result: its match count and any document it returned.
 type Told = (u64, Option<Document>);
 
-/// A statement over `{_id: 1, v: 1}` that changes nothing when `v` is another.
+/// A statement that targets `{_id: 1, v: 1}` and has no effect if `v` differs.
 #[derive(Clone, Copy, Debug)]
 enum Statement {
     Update { multi: bool },
@@ -66,7 +66,7 @@ const STATEMENTS: [Statement; 6] = [
 ];
 
 impl Statement {
-    /// Updates set `n` to zero.
+    /// Runs the statement. Updates set `n` to zero.
     async fn run(
         self,
         node: &SequencingNode,
@@ -129,10 +129,9 @@ fn node() -> SequencingNode {
     node
 }
 
-/// Whoever hears that nothing matched may ask again at once, and must not find what is still there.
-/// Earlier builds took schemas that are refused now.
+/// Earlier releases accepted schemas that are now rejected.
 #[test]
-fn a_collection_with_a_schema_from_before_is_written_to_and_keeps_its_rules() {
+fn legacy_schema_validator_still_applies() {
     let node = SequencingNode::new();
     let schema = doc! {"properties": {"a": {"enum": ["x", "y", "x"]}}};
     node.create("c", doc! {"validator": {"$jsonSchema": schema}});
@@ -144,7 +143,7 @@ fn a_collection_with_a_schema_from_before_is_written_to_and_keeps_its_rules() {
 }
 
 #[test]
-fn a_statement_that_finds_nothing_because_of_a_pending_write_waits_for_it() {
+fn no_match_waits_for_pending_write() {
     for statement in STATEMENTS {
         for filter in [doc! {"_id": 1, "v": 1}, doc! {"v": 1}] {
             for deleted in [false, true] {
@@ -159,7 +158,7 @@ fn a_statement_that_finds_nothing_because_of_a_pending_write_waits_for_it() {
                     let mut pending = node.wait_for(sequenced);
                     let case = format!("{statement:?} {filter} {deleted} {}", backlog.is_some());
                     let mut told = pin!(statement.run(&node, filter.clone(), backlog.as_ref()));
-                    assert!(poll(&mut told).is_none(), "{case}: told before it is certain");
+                    assert!(poll(&mut told).is_none(), "{case}: returned before the pending write committed");
                     block_on(&mut pending).unwrap();
                     assert_eq!(block_on(told).unwrap(), (0, None), "{case}");
                 }
@@ -169,7 +168,7 @@ fn a_statement_that_finds_nothing_because_of_a_pending_write_waits_for_it() {
 }
 
 #[test]
-fn what_a_lost_write_left_is_looked_at_again() {
+fn statement_is_reevaluated_after_lost_write() {
     for statement in STATEMENTS {
         let node = node();
         let seen = node.current("c", 1).unwrap();
@@ -185,9 +184,9 @@ fn what_a_lost_write_left_is_looked_at_again() {
     }
 }
 
-/// What a primary gave up when it stepped down may have reached the others, and comes back from them.
+/// A write that a primary lost on stepdown may have reached other members and be replicated back.
 #[test]
-fn a_row_that_was_lost_here_and_kept_by_others_can_be_written_to() {
+fn lost_row_restored_by_replication_is_writable() {
     let node = node();
     let doc = doc! {"_id": 2, "n": 0};
     let sequenced = node.sequence("c", vec![insert(&doc)]).unwrap();

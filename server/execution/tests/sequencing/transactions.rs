@@ -1,4 +1,4 @@
-//! Transactions on the write path as a whole.
+//! Integration tests of transactions on the write path.
 
 use crate::node::{SequencingNode, block_on, insert, poll};
 use crate::statements::Nobody;
@@ -18,7 +18,7 @@ use std::task::{Context, Wake, Waker};
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
-/// Remembers that it was called, or told of a write.
+/// Records whether it was woken or notified of a write.
 #[derive(Default)]
 struct Called(AtomicBool);
 
@@ -52,7 +52,7 @@ fn node() -> SequencingNode {
     node
 }
 
-/// Begins a transaction whose number was found to be new in an epoch.
+/// Starts a transaction whose transaction number was checked in `epoch`.
 fn begin(node: &SequencingNode, epoch: u64) -> OpenTransaction {
     let budget = Arc::new(MemoryBudget::default());
     let memory = MemoryCharge::new(&budget, MemoryUser::Transactions);
@@ -73,7 +73,7 @@ async fn insert_in(
     insert_document_in(node, transaction, &doc! {"_id": id}).await
 }
 
-/// Inserts a document as a statement of a transaction.
+/// Inserts a document within a transaction.
 async fn insert_document_in(
     node: &SequencingNode,
     transaction: &OpenTransaction,
@@ -99,7 +99,7 @@ async fn insert_document_in(
     let doc = DocBuf::from(document);
     let options = InsertOptions { ordered: true, keep_empty_timestamps: false, refuse: None };
     let inserted = writes::insert(&writer, &[doc.as_raw()], options).await;
-    assert!(!watch.was(), "nothing is in the log yet");
+    assert!(!watch.was(), "nothing may be logged before the commit");
     inserted
 }
 
@@ -109,21 +109,22 @@ fn inserted_in(node: &SequencingNode, transaction: &OpenTransaction, id: i32) {
 }
 
 #[test]
-fn who_is_told_that_somebody_was_quicker_sees_what_he_wrote_when_he_begins_again() {
+fn write_conflict_waits_for_conflicting_write() {
     let node = node();
     let transaction = begin(&node, epoch(&node));
     let quicker = node.sequence("c", vec![insert(&doc! {"_id": 1})]).unwrap();
     let mut quicker = node.wait_for(quicker);
     let mut told = pin!(insert_in(&node, &transaction, 1));
-    assert!(poll(&mut told).is_none(), "it is not applied yet");
+    assert!(poll(&mut told).is_none(), "the conflicting write is not applied yet");
     block_on(&mut quicker).unwrap();
     let errors = block_on(told).unwrap().errors;
     assert_eq!(errors[0].1.code(), Code::WriteConflict);
 }
 
-/// Drivers are told so by a label, and a commit that may have taken place must not have it.
+/// A commit that may have succeeded must not get the label that makes drivers rerun the
+/// transaction.
 #[test]
-fn a_commit_whose_fate_is_not_known_has_written() {
+fn unknown_commit_outcome_counts_as_write() {
     let node = node();
     let transaction = begin(&node, epoch(&node));
     inserted_in(&node, &transaction, 1);
@@ -131,11 +132,11 @@ fn a_commit_whose_fate_is_not_known_has_written() {
     let watch = Called::default();
     let told = block_on(transaction.commit(&watch, &CommitDeadline::endless())).unwrap_err();
     assert!(watch.was());
-    assert_eq!(told.labels(), ["RetryableWriteError"], "its client asks again what became of it");
+    assert_eq!(told.labels(), ["RetryableWriteError"], "the client must retry the commit");
 }
 
 #[test]
-fn who_waits_for_a_transaction_is_woken_by_its_end_and_by_no_other() {
+fn waiter_is_woken_only_by_its_transaction() {
     let node = node();
     let (first, second) = (begin(&node, epoch(&node)), begin(&node, epoch(&node)));
     inserted_in(&node, &first, 1);
@@ -154,7 +155,7 @@ fn who_waits_for_a_transaction_is_woken_by_its_end_and_by_no_other() {
 }
 
 #[test]
-fn a_transaction_whose_number_may_have_been_used_meanwhile_is_over_from_the_start() {
+fn transaction_from_earlier_epoch_is_aborted() {
     let node = node();
     let before = epoch(&node);
     assert!(begin(&node, before).is_alive());
@@ -165,22 +166,22 @@ fn a_transaction_whose_number_may_have_been_used_meanwhile_is_over_from_the_star
     assert!(begin(&node, epoch(&node)).is_alive());
 }
 
-/// Its client need not wait for it, and may have the next one ready at once.
+/// A client may stop waiting for one large commit and submit the next at once.
 #[test]
-fn a_large_commit_waits_until_the_one_before_it_has_left_the_queue() {
+fn large_commits_are_queued_one_at_a_time() {
     let node = node();
     let large = || begin(&node, epoch(&node));
     let transactions = [(large(), [1, 2]), (large(), [3, 4])];
     for (transaction, ids) in &transactions {
         for id in ids {
-            // Two of them are more than one entry takes.
+            // Two of these documents exceed one log entry.
             let document = doc! {"_id": *id, "text": "x".repeat(9 << 20)};
             let inserted = block_on(insert_document_in(&node, transaction, &document)).unwrap();
             assert_eq!(inserted.count, 1, "{:?}", inserted.errors);
         }
     }
     let [(first, _), (second, _)] = &transactions;
-    // It has the turn, so nothing leaves the queue before it does.
+    // This batch leads the group commit, so nothing leaves the queue before it does.
     let ahead = node.sequence("c", vec![insert(&doc! {"_id": 0})]).unwrap();
     let (watches, endless) = ([(); 2].map(|()| Called::default()), CommitDeadline::endless());
     let mut one = pin!(first.commit(&watches[0], &endless));

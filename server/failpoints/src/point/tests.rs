@@ -22,7 +22,7 @@ fn set(point: &FailPoint<Number>, mode: FailPointMode, n: i64) -> u64 {
 }
 
 #[test]
-fn a_new_point_is_off_and_gives_its_data_once_it_is_on() {
+fn fail_point_returns_data_only_when_enabled() {
     let point = FailPoint::<Number>::default();
     assert!(!point.is_on() && point.enter().is_none());
     assert_eq!(set(&point, FailPointMode::AlwaysOn, 7), 0);
@@ -32,24 +32,24 @@ fn a_new_point_is_off_and_gives_its_data_once_it_is_on() {
 }
 
 #[test]
-fn only_what_concerns_the_point_uses_its_times_up() {
+fn only_matching_evaluations_are_counted() {
     let point = FailPoint::<Number>::default();
     set(&point, FailPointMode::Times(2), 0);
     for _ in 0..5 {
         assert!(point.enter_if(|_| false).is_none());
     }
     assert!(point.enter().is_some() && point.enter().is_some());
-    assert!(!point.is_on(), "off by itself");
+    assert!(!point.is_on(), "the fail point disables itself");
     assert!(point.enter().is_none());
     set(&point, FailPointMode::Skip(1), 0);
     assert!(point.enter_if(|_| false).is_none());
     assert!(point.enter().is_none());
     assert!(point.enter().is_some());
-    assert_eq!(point.entered(), 3, "what was passed by is not counted");
+    assert_eq!(point.entered(), 3, "skipped evaluations are not counted");
 }
 
 #[test]
-fn the_count_goes_on_over_every_setting() {
+fn entry_count_survives_reconfiguration() {
     let point = FailPoint::<Number>::default();
     set(&point, FailPointMode::AlwaysOn, 0);
     point.enter();
@@ -59,7 +59,7 @@ fn the_count_goes_on_over_every_setting() {
 }
 
 #[test]
-fn refused_data_changes_nothing_and_a_point_switched_off_reads_none() {
+fn invalid_data_leaves_fail_point_unchanged() {
     let point = FailPoint::<Number>::default();
     set(&point, FailPointMode::AlwaysOn, 7);
     let unknown = DocBuf::from(&doc! { "m": 1 });
@@ -73,7 +73,7 @@ fn refused_data_changes_nothing_and_a_point_switched_off_reads_none() {
 }
 
 #[test]
-fn about_as_many_are_entered_as_the_probability_says() {
+fn activation_rate_matches_probability() {
     let point = FailPoint::<()>::default();
     point.configure(FailPointMode::Random(0.25), RawDoc::EMPTY).unwrap();
     let entered = (0..10_000).filter(|_| point.enter().is_some()).count();
@@ -90,7 +90,7 @@ impl Wake for Woken {
 }
 
 #[test]
-fn who_waits_for_entries_is_woken_by_each_and_done_at_the_last() {
+fn wait_until_entered_completes_at_count() {
     let point = FailPoint::<Number>::default();
     set(&point, FailPointMode::AlwaysOn, 0);
     let woken = Arc::new(Woken::default());
@@ -106,7 +106,7 @@ fn who_waits_for_entries_is_woken_by_each_and_done_at_the_last() {
 }
 
 #[test]
-fn threads_that_enter_at_once_share_the_times() {
+fn concurrent_threads_share_times_budget() {
     let point = FailPoint::<Number>::default();
     set(&point, FailPointMode::Times(100), 0);
     let entered: usize = std::thread::scope(|scope| {
@@ -118,7 +118,7 @@ fn threads_that_enter_at_once_share_the_times() {
 }
 
 #[test]
-fn who_waits_for_the_end_of_a_fault_is_done_when_it_is_off_and_not_when_it_changes() {
+fn until_off_ignores_reconfiguration() {
     let point = FailPoint::<Number>::default();
     set(&point, FailPointMode::AlwaysOn, 0);
     let woken = Arc::new(Woken::default());

@@ -1,6 +1,6 @@
-//! `disableStapling`: no certificate's state is sent along with it.
+//! The `disableStapling` fail point: the server does not fetch OCSP responses to staple to its
+//! certificate.
 //!
-//! That is how every server here behaves, as OCSP is not part of it. The point is known because
-//! harnesses switch it on at the start of every server; it stands nowhere.
+//! The drivers' test harnesses enable it at server startup.
 
 pub const NAME: &str = "disableStapling";

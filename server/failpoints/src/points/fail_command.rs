@@ -1,15 +1,15 @@
-//! `failCommand`: what becomes of a request before, or instead of, its command.
+//! The `failCommand` fail point: delays or fails a command, or closes its connection.
 //!
 //! | field of `data` | meaning |
 //! |---|---|
-//! | `failCommands`, `failAllCommands` | which commands, by any of their names; ones that are not here are allowed |
-//! | `appName` `namespace` `threadName` `failInternalCommands` | which requests of them |
+//! | `failCommands`, `failAllCommands` | the affected commands, by name or alias; unknown names are allowed |
+//! | `appName` `namespace` `threadName` `failInternalCommands` | further filters on the request |
 //! | `blockConnection` `blockTimeMS` | wait first |
-//! | `closeConnection` | then hang up; or else |
-//! | `errorCode` `errorExtraInfo` | fail; or else |
-//! | `tassert` | the failure counts as one of the server's own rules |
-//! | `writeConcernError` | run, and say this beside the result |
-//! | `errorLabels` | instead of all labels that the reply would have |
+//! | `closeConnection` | then close the connection; or else |
+//! | `errorCode` `errorExtraInfo` | fail with this error; or else |
+//! | `writeConcernError` | run the command and add this error to the reply |
+//! | `tassert` | count the failure as a tripwire assertion |
+//! | `errorLabels` | replace the reply's error labels |
 
 use crate::fields::PointFields;
 use crate::point::Data;
@@ -20,39 +20,40 @@ use std::time::Duration;
 
 pub const NAME: &str = "failCommand";
 
-/// The command that switches points is out of their reach.
+/// `configureFailPoint` is exempt, so that the fail point can always be disabled.
 const IMMUNE: &str = "configureFailPoint";
 
-/// What becomes of which requests.
+/// The data of the `failCommand` fail point.
 #[derive(Debug)]
 pub struct FailCommand {
     commands: Vec<String>,
     all_commands: bool,
     requests: RequestFilter,
-    /// How long the request waits before anything else.
+    /// How long to block the request first.
     pub block: Option<Duration>,
     pub outcome: CommandOutcome,
-    /// The failure counts as one of the server's own rules.
+    /// Whether the failure counts as a tripwire assertion (`tassert`).
     pub is_tripwire: bool,
-    /// Instead of all labels that the reply would have.
+    /// Replaces the reply's error labels.
     pub labels: Option<Vec<String>>,
 }
 
-/// What comes after the waiting.
+/// What `failCommand` does with a request after any blocking.
 #[derive(Debug)]
 pub enum CommandOutcome {
-    /// The command runs as if nothing had been.
+    /// The command runs normally.
     Run,
     CloseConnection,
     Fail(CommandError),
-    /// The command runs if it is one that takes a write concern, and this goes beside its result.
+    /// The command runs, and this error is added to its reply if it supports a write concern.
     WriteConcernError(DocBuf),
 }
 
 impl Data for FailCommand {
     fn read(fields: &mut PointFields<'_>) -> Result<FailCommand> {
         Ok(FailCommand {
-            // Drivers' suites count on it that a point without commands is taken and strikes none.
+            // The drivers' test suites rely on a missing `failCommands` being accepted and matching
+            // nothing.
             commands: fields.strings("failCommands")?.unwrap_or_default(),
             all_commands: fields.flag("failAllCommands")?,
             requests: RequestFilter::read(fields)?,
@@ -78,7 +79,8 @@ fn read_block(fields: &mut PointFields<'_>) -> Result<Option<Duration>> {
     Ok(Some(Duration::from_millis(millis)))
 }
 
-/// All fields are read, so that none is refused; the strongest of them counts.
+/// Reads all outcome fields, so that none is rejected as unknown. Precedence: `closeConnection`,
+/// `errorCode`, `writeConcernError`.
 fn read_outcome(fields: &mut PointFields<'_>) -> Result<CommandOutcome> {
     let closes = fields.flag("closeConnection")?;
     let code = super::error_code(fields)?;
@@ -101,7 +103,7 @@ fn error(code: Code, extra: Option<RawDoc<'_>>) -> CommandError {
 }
 
 impl FailCommand {
-    /// What goes beside the result of a command that takes a write concern.
+    /// Returns the `writeConcernError` to add to the reply, if any.
     pub fn write_concern_error(&self) -> Option<RawDoc<'_>> {
         match &self.outcome {
             CommandOutcome::WriteConcernError(error) => Some(error.as_raw()),
@@ -109,17 +111,17 @@ impl FailCommand {
         }
     }
 
-    /// Whether the reply tells of a failure that is the point's doing.
+    /// Returns whether the reply will contain an injected error.
     pub fn fails(&self) -> bool {
         matches!(self.outcome, CommandOutcome::Fail(_) | CommandOutcome::WriteConcernError(_))
     }
 
-    /// Whether the command ends here, with an answer or without.
+    /// Returns whether the command is prevented from running.
     pub fn ends_command(&self) -> bool {
         matches!(self.outcome, CommandOutcome::CloseConnection | CommandOutcome::Fail(_))
     }
 
-    /// Whether the point has anything to do with this request.
+    /// Returns whether the fail point matches this request and would affect it.
     pub fn concerns(&self, request: &SeenRequest<'_>, takes_write_concern: bool) -> bool {
         let acts = match self.outcome {
             CommandOutcome::Run => self.block.is_some(),

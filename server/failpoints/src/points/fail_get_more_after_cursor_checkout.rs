@@ -1,4 +1,5 @@
-//! `failGetMoreAfterCursorCheckout`: a `getMore` fails when it has found its cursor.
+//! The `failGetMoreAfterCursorCheckout` fail point: fails a `getMore` after it has acquired its
+//! cursor.
 
 use crate::fields::PointFields;
 use crate::point::Data;
@@ -7,11 +8,11 @@ use quire_errors::{Code, CommandError, Result};
 
 pub const NAME: &str = "failGetMoreAfterCursorCheckout";
 
-/// What becomes of which `getMore`.
+/// The data of the `failGetMoreAfterCursorCheckout` fail point.
 #[derive(Debug)]
 pub struct FailGetMore {
     requests: RequestFilter,
-    /// No answer at all.
+    /// Whether to close the connection instead of replying.
     pub close_connection: bool,
     code: Code,
 }

@@ -1,6 +1,6 @@
-//! `maxTimeAlwaysTimeOut`: whatever has a time limit has used it up as it begins.
+//! The `maxTimeAlwaysTimeOut` fail point: an operation with `maxTimeMS` times out immediately.
 //!
-//! Entered once by each operation with a limit, its own or its cursor's; with `appName` in its `data` only by those
-//! of this application.
+//! Entered once per operation that has a time limit, its own or its cursor's. `appName` in `data`
+//! restricts it to one application.
 
 pub const NAME: &str = "maxTimeAlwaysTimeOut";

@@ -1,6 +1,6 @@
-//! `maxTimeNeverTimeOut`: time limits are not kept.
+//! The `maxTimeNeverTimeOut` fail point: `maxTimeMS` is not enforced.
 //!
-//! Entered once by each operation with a limit, its own or its cursor's; with `appName` in its `data` only by those
-//! of this application. It goes before `maxTimeAlwaysTimeOut`.
+//! Entered once per operation that has a time limit, its own or its cursor's. `appName` in `data`
+//! restricts it to one application. Takes precedence over `maxTimeAlwaysTimeOut`.
 
 pub const NAME: &str = "maxTimeNeverTimeOut";

@@ -1,13 +1,14 @@
-//! `onPrimaryTransactionalWrite`: a write that may be sent again fails around its commit.
+//! The `onPrimaryTransactionalWrite` fail point: a retryable write fails before or after its
+//! commit.
 //!
-//! With `appName` in its `data` only for that application. Entered once by each commit of a numbered command: by an
-//! insert command once, or more often if its documents are so large that they are not committed together, and by each
-//! statement of an update or delete that changes something.
+//! Entered once per commit: once for an insert command, or more often if its documents are too
+//! large to commit together, and once for each update or delete statement that changes data.
+//! `appName` in `data` restricts it to one application.
 //!
-//! The specification of retryable writes has an insert command be one commit, of however many bytes;
-//! PyMongo's test of split batches skips three commits to reach the fourth of four documents of 15 MB,
-//! the first three of which travel in one command. Both hold with small documents together and large
-//! ones alone, which is how MongoDB does it (it parts them at 256 KiB, and here at an entry of the log).
+//! The retryable writes specification treats an insert command as one commit, but PyMongo's
+//! split-batch test expects one commit per 15 MB document. Both hold if small documents are
+//! committed together and large ones alone. MongoDB splits at 256 KiB; Quire splits at the size of
+//! a log entry.
 
 use crate::fields::PointFields;
 use crate::point::Data;
@@ -16,10 +17,10 @@ use quire_errors::{Code, CommandError, Result};
 
 pub const NAME: &str = "onPrimaryTransactionalWrite";
 
-/// What becomes of the write and of its answer.
+/// The data of the `onPrimaryTransactionalWrite` fail point.
 #[derive(Debug)]
 pub struct OnTransactionalWrite {
-    /// No answer; what was written stays.
+    /// Whether to close the connection instead of replying. A committed write is not undone.
     pub close_connection: bool,
     before_commit: Option<Code>,
     app_name: AppNameFilter,
@@ -39,7 +40,7 @@ impl OnTransactionalWrite {
         self.app_name.includes(app_name)
     }
 
-    /// The error with which the write fails instead of being committed.
+    /// Returns the error with which the write fails before its commit, if one is configured.
     pub fn error(&self, number: i64) -> Option<CommandError> {
         let code = self.before_commit?;
         Some(CommandError::new(
@@ -66,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn the_connection_is_closed_unless_the_data_says_otherwise() {
+    fn close_connection_defaults_to_true() {
         let table = [
             (doc! {}, Some((true, None))),
             (doc! { "closeConnection": false }, Some((false, None))),

@@ -1,14 +1,14 @@
-//! `quireClientBytes`: messages between clients and this node come late, or break off. MongoDB has no
-//! such point.
+//! The `quireClientBytes` fail point: delays or truncates messages between clients and this node.
+//! Specific to Quire.
 //!
 //! | field of `data` | meaning |
 //! |---|---|
-//! | `direction` | `in`: requests, which are not run if they break off; `out`: replies, after the command ran; `both` is the default |
-//! | `delayMS` | wait so long first |
-//! | `dropAfterBytes` | a message that is longer than this breaks off there, and the connection ends |
-//! | `appName` | only of this application, its handshake included |
+//! | `direction` | `in`: requests, which do not run if truncated; `out`: replies, after the command has run; `both` is the default |
+//! | `delayMS` | wait this long first |
+//! | `dropAfterBytes` | truncate a longer message to this size and close the connection |
+//! | `appName` | affect only this application, including its handshake |
 //!
-//! Entered once by each message. `configureFailPoint` never meets it.
+//! Entered once per message. `configureFailPoint` is exempt.
 
 use crate::direction::{TrafficDirection, TrafficDirections};
 use crate::fields::PointFields;
@@ -19,10 +19,10 @@ use std::time::Duration;
 
 pub const NAME: &str = "quireClientBytes";
 
-/// The command that switches points is out of their reach.
+/// `configureFailPoint` is exempt, so that the fail point can always be disabled.
 const IMMUNE: &str = "configureFailPoint";
 
-/// What becomes of which messages.
+/// The data of the `quireClientBytes` fail point.
 #[derive(Debug)]
 pub struct ClientBytes {
     pub delay: Option<Duration>,
@@ -31,12 +31,12 @@ pub struct ClientBytes {
     app_name: AppNameFilter,
 }
 
-/// One message on its way.
+/// A client request or reply, as seen by the fail point.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientMessage<'a> {
     pub direction: TrafficDirection,
     pub bytes: usize,
-    /// The command that it asks for or answers.
+    /// The name of the command that the message requests or replies to.
     pub command: &'a str,
     pub app_name: Option<&'a str>,
 }
@@ -53,7 +53,7 @@ impl Data for ClientBytes {
         };
         if delay.is_none() && keep.is_none() {
             return Err(CommandError::bad_value(
-                "quireClientBytes needs 'delayMS' or 'dropAfterBytes' in its 'data'",
+                "quireClientBytes requires 'delayMS' or 'dropAfterBytes' in its 'data'",
             ));
         }
         let directions = TrafficDirections::read(fields)?;
@@ -69,7 +69,7 @@ impl ClientBytes {
             && (self.delay.is_some() || self.kept_of(message.bytes).is_some())
     }
 
-    /// How many bytes of a message pass, when it breaks off.
+    /// Returns the length to truncate a message of this size to, or `None` if it is not truncated.
     pub fn kept_of(&self, bytes: usize) -> Option<usize> {
         self.keep.filter(|keep| *keep < bytes)
     }
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_breaks_off_when_it_is_longer_and_all_else_fits() {
+    fn matching_long_messages_are_truncated() {
         let data = doc! { "dropAfterBytes": 20, "direction": "out", "appName": "a" };
         let point = read(data).unwrap();
         let app_name = Some("a");
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn data_that_asks_for_nothing_or_for_less_is_refused() {
+    fn missing_or_negative_fault_is_rejected() {
         for data in [doc! {}, doc! { "appName": "a" }, doc! { "dropAfterBytes": -1 }] {
             assert!(read(data.clone()).is_none(), "{data}");
         }

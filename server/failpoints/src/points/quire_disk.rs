@@ -1,12 +1,12 @@
-//! `quireDisk`: writing to this node's disk is slow, or fails. MongoDB has no such point.
+//! The `quireDisk` fail point: makes this node's disk writes slow or fail. Specific to Quire.
 //!
 //! | field of `data` | meaning |
 //! |---|---|
-//! | `target` | `log`: the replicated log, which is synced before a write is answered; `data`: what is applied from it |
-//! | `action` | `delay`: each write takes `delayMS` longer; `fail`: the disk has failed; `full`: it has no space left, not even to find out what became of a write, so that writers wait until it has. A log that failed stays so until the node starts again; everything else ends with the point |
-//! | `nth` | only each n-th write, counted from when the point was set |
+//! | `target` | `log`: the replicated log, which is synced before a write is acknowledged; `data`: the store that entries are applied to |
+//! | `action` | `delay`: each write takes `delayMS` longer; `fail`: I/O error; `full`: no space is left, so writers wait for the outcome until there is. A failed log stays failed until restart; all other faults end when the fail point is disabled |
+//! | `nth` | affect only every n-th write, counted from when the fail point was set |
 //!
-//! Entered by each write and flush that is struck.
+//! Entered by each affected write and flush.
 
 use crate::fields::PointFields;
 use crate::point::Data;
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 pub const NAME: &str = "quireDisk";
 
-/// What becomes of which writes.
+/// The data of the `quireDisk` fail point.
 #[derive(Debug)]
 pub struct Disk {
     pub fault: DiskFault,
@@ -59,7 +59,8 @@ impl Data for Disk {
             (Action::Delay, Some(delay)) => DiskFault::Delay(delay),
             (Action::Delay, None) | (_, Some(_)) => {
                 return Err(CommandError::bad_value(
-                    "'delayMS' goes with the action 'delay', which needs it",
+                    "'delayMS' is required for the action 'delay' and not allowed for other \
+                     actions",
                 ));
             }
         };
@@ -74,7 +75,7 @@ impl Data for Disk {
 }
 
 impl Disk {
-    /// Counts a write, and tells whether it is struck.
+    /// Counts a write and returns whether the fault applies to it.
     pub fn strikes(&self, target: DiskTarget) -> bool {
         if self.target != target {
             return false;
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn each_nth_write_of_its_target_is_struck() {
+    fn fault_affects_every_nth_write_of_target() {
         let disk = read(doc! { "target": "data", "action": "full", "nth": 3 }).unwrap();
         assert!(!disk.strikes(DiskTarget::Log));
         let struck = [(); 7].map(|()| disk.strikes(DiskTarget::Data));
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn data_that_is_not_whole_is_refused() {
+    fn incomplete_data_is_rejected() {
         for data in [
             doc! { "target": "log" },
             doc! { "action": "fail" },

@@ -1,10 +1,10 @@
-//! `quireElection`: this node stands for election, or does not, whatever the set's rules say. MongoDB
-//! has no such point.
+//! The `quireElection` fail point: forces or forbids elections on this node, overriding the replica
+//! set's rules. Specific to Quire.
 //!
 //! | `action` | meaning |
 //! |---|---|
-//! | `forbid` | it never stands: not after a timeout, not when it is ordered or handed the lead. Who leads goes on. Entered with each look at whether it may |
-//! | `force` | it stands whenever it follows somebody or nobody. Entered each time it stands |
+//! | `forbid` | The node never starts an election, whether after a timeout, a step-up or a leadership transfer. A current leader stays leader. Entered at each check |
+//! | `force` | The node starts an election whenever it is a follower. Entered at each election |
 
 use crate::fields::PointFields;
 use crate::point::Data;

@@ -1,6 +1,6 @@
-//! `quireFailApply`: an entry of the log cannot be applied. MongoDB has no such point.
+//! The `quireFailApply` fail point: applying a log entry fails. Specific to Quire.
 //!
-//! Asked for each entry with effects, each time it is tried: with `{skip: k}` the next `k` entries
-//! pass, and the one behind them fails until the point is off.
+//! Evaluated on each attempt to apply an entry with effects. With `{skip: k}`, the next `k` entries
+//! succeed, and the following one fails until the fail point is disabled.
 
 pub const NAME: &str = "quireFailApply";

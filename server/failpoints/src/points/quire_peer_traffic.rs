@@ -1,14 +1,14 @@
-//! `quirePeerTraffic`: what this node and other members say to each other is lost, comes late, or has
-//! no connection. MongoDB has no such point.
+//! The `quirePeerTraffic` fail point: drops or delays messages between this node and other members,
+//! or partitions the network. Specific to Quire.
 //!
 //! | field of `data` | meaning |
 //! |---|---|
-//! | `action` | `drop`: messages vanish, connections stay; `delay`: they come `delayMS` later, in order; `cut`: connections end, and none is made |
-//! | `direction` | `in`, `out` or `both`, the default |
-//! | `peers` | the members by `host:port` as the configuration names them; all of them if it is not given |
-//! | `kinds` | only messages of these kinds: `entries`, `heartbeat`, `vote`, `handover`, `copy`, `progress`, `gossip` |
+//! | `action` | `drop`: lose messages but keep connections; `delay`: deliver `delayMS` later, in order; `cut`: close connections and reject new ones |
+//! | `direction` | `in`, `out` or `both` (the default) |
+//! | `peers` | the affected members, by their `host:port` in the configuration; all by default |
+//! | `kinds` | the affected message kinds: `entries`, `heartbeat`, `vote`, `handover`, `copy` (snapshots), `progress`, `gossip` |
 //!
-//! Entered once by each message, and by each connection that is refused.
+//! Entered once per message and once per rejected connection.
 
 use crate::direction::{TrafficDirection, TrafficDirections};
 use crate::fields::PointFields;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 pub const NAME: &str = "quirePeerTraffic";
 
-/// What becomes of which messages.
+/// The data of the `quirePeerTraffic` fail point.
 #[derive(Debug)]
 pub struct PeerTraffic {
     pub fault: PeerFault,
@@ -34,20 +34,20 @@ pub enum PeerFault {
     Cut,
 }
 
-/// The kinds of messages as tests tell them apart.
+/// The kinds of peer message that the fail point can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerMessage {
-    /// Entries of the log and the answers to them.
+    /// Log entries and their acknowledgements.
     Entries,
     Heartbeat,
     Vote,
-    /// The order to stand for election at once.
+    /// Leadership transfer: the request to start an election immediately.
     Handover,
-    /// Pieces of a copy of the state, and what is said about it.
+    /// Snapshot chunks and snapshot control messages.
     Copy,
-    /// How far a member has applied the log.
+    /// Reports of a member's applied index.
     Progress,
-    /// What members tell of themselves beside the log.
+    /// Member status that is exchanged outside the log.
     Gossip,
 }
 
@@ -80,7 +80,8 @@ impl Data for PeerTraffic {
             (Action::Delay, Some(delay)) => PeerFault::Delay(delay),
             (Action::Delay, None) | (_, Some(_)) => {
                 return Err(CommandError::bad_value(
-                    "'delayMS' goes with the action 'delay', which needs it",
+                    "'delayMS' is required for the action 'delay' and not allowed for other \
+                     actions",
                 ));
             }
         };
@@ -94,13 +95,13 @@ impl Data for PeerTraffic {
 }
 
 impl PeerTraffic {
-    /// Whether a message from or to the member at `host` is concerned.
+    /// Returns whether the fail point applies to a message from or to the member at `host`.
     pub fn concerns(&self, direction: TrafficDirection, host: &str, kind: PeerMessage) -> bool {
         let is_kind = self.kinds.as_ref().is_none_or(|kinds| kinds.contains(&kind));
         is_kind && self.is_between(direction, host)
     }
 
-    /// Whether there may be no connection with the member at `host`.
+    /// Returns whether connections with the member at `host` are blocked.
     pub fn cuts(&self, direction: TrafficDirection, host: &str) -> bool {
         self.fault == PeerFault::Cut && self.kinds.is_none() && self.is_between(direction, host)
     }
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn an_action_is_known_and_a_delay_has_a_length() {
+    fn action_and_delay_are_validated() {
         let delay = PeerFault::Delay(Duration::from_millis(7));
         let table = [
             (doc! { "action": "drop" }, Ok(PeerFault::Drop)),
@@ -147,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_told_apart_by_way_peer_and_kind() {
+    fn filters_by_direction_peer_and_kind() {
         use TrafficDirection::{In, Out};
         let only = read(doc! {
             "action": "drop", "direction": "in", "peers": ["a:1"], "kinds": ["vote", "entries"],

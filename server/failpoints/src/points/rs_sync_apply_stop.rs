@@ -1,6 +1,7 @@
-//! `rsSyncApplyStop`: this node takes entries and has them on disk, and applies none while the point
-//! is on, unless it leads.
+//! The `rsSyncApplyStop` fail point: a secondary receives and persists log entries, but does not
+//! apply them.
 //!
-//! Reads here stand still at what was applied before. Entered each time that applying is put off.
+//! Reads on the node see only what was applied before. It has no effect on the leader. Entered each
+//! time applying is postponed.
 
 pub const NAME: &str = "rsSyncApplyStop";

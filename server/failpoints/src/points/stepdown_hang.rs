@@ -1,7 +1,8 @@
-//! `stepdownHangBeforePerformingPostMemberStateUpdateActions`: `replSetStepDown` does not come to its
-//! end until the point is off.
+//! The `stepdownHangBeforePerformingPostMemberStateUpdateActions` fail point: `replSetStepDown`
+//! hangs until the fail point is disabled.
 //!
-//! By then the member has handed over and refuses writes on connections that stay open. When the
-//! point is switched off, all connections of clients are closed, that of the order included.
+//! While it hangs, the member has already stepped down and rejects writes, but connections stay
+//! open. When the fail point is disabled, all client connections are closed, including the one that
+//! sent the command.
 
 pub const NAME: &str = "stepdownHangBeforePerformingPostMemberStateUpdateActions";

@@ -1,6 +1,6 @@
-//! `stopReplProducer`: this node takes no entries from the leader while the point is on.
+//! The `stopReplProducer` fail point: this node ignores log entries from the leader.
 //!
-//! It still hears that there is a leader, so nobody is elected; writes that want this node's
-//! acknowledgement do not get it. Entered with each message of entries that is ignored.
+//! It still receives heartbeats, so it starts no election, but it acknowledges no writes. Entered
+//! for each ignored append message.
 
 pub const NAME: &str = "stopReplProducer";

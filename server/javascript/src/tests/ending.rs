@@ -1,4 +1,4 @@
-//! That every script ends: when it is told to, or where its memory or stack does.
+//! Tests that every script terminates, by interruption or at its memory or stack limit.
 
 use super::{limited, session};
 use crate::JavaScript;
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_millis(100);
 
-/// By when whatever runs has noticed.
+/// Maximum time for a script to notice an interruption.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Runs a script against its limit of time. What happened, and whether soon enough.
+/// Runs a script with a time limit, and returns the result and the elapsed time.
 fn outcome(source: &str) -> (Result<bool, CommandError>, Duration) {
     let began = Instant::now();
     let document = DocBuf::from(&doc! {"a": 1});
@@ -23,7 +23,7 @@ fn outcome(source: &str) -> (Result<bool, CommandError>, Duration) {
 }
 
 #[test]
-fn a_script_that_goes_on_for_ever_is_interrupted() {
+fn endless_script_is_interrupted() {
     for source in [
         "sleep(1000000)",
         "while (true) {}",
@@ -56,14 +56,14 @@ fn a_script_that_goes_on_for_ever_is_interrupted() {
 }
 
 #[test]
-fn call_timeout_interrupts_a_script() {
+fn call_timeout_interrupts_script() {
     let scripts = JavaScript::unsandboxed().begin(Arc::new(|| Ok(())), LIMIT);
     let outcome = scripts.compile("while (true) {}").and_then(|script| script.call(&[]));
     assert_eq!(outcome.unwrap_err().code(), Code::Interrupted);
 }
 
 #[test]
-fn memory_and_stack_end_a_script_and_nothing_else() {
+fn memory_and_stack_exhaustion_fail_only_script() {
     for source in [
         "function() { var a = []; while (true) a.push('x'.repeat(1000)) }",
         "function() { var a = 'x'; while (true) a += a }",

@@ -1,11 +1,12 @@
-//! What scripts find that set up a server.
+//! Tests of the shell environment of initialisation scripts.
 
 use crate::{RunCommand, ShellScript};
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, Document, doc};
 use std::sync::Arc;
 
-/// Runs a script against a server that says yes to nearly everything, and gives the commands it got.
+/// Runs a script against a fake server that accepts most commands, and returns the commands
+/// received.
 fn run(source: &str) -> (Vec<(String, Document)>, Result<(), String>) {
     let seen = Arc::new(Mutex::new(Vec::new()));
     let kept = seen.clone();
@@ -31,7 +32,7 @@ fn run(source: &str) -> (Vec<(String, Document)>, Result<(), String>) {
 }
 
 #[test]
-fn a_script_sets_up_databases_as_in_a_shell() {
+fn shell_helpers_send_expected_commands() {
     let (seen, ran) = run("
         db = db.getSiblingDB(process.env.APP);
         db.createUser({ user: 'app', pwd: 'p', roles: ['readWrite'] });
@@ -56,7 +57,7 @@ fn a_script_sets_up_databases_as_in_a_shell() {
 }
 
 #[test]
-fn a_cursor_is_read_to_its_end() {
+fn to_array_exhausts_cursor() {
     let (seen, ran) = run("
         const found = db.c.find({ a: { $gt: 0 } }).sort({ a: 1 }).toArray();
         if (found.length !== 2 || found[1].a !== 2) throw new Error(tojson(found));
@@ -66,12 +67,12 @@ fn a_cursor_is_read_to_its_end() {
 }
 
 #[test]
-fn what_fails_ends_the_script_unless_it_is_caught() {
+fn uncaught_command_error_ends_script() {
     let (seen, ran) = run("try { db.runCommand('bad') } catch (e) { db.runCommand(e.name) }");
     assert_eq!((seen.len(), ran), (2, Ok(())));
     let (seen, ran) = run("db.runCommand('bad');\ndb.runCommand('ping')");
     assert_eq!(seen.len(), 1);
-    let message = ran.expect_err("it throws");
+    let message = ran.expect_err("the script throws");
     assert!(message.starts_with("MongoServerError: no such command"), "{message}");
     assert!(run("db.(").1.is_err_and(|message| message.starts_with("SyntaxError")));
 }

@@ -35,7 +35,7 @@ fn frame(kind: FrameKind, number: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn malformed_replies_fail_the_call() {
+fn malformed_replies_fail_call() {
     let call = |bytes: Vec<u8>| {
         call_answered_by(Duration::from_secs(120), move |socket| socket.write_all(&bytes))
     };
@@ -58,7 +58,7 @@ fn malformed_replies_fail_the_call() {
 }
 
 #[test]
-fn endless_output_does_not_outlast_the_operation() {
+fn endless_output_respects_time_limit() {
     let outcome = call_answered_by(Duration::from_millis(200), |socket| {
         loop {
             write_frame(socket, FrameKind::Print, 0, b"line")?;

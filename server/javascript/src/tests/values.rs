@@ -1,4 +1,4 @@
-//! Values on their way in and back.
+//! Tests of value conversion between BSON and JavaScript.
 
 use super::{call, holds};
 use quire_bson::{
@@ -12,7 +12,7 @@ fn id() -> ObjectId {
     ObjectId::parse_str("65a1b2c3d4e5f60718293a4b").unwrap()
 }
 
-/// Every type that there is.
+/// Returns sample values of the BSON types that round-trip.
 fn all() -> Vec<Bson> {
     let scope = doc! {"x": 1.5};
     vec![
@@ -44,7 +44,7 @@ fn all() -> Vec<Bson> {
 }
 
 #[test]
-fn every_type_but_those_of_numbers_and_symbols_comes_back_as_it_was() {
+fn bson_types_round_trip_except_int32_and_symbol() {
     for value in all() {
         assert_eq!(call("function(x) { return x }", from_ref(&value)).unwrap(), value);
         let inside = call("x => ({ list: [x] })", from_ref(&value)).unwrap();
@@ -55,7 +55,7 @@ fn every_type_but_those_of_numbers_and_symbols_comes_back_as_it_was() {
 }
 
 #[test]
-fn scripts_make_values_of_every_type() {
+fn scripts_construct_every_bson_type() {
     for (source, expected) in [
         ("() => 1", Bson::Double(1.0)),
         ("() => 1n", Bson::Int64(1)),
@@ -106,7 +106,7 @@ fn scripts_make_values_of_every_type() {
 }
 
 #[test]
-fn values_behave_as_their_users_expect() {
+fn wrapper_types_behave_as_in_mongodb() {
     let document: Document = doc! {
         "long": 5_i64, "int": 5, "id": id(), "when": DateTime::from_millis(1000),
         "ts": Timestamp { time: 7, increment: 8 },
@@ -139,7 +139,7 @@ fn values_behave_as_their_users_expect() {
 }
 
 #[test]
-fn field_names_are_only_names() {
+fn special_field_names_are_ordinary_properties() {
     let document = doc! {"__proto__": {"x": 1}, "constructor": 2, "toString": 3, "": 4};
     let given = Bson::Document(document);
     let seen = call("x => [x.x === undefined, Object.keys(x).length, x.constructor]", &[given]);
@@ -147,7 +147,7 @@ fn field_names_are_only_names() {
 }
 
 #[test]
-fn what_does_not_fit_into_a_document_is_refused() {
+fn unrepresentable_results_are_rejected() {
     for (source, code) in [
         ("() => { var a = {}; a.a = a; return a }", 17279),
         ("() => { var a = []; a.push(a); return a }", 17279),
@@ -160,7 +160,7 @@ fn what_does_not_fit_into_a_document_is_refused() {
 }
 
 #[test]
-fn a_script_that_makes_up_its_types_confuses_only_itself() {
+fn forged_wrapper_types_cannot_harm_server() {
     for source in [
         "() => { Array.prototype[Symbol.iterator] = null; return [1] }",
         "() => { Object.prototype.toString = null; Date = null; RegExp = 5; return /a/ }",
@@ -173,7 +173,7 @@ fn a_script_that_makes_up_its_types_confuses_only_itself() {
         "() => { var k = Object.getOwnPropertySymbols(NumberLong(1))[0];
                  var x = { }; x[k] = ['Timestamp', {}, []]; return x }",
     ] {
-        // Whatever comes of it: the server goes on.
+        // Any result is acceptable as long as the engine keeps working.
         let _ = call(source, &[]);
         assert_eq!(call("() => 1", &[]).unwrap(), Bson::Double(1.0));
     }

@@ -1,32 +1,31 @@
-//! Calling the many who watch the same, one after the other.
+//! Paced wake-ups for change streams that watch the same namespace.
 //!
-//! Owns the pace. Whoever is called looks, answers, and has his client ask again: thousands at once keep everybody
-//! waiting who wants the processors for something else, writers above all. So the first are called at once and
-//! the others in turns. Who comes late in a round is told more at once, and what happens during a round is
-//! told in the next: that writers bring more does not make the calls more.
+//! Waking thousands of streams at once would starve writers of CPU. A round wakes a few immediately
+//! and spreads the rest over time. Events that arrive during a round wait for the next one, so more
+//! writes cause larger batches rather than more wake-ups.
 
 use std::collections::btree_map::IntoValues;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-/// So many are called at once, and never more than so many: they would fill the queues of the runtime, however
-/// late it is.
+/// Number of streams woken immediately at the start of a round. `AT_ONCE_MAX` caps each later
+/// batch, to keep the runtime's queues short.
 const AT_ONCE: usize = 16;
 const AT_ONCE_MAX: usize = 128;
 
-/// The time that passes for each of the others, divided by the processors. A call takes about a third of it, with
-/// what its client does if that is on the same machine.
+/// Delay per additional stream, divided by the number of CPUs. A wake-up costs about a third of
+/// this, including a client on the same machine.
 const EACH: Duration = Duration::from_micros(140);
 
-/// The longest that a round should take, however many there are.
+/// Maximum planned duration of a wake-up round, regardless of the number of streams.
 const ROUND_MAX: Duration = Duration::from_millis(250);
 
 pub(super) struct CallRound {
     began: Instant,
     length: Duration,
-    /// Who has not been called yet. Who has waited longest is first.
+    /// Streams not yet woken, longest waiting first.
     left: IntoValues<u64, Waker>,
-    /// How many are not called at once.
+    /// Number of streams whose wake-up is delayed.
     others: usize,
 }
 
@@ -42,7 +41,7 @@ impl CallRound {
         CallRound { began: now, length: length.min(ROUND_MAX), left: waiting, others }
     }
 
-    /// Those whose turn has come.
+    /// Returns the wakers that are due at `now`.
     pub(super) fn due(&mut self, now: Instant) -> impl Iterator<Item = Waker> {
         let to_come = self.to_come(now);
         let later = match to_come.is_zero() {
@@ -53,7 +52,7 @@ impl CallRound {
         self.left.by_ref().take(due.min(AT_ONCE_MAX))
     }
 
-    /// Everybody was called, and the next round may begin.
+    /// Returns whether all streams have been woken and the next round may start.
     pub(super) fn is_over(&self, now: Instant) -> bool {
         self.left.len() == 0 && self.to_come(now).is_zero()
     }
@@ -77,30 +76,30 @@ mod tests {
     }
 
     #[test]
-    fn a_few_are_called_at_once() {
+    fn few_streams_wake_immediately() {
         let now = Instant::now();
         for streams in [0, 1, AT_ONCE] {
             let mut round = round(streams, 2, now);
             assert_eq!(round.due(now).count(), streams);
-            assert!(round.is_over(now), "the next event is told at once too");
+            assert!(round.is_over(now), "the next event must not be delayed either");
         }
     }
 
     #[test]
-    fn many_are_called_in_turns() {
+    fn many_streams_wake_gradually() {
         let now = Instant::now();
         let mut round = round(AT_ONCE + 100, 1, now);
         assert_eq!(round.due(now).count(), AT_ONCE);
         assert_eq!(round.due(now).count(), 0);
         assert_eq!(round.due(now + EACH * 50).count(), 50);
         assert!(!round.is_over(now + EACH * 50));
-        assert_eq!(round.due(now + EACH * 200).count(), 50, "who comes late makes up for it");
-        assert!(!round.is_over(now + EACH * 99), "the pace holds from round to round");
+        assert_eq!(round.due(now + EACH * 200).count(), 50, "a late poll catches up");
+        assert!(!round.is_over(now + EACH * 99), "pacing applies across rounds");
         assert!(round.is_over(now + EACH * 100));
     }
 
     #[test]
-    fn a_round_has_a_bound_and_so_has_each_call() {
+    fn round_duration_and_batch_size_are_bounded() {
         let now = Instant::now();
         let length = |streams, processors| round(streams, processors, now).length;
         assert_eq!(length(AT_ONCE + 100, 4), EACH / 4 * 100);
@@ -108,7 +107,7 @@ mod tests {
         let mut round = round(100_000, 1, now);
         let late = now + ROUND_MAX * 2;
         assert_eq!(round.due(late).count(), AT_ONCE_MAX);
-        assert!(!round.is_over(late), "everybody has his turn all the same");
+        assert!(!round.is_over(late), "every stream must still be woken");
         while round.due(late).count() > 0 {}
         assert!(round.is_over(late));
     }

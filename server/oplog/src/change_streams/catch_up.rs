@@ -1,17 +1,16 @@
-//! Streams whose place the log has forgotten, for clients who then want what has changed since.
+//! Catch-up for change streams whose resume point has been truncated from the log (opt-in).
 //!
-//! Owns the way through the documents themselves, in the order of their `_id`s. A row has the time of its last
-//! change, so those are told that have changed since the client's token. Of what was deleted nothing is left
-//! anywhere: instead it is told which documents remain. So nothing is kept for this, a stream may be of any age,
-//! and who does not ask for it pays nothing.
+//! Scans the collection in `_id` order and reports each document modified since the resume token.
+//! Deleted documents leave no trace, so the stream lists the `_id`s that remain instead. This needs
+//! no extra storage and works for tokens of any age.
 //!
-//! The way is gone in short steps, each over the state of its moment. What happens meanwhile is in the log: a
-//! change of what was told is told as always, any other comes with its document when it is its turn.
+//! The scan runs in short steps, each on a fresh snapshot. A concurrent change to the scanned range
+//! is reported from the log as usual; any other is picked up when the scan reaches its document.
 //!
 //! ```text
 //!  _id ─► a b c d e f │ g h i j k l m n o
-//!         as they are │ as the client left them:
-//!         by the log  │ looked at next
+//!         up to date, │ stale on the client,
+//!         from the log│ still to be scanned
 //! ```
 
 use super::change::{ChangeKind, LoggedChange, append_namespace};
@@ -24,56 +23,58 @@ use quire_execution::local_failure;
 use quire_log::Timestamp;
 use std::ops::{Bound, ControlFlow};
 
-/// So many documents are looked at in one step, or about so many bytes of them.
+/// Limits for one catch-up step: documents scanned, and their approximate total size.
 const STEP_ROWS: usize = 1000;
 const STEP_BYTES: usize = 256 << 10;
 
-/// Bytes of events that are made in one step, unless one alone takes more. Each has the place in its token, which
-/// is as long as the `_id`s are that stand in it.
+/// Maximum bytes of events per catch-up step, unless a single event is larger. Each token contains
+/// `_id`s, which can be large.
 const TOLD_BYTES: usize = 1 << 20;
 
-/// How far a stream has come with it. Documents stand here with their `_id` alone.
+/// Progress of a catch-up scan. Document keys are stored as `{_id: ...}`.
 #[derive(Clone)]
 pub(super) struct CatchUpPlace {
-    /// What has changed since then is told. The entry of a transaction has many times and its events have one,
-    /// but all within a second: so it is that second from its beginning, and some may be told once more.
+    /// Changes since this timestamp are reported. It is rounded down to the second, because a
+    /// transaction's rows and events have different timestamps within one second; some changes may
+    /// be repeated.
     since: Timestamp,
-    /// The last document that the client knows as it is. `None` before the first.
+    /// The last document that is up to date on the client. `None` before the first.
     told: Option<DocBuf>,
-    /// It knows which documents remain up to this one, where that is further.
+    /// The end of the `_id` range already sent in a `remaining` event, if it is past the last
+    /// reported document.
     listed: Option<DocBuf>,
 }
 
-/// What a stream goes on with.
+/// The inputs for one step of a catch-up scan.
 pub(super) struct CatchUpStep<'a> {
     pub(super) view: &'a ReadView,
     pub(super) watched: &'a Namespace,
     pub(super) options: &'a StreamOptions,
-    /// Behind everything in the log that the view knows of.
+    /// A resume token positioned after all log entries that `view` includes.
     pub(super) token: &'a ResumeToken,
 }
 
-/// Documents that follow each other.
+/// A batch of consecutive documents from a catch-up scan.
 struct NextDocuments {
     ids: DocBuf,
-    /// Those that have changed, and when.
+    /// The modified documents, with their modification timestamps.
     changed: Vec<(Timestamp, DocBuf)>,
-    /// The last one, if others may follow.
+    /// Key of the last document, if more may follow.
     last: Option<DocBuf>,
 }
 
 impl CatchUpPlace {
-    /// Before all documents.
+    /// Returns the position before the first document.
     pub(super) fn since(since: Timestamp) -> CatchUpPlace {
         CatchUpPlace { since, told: None, listed: None }
     }
 
-    /// Before all documents once more.
+    /// Returns a position that restarts the scan with the same start time.
     pub(super) fn begin_again(&self) -> CatchUpPlace {
         CatchUpPlace::since(self.since)
     }
 
-    /// Reads what stands in a token; `None` where nothing had begun.
+    /// Parses the catch-up position in a resume token. Returns `None` if it has none.
     pub(super) fn parse(place: RawDoc<'_>) -> Option<CatchUpPlace> {
         let RawValue::Timestamp { time, increment } = place.get("since")? else { return None };
         let id = |name| place.get(name).and_then(RawValue::as_document).map(DocBuf::from);
@@ -81,7 +82,7 @@ impl CatchUpPlace {
         Some(CatchUpPlace { since, told: id("told"), listed: id("listed") })
     }
 
-    /// The token, with the place.
+    /// Encodes a resume token that includes this catch-up position.
     pub(super) fn mark(&self, token: &ResumeToken) -> DocBuf {
         let (time, increment) = (self.since.seconds(), self.since.increment());
         let mut b = DocBuilder::new();
@@ -94,7 +95,7 @@ impl CatchUpPlace {
         token.to_doc_catching_up(b.finish().as_raw())
     }
 
-    /// An event out of the log, with the place in its token.
+    /// Returns a copy of a log event whose resume token includes this catch-up position.
     pub(super) fn mark_event(&self, event: RawDoc<'_>, token: &ResumeToken) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("_id", self.mark(token).as_raw());
@@ -103,7 +104,8 @@ impl CatchUpPlace {
         b.finish()
     }
 
-    /// Whether the client has to hear of a change in the log, because it will not come by the document.
+    /// Returns whether a logged change must be reported because the catch-up scan has already
+    /// passed its document.
     pub(super) fn has_passed(&self, change: &LoggedChange<'_>) -> bool {
         let Some(changed) = change.kind.document_key() else { return true };
         let key = row_key(&changed);
@@ -114,7 +116,8 @@ impl CatchUpPlace {
 }
 
 impl CatchUpStep<'_> {
-    /// Tells of the documents behind a place, and gives how far that went; `None` behind the last one.
+    /// Appends events for the next documents after `from`. Returns the new position, or `None` when
+    /// the scan is complete.
     pub(super) fn tell(
         &self,
         from: &CatchUpPlace,
@@ -129,7 +132,7 @@ impl CatchUpStep<'_> {
         let mut bytes = 0_usize;
         for (revision, doc) in &changed {
             if bytes > TOLD_BYTES {
-                // The others are looked at once more.
+                // The next step scans the remaining documents again.
                 return Ok(Some(place));
             }
             place.told = Some(key_of(doc.as_raw()));
@@ -175,7 +178,7 @@ impl CatchUpStep<'_> {
         Ok(NextDocuments { ids: ids.finish(), changed, last })
     }
 
-    /// The event that tells which documents there are of those behind one and up to another.
+    /// Builds the `remaining` event, which lists the `_id`s that still exist in a range.
     fn remaining(&self, place: &CatchUpPlace, ids: RawDoc<'_>) -> DocBuf {
         let mut b = self.begin("remaining", place, self.token.place().time);
         append_namespace(&mut b, "ns", self.watched);
@@ -188,7 +191,7 @@ impl CatchUpStep<'_> {
         b.finish()
     }
 
-    /// The event of a document that has changed, however often and in whatever way.
+    /// Builds a `replace` event for a document that changed, however often and in whatever way.
     fn changed(&self, place: &CatchUpPlace, revision: Timestamp, doc: RawDoc<'_>) -> DocBuf {
         let mut b = self.begin("replace", place, revision);
         b.append_doc("fullDocument", doc);
@@ -214,7 +217,7 @@ impl CatchUpStep<'_> {
     }
 }
 
-/// The `_id` of a document, alone in one.
+/// Returns the document key, `{_id: ...}`.
 fn key_of(doc: RawDoc<'_>) -> DocBuf {
     id_alone(doc).unwrap_or_default()
 }
@@ -227,7 +230,7 @@ fn row_key(key: &DocBuf) -> Vec<u8> {
     id_row_key(id_in(key))
 }
 
-/// No `_id` is greater.
+/// Returns the upper bound of all document keys, `{_id: MaxKey}`.
 fn greatest() -> DocBuf {
     let mut b = DocBuilder::new();
     b.append("_id", RawValue::MaxKey);

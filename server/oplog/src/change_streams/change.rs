@@ -1,6 +1,4 @@
-//! Changes, from an entry of the log to the document that watchers read.
-//!
-//! Owns which effects are changes to them, and the fields of each event.
+//! Change events: converts the effects in a log entry to change stream event documents.
 
 #[cfg(test)]
 mod tests;
@@ -15,19 +13,19 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, difference};
 use quire_documents::{CollectionId, Effect, Effects, Namespace, SessionKey, UpdatedRow};
 use quire_log::Timestamp;
 
-/// What an event takes beside the document that it tells of.
+/// Estimated size of an event, excluding its full document.
 const EVENT_BYTES: usize = 512;
 
-/// Something that happened to a collection or a database.
+/// A change to a collection or database, read from the log.
 pub(super) struct LoggedChange<'a> {
     pub(super) place: EventPlace,
     pub(super) kind: ChangeKind<'a>,
     /// The collection, with its UUID and the name that it had. A view has no UUID.
     collection: Option<(Option<&'a [u8; 16]>, &'a Namespace)>,
-    /// The document that was there before, where the collection keeps such.
+    /// The pre-image, if the collection records them.
     image: Option<RawDoc<'a>>,
     wall_millis: i64,
-    /// The session and number of the transaction that it belongs to.
+    /// The session and transaction number, if the change is part of a transaction.
     transaction: Option<(&'a SessionKey, i64)>,
 }
 
@@ -40,7 +38,7 @@ pub(super) enum ChangeKind<'a> {
         difference: RawDoc<'a>,
         row: &'a UpdatedRow,
     },
-    /// With the `_id` of the document, alone in one.
+    /// Holds the document key, `{_id: ...}`.
     Delete(RawDoc<'a>),
     Drop,
     DropDatabase(&'a str),
@@ -48,12 +46,12 @@ pub(super) enum ChangeKind<'a> {
         to: &'a Namespace,
         dropped: Option<&'a [u8; 16]>,
     },
-    /// What is told only to those who ask for such changes.
+    /// An event reported only with `showExpandedEvents`.
     Expanded(DdlEvent<'a>),
 }
 
 impl<'a> LoggedChange<'a> {
-    /// The change at a place of an entry's effects; `None` where there is none that anybody watches.
+    /// Returns the change for the effect at `position`, or `None` if that effect produces no event.
     pub(super) fn at(
         position: usize,
         content: &'a Effects,
@@ -79,7 +77,7 @@ impl<'a> LoggedChange<'a> {
         Some(LoggedChange { place, kind, collection, image, wall_millis, transaction })
     }
 
-    /// The collection by the name that it had.
+    /// Returns the collection's namespace at the time of the change.
     pub(super) fn namespace(&self) -> Option<&'a Namespace> {
         self.collection.map(|(_, namespace)| namespace)
     }
@@ -88,17 +86,17 @@ impl<'a> LoggedChange<'a> {
         self.collection.and_then(|(uuid, _)| uuid)
     }
 
-    /// Whether a view was created, altered or dropped, or a time series altered, written to or dropped.
+    /// Returns whether the change concerns a view or a time series collection.
     pub(super) fn is_of_view(&self) -> bool {
         self.collection.is_some_and(|(uuid, _)| uuid.is_none())
     }
 
-    /// The document as it was before the change.
+    /// Returns the pre-image, if one was recorded.
     pub(super) fn before(&self) -> Option<DocBuf> {
         self.image.map(DocBuf::from)
     }
 
-    /// The document as an update has left it.
+    /// Returns the post-image of an update, if a pre-image was recorded.
     pub(super) fn after(&self) -> Option<DocBuf> {
         let ChangeKind::Update { difference, row, .. } = self.kind else { return None };
         let before = self.image?;
@@ -108,7 +106,7 @@ impl<'a> LoggedChange<'a> {
         }
     }
 
-    /// The place of the event by which those who watched only what is gone hear that it is.
+    /// Returns the position of the `invalidate` event that follows this change.
     pub(super) fn invalidation(&self) -> EventPlace {
         EventPlace { is_invalidation: true, ..self.place }
     }
@@ -125,7 +123,7 @@ impl<'a> LoggedChange<'a> {
         ResumeToken::of_event(place, self.uuid(), what.finish().as_raw())
     }
 
-    /// The event. Who asks for expanded ones is told more of each change.
+    /// Builds the change event document. `showExpandedEvents` adds further fields.
     pub(super) fn document(&self, options: &StreamOptions, images: &EventImages) -> DocBuf {
         let expanded = options.expanded;
         let after = match self.kind {
@@ -184,7 +182,8 @@ impl<'a> LoggedChange<'a> {
         b.finish()
     }
 
-    /// What names the event in a message. Its documents may be larger than any reply.
+    /// Returns a short description of the event for error messages; the full event may exceed the
+    /// reply size limit.
     pub(super) fn summary(&self) -> DocBuf {
         let (time, increment) = (self.place.time.seconds(), self.place.time.increment());
         let mut b = DocBuilder::new();
@@ -199,7 +198,7 @@ impl<'a> LoggedChange<'a> {
         b.finish()
     }
 
-    /// The event that tells that a stream is at its end.
+    /// Builds the `invalidate` event that ends a stream.
     pub(super) fn invalidate(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         self.append_head(&mut b, (self.invalidation(), "invalidate"), None);
@@ -270,17 +269,17 @@ impl<'a> ChangeKind<'a> {
         }
     }
 
-    /// Whether it wrote a document or took it away.
+    /// Returns whether this is an insert, replace, update or delete.
     pub(super) fn is_of_document(&self) -> bool {
         matches!(self, ChangeKind::Insert(_)) || self.had_document()
     }
 
-    /// Whether it changed or took away a document.
+    /// Returns whether the change modified or deleted an existing document.
     pub(super) fn had_document(&self) -> bool {
         matches!(self, ChangeKind::Replace(_) | ChangeKind::Update { .. } | ChangeKind::Delete(_))
     }
 
-    /// The `_id` of the document that changed, alone in one.
+    /// Returns the `documentKey` of the changed document.
     pub(super) fn document_key(&self) -> Option<DocBuf> {
         let doc = match self {
             ChangeKind::Insert(doc) | ChangeKind::Replace(doc) | ChangeKind::Delete(doc) => *doc,

@@ -7,7 +7,7 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_compat::buckets::view_definition;
 use quire_documents::{CollectionId, Effect, Effects, IndexId, Layout};
 
-/// The fields that depend on the kind of event.
+/// The type-specific fields of a DDL change event.
 pub(super) struct DdlEvent<'a> {
     pub(super) name: &'static str,
     pub(super) description: DocBuf,

@@ -1,11 +1,11 @@
-//! The log, read once for all who watch.
+//! Shared log reader and entry cache for change streams.
 //!
-//! Owns the newest entries in the form in which streams tell of them: the first stream that comes to an
-//! entry reads it, and the others find it here. Who is further behind reads the log for himself until he
-//! has caught up. Nothing is read where nobody watches, and no writer comes by.
+//! Recent entries are decoded once and cached for all streams; a stream that lags further behind
+//! reads the log directly. Nothing is read while no stream is open, and the write path is not
+//! involved.
 //!
 //! ```text
-//! applied ─► follow: reads each entry once ─► watchers: whom it concerns ─call─► streams ─► read: finds it here
+//! applied ─► follow: reads each entry once ─► watchers: affected scopes ─wake─► streams ─► read: cache hit
 //! ```
 
 #[cfg(test)]
@@ -29,33 +29,34 @@ use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// Bytes of entries that are read at once, unless one alone takes more.
+/// Maximum bytes per log read, unless a single entry is larger.
 const READ_BYTES: usize = 256 << 10;
 
-/// Bytes of entries that are kept for others, unless the newest alone takes more.
+/// Capacity of the entry cache. The newest entry is cached even if it exceeds this.
 const RECENT_BYTES_MAX: usize = 16 << 20;
 
-/// What a change counts among them besides its own bytes. Its event is kept as well if it takes no more, as
-/// most do. To make a long one takes hardly longer than to copy it, and it can be far longer than what the
-/// log has of it.
+/// Cache space reserved per change, and the size limit for caching its event. Larger events are
+/// rebuilt each time: that costs little more than a copy, and they can be far larger than their log
+/// entry.
 const RECENT_EVENT_BYTES: usize = 2 << 10;
 
-/// Entries that a stream takes at once of those that are kept.
+/// Maximum number of cached entries returned by one read.
 const TAKEN_MAX: usize = 64;
 
-/// Between calls of streams that are called one after the other.
+/// Pause between batches of stream wake-ups.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// Where the first time of a log is looked for: the start of a term has none.
+/// Number of entries searched for the log's first timestamp; term-start entries have none.
 const FIRST_ENTRIES: u64 = 8;
 
-/// An entry of the log.
+/// A decoded log entry, shared by change streams.
 pub(super) struct WatchedEntry {
     pub(super) index: u64,
     pub(super) time: Timestamp,
     pub(super) bytes: usize,
     content: Effects,
-    /// The short ones of its events as most streams want them, each made for the first one that comes to it.
+    /// Lazily built events in the default format, one slot per effect. Only small events are
+    /// cached.
     plain: Box<[OnceLock<DocBuf>]>,
 }
 
@@ -70,17 +71,17 @@ impl WatchedEntry {
         Ok(WatchedEntry { index, time, bytes, content, plain })
     }
 
-    /// How many places it has at which there may be a change.
+    /// Returns the number of effects, each of which may produce an event.
     pub(super) fn len(&self) -> usize {
         self.content.effects.len()
     }
 
-    /// Whether it waits for the commit of its transaction, which may never have come.
+    /// Returns whether this is a staged part of a large transaction, which may never commit.
     pub(super) fn is_part(&self) -> bool {
         self.content.part().is_some()
     }
 
-    /// How many parts right before it take effect with it.
+    /// Returns how many immediately preceding transaction parts this entry commits.
     pub(super) fn parts(&self) -> Option<u64> {
         self.content.published_parts().map(u64::from).filter(|parts| *parts > 0)
     }
@@ -89,9 +90,9 @@ impl WatchedEntry {
         LoggedChange::at(position, &self.content, self.time)
     }
 
-    /// Whom it concerns; some perhaps more than once.
+    /// Returns the scopes that this entry affects, possibly with duplicates.
     fn scopes(&self) -> impl Iterator<Item = StreamScope> {
-        // A part concerns nobody before its transaction commits, by an entry with the same names.
+        // A staged part affects no stream; the commit entry carries the same collection names.
         let content = Some(&self.content).filter(|_| !self.is_part());
         let names = content.into_iter().flat_map(|content| &content.names.collections);
         let known = names.map(|known| &known.namespace);
@@ -104,7 +105,7 @@ impl WatchedEntry {
         known.chain(new).flat_map(StreamScope::around)
     }
 
-    /// The event of a change that stands there, for a stream without wishes.
+    /// Returns the event for the change at `position` with default options, using the cache.
     pub(super) fn plain_event(&self, position: usize, change: &LoggedChange<'_>) -> DocBuf {
         let kept = self.plain.get(position);
         if let Some(event) = kept.and_then(OnceLock::get) {
@@ -112,28 +113,28 @@ impl WatchedEntry {
         }
         let event = change.document(&StreamOptions::default(), &EventImages::default());
         if let Some(kept) = kept.filter(|_| event.as_bytes().len() <= RECENT_EVENT_BYTES) {
-            // Whoever was quicker has made the same.
+            // A concurrent caller may already have stored the same event.
             let _ = kept.set(event.clone());
         }
         event
     }
 
-    /// What it takes to keep it.
+    /// Returns the size charged to the entry cache.
     fn weight(&self) -> usize {
         self.bytes.saturating_add(self.len().saturating_mul(RECENT_EVENT_BYTES))
     }
 }
 
-/// The log as streams read it.
+/// Reads and caches log entries on behalf of all change streams.
 pub struct ChangeFeed {
     log: Arc<dyn LogStore>,
     recent: Mutex<RecentEntries>,
-    /// Parts of a transaction that are read once more, now that it has committed.
+    /// Cache for the parts of large transactions, which are read again after the commit.
     parts: Mutex<RecentEntries>,
     watchers: Arc<Watchers>,
 }
 
-/// Entries side by side.
+/// A cache of consecutive log entries.
 #[derive(Default)]
 struct RecentEntries {
     entries: VecDeque<Arc<WatchedEntry>>,
@@ -156,7 +157,8 @@ impl ChangeFeed {
         Watching::begin(&self.watchers, scope)
     }
 
-    /// Looks through what is applied, for those who watch. Ends with the server.
+    /// Background task that scans newly applied entries and wakes the affected streams. Runs until
+    /// shutdown.
     pub async fn follow(&self, group: &RaftGroup, host: &dyn Host) {
         let signal = group.sequencer.applied_signal();
         loop {
@@ -178,7 +180,7 @@ impl ChangeFeed {
         }
     }
 
-    /// Keeps nothing for others where nobody watches.
+    /// Clears the caches if no stream is open.
     fn let_go(&self) {
         if !self.watchers.are_there() {
             for kept in [&self.recent, &self.parts] {
@@ -187,11 +189,12 @@ impl ChangeFeed {
         }
     }
 
-    /// Looks through some entries, the first of which is `next`.
+    /// Reads one batch of entries from `next` and records which scopes they affect.
     fn look_through(&self, next: u64, applied: u64) {
         let entries = self.read(next, applied).unwrap_or_default();
         let Some(last) = entries.back() else {
-            // The log was cut, or replaced by a copy. Streams that miss something get an error.
+            // The log was truncated or replaced by a Raft snapshot. Streams that missed entries
+            // will fail.
             self.watchers.skip(applied + 1);
             return;
         };
@@ -202,12 +205,13 @@ impl ChangeFeed {
         self.watchers.note(last.index + 1, &touched.collect::<Vec<_>>());
     }
 
-    /// Entries from `next` on, as many as should be read at once; none behind `through`.
+    /// Returns one batch of entries in `next..=through`.
     pub(super) fn read(&self, next: u64, through: u64) -> Result<VecDeque<Arc<WatchedEntry>>> {
         self.read_shared(&self.recent, next, through)
     }
 
-    /// The same for parts of a transaction, while others go on with what is new.
+    /// Reads parts of a committed transaction through a separate cache, so that they do not evict
+    /// recent entries.
     pub(super) fn read_parts(
         &self,
         next: u64,
@@ -230,7 +234,7 @@ impl ChangeFeed {
             return self.read_log(next, through);
         }
         if next >= behind {
-            // Others who wait meanwhile wait for these very entries.
+            // Read under the lock: any waiting stream needs these same entries.
             let read = self.read_log(next, through)?;
             recent.extend(next == behind, &read);
             return Ok(read);
@@ -243,26 +247,26 @@ impl ChangeFeed {
     fn read_log(&self, next: u64, through: u64) -> Result<VecDeque<Arc<WatchedEntry>>> {
         let entries = match self.log.read(next..=through, READ_BYTES) {
             Err(LogError::Compacted(_)) => return Err(taken_away()),
-            // A copy of the state has arrived, and the log does not begin behind it yet.
+            // A Raft snapshot was installed, but the log has not been reset to follow it yet.
             Ok(entries) if entries.is_empty() && next <= through => return Err(taken_away()),
             entries => entries.map_err(unreadable)?,
         };
         entries.iter().map(|entry| WatchedEntry::read(entry).map(Arc::new)).collect()
     }
 
-    /// The entry with which a stream begins that wants to know what happened from `time` on. Fails when
-    /// some of it may be forgotten.
+    /// Returns the index of the first entry at or after `time`. Fails with
+    /// `ChangeStreamHistoryLost` if relevant entries may have been truncated.
     pub(super) fn seek(&self, time: Timestamp, applied: AppliedPosition) -> Result<u64> {
         let found = self.log.first_since(time).map_err(unreadable)?;
-        // Looked at afterwards, so that nothing was cut off in between.
+        // Check after the lookup, so that a concurrent truncation is detected.
         if time < self.kept_since(applied)? {
             return Err(forgotten());
         }
-        // What is not applied may still be replaced by something else.
+        // Unapplied entries may still be overwritten.
         Ok(found.min(applied.index.next()).0)
     }
 
-    /// Nothing is forgotten of what happened from this time on.
+    /// Returns the earliest timestamp from which the log is complete.
     fn kept_since(&self, applied: AppliedPosition) -> Result<Timestamp> {
         loop {
             let first = self.log.first_index().0;
@@ -270,7 +274,7 @@ impl ChangeFeed {
                 return Ok(Timestamp::ZERO);
             }
             match self.log.read(first..=first.saturating_add(FIRST_ENTRIES), READ_BYTES) {
-                // It was cut since it said where it begins.
+                // The log was truncated concurrently; retry.
                 Err(LogError::Compacted(_)) => {}
                 Err(error) => return Err(unreadable(error)),
                 Ok(oldest) => {
@@ -283,7 +287,8 @@ impl ChangeFeed {
 }
 
 impl RecentEntries {
-    /// Keeps entries that were read, with those before them if they follow.
+    /// Adds entries to the cache. Unless they `follow` the cached entries, the cache is cleared
+    /// first.
     fn extend(&mut self, follow: bool, read: &VecDeque<Arc<WatchedEntry>>) {
         if read.is_empty() {
             return;
@@ -295,7 +300,7 @@ impl RecentEntries {
             self.bytes = self.bytes.saturating_add(entry.weight());
             self.entries.push_back(entry.clone());
         }
-        // The newest is the one that all who watch come for now. Each of them would read it for himself.
+        // Never evict the newest entry: every stream is about to read it.
         while self.bytes > RECENT_BYTES_MAX
             && self.entries.len() > 1
             && let Some(oldest) = self.entries.pop_front()
@@ -305,27 +310,27 @@ impl RecentEntries {
     }
 }
 
-/// The error for a stream whose next entry is gone. Its client begins again where it is, on a member that
-/// still knows what came next.
+/// Returns the resumable error for a stream whose next entry was truncated. The driver can resume
+/// on a member that still has it.
 fn taken_away() -> CommandError {
     CommandError::new(
         Code::RetryChangeStream,
-        "the oplog was cut, or replaced by a copy, while a change stream read it",
+        "the oplog was truncated or replaced by a snapshot while a change stream was reading it",
     )
 }
 
-/// From when on nothing is missing of a log that begins with this entry.
+/// Returns the earliest timestamp from which a log that starts with this entry is complete.
 fn whole_since(first: &Entry) -> Result<Timestamp> {
     let entry = WatchedEntry::read(first)?;
     Ok(match entry.content.part() {
-        // What stood before belongs to the same transaction.
+        // Earlier parts of this transaction were truncated.
         Some(part) if part.effects_before > 0 => part.commit.next(),
         _ if entry.parts().is_some() => entry.time.next(),
         _ => entry.time,
     })
 }
 
-/// The error for a stream whose place the log does not have any more.
+/// Returns the error for a resume point that is no longer in the log.
 pub(super) fn forgotten() -> CommandError {
     CommandError::new(
         Code::ChangeStreamHistoryLost,

@@ -1,7 +1,7 @@
-//! The documents that stand beside an event: as they were before a change, and as they are behind it.
+//! Pre-images and post-images for change events (`fullDocumentBeforeChange`, `fullDocument`).
 //!
-//! Owns where they come from. A collection may have its documents kept in the log as they were before each
-//! change; how an update has left one is made from that and from what was updated.
+//! A collection can record pre-images in the log. The post-image of an update is computed from the
+//! pre-image and the update's diff.
 
 use super::change::{ChangeKind, LoggedChange};
 use super::options::{PostImage, PreImage, StreamOptions};
@@ -11,17 +11,16 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_log::Timestamp;
 
-/// A document beside an event.
+/// A pre-image or post-image of a change event.
 #[derive(Default)]
 pub(super) enum EventImage {
     #[default]
     Unwanted,
-    /// Told as null.
+    /// Reported as null.
     Missing,
     Found(DocBuf),
 }
 
-/// The documents beside an event.
 #[derive(Default)]
 pub(super) struct EventImages {
     pub(super) before: EventImage,
@@ -43,7 +42,7 @@ impl EventImage {
 }
 
 impl EventImages {
-    /// What a stream with these options wants beside a change, as of the time of the view.
+    /// Returns the images that `options` request for a change. `updateLookup` reads from `view`.
     pub(super) fn of(
         change: &LoggedChange<'_>,
         options: &StreamOptions,
@@ -82,7 +81,7 @@ impl EventImages {
         Ok(EventImages { before, after })
     }
 
-    /// Nothing is wanted.
+    /// Returns whether neither image was requested.
     pub(super) fn are_unwanted(&self) -> bool {
         matches!((&self.before, &self.after), (EventImage::Unwanted, EventImage::Unwanted))
     }
@@ -91,7 +90,7 @@ impl EventImages {
 const PRE: (&str, &str) = ("pre-image", "update, delete and replace");
 const POST: (&str, &str) = ("post-image", "update");
 
-/// The error for a document that a stream cannot do without.
+/// Returns the error for a required image that is unavailable.
 fn not_kept(change: &LoggedChange<'_>, (image, events): (&str, &str)) -> CommandError {
     CommandError::new(
         Code::NoMatchingDocument,

@@ -1,12 +1,12 @@
-//! Values as MongoDB writes them into resume tokens: bytes that sort as the values do (`KeyString`).
+//! MongoDB's `KeyString` encoding, as used in resume tokens: bytes that sort in BSON order.
 //!
-//! Owns writing any value, and reading those with which a token begins. A decimal is written as the
-//! double next to it: it stands in a token to tell what a change was, and not to be had again.
+//! Encodes any value, but decodes only the types at the start of a token. Decimals are encoded as
+//! the nearest double, since they only identify an event and are never decoded.
 
 use quire_bson::{Number, RawDoc, RawValue};
 
-/// What a value begins with. Fields of a document begin with the first one of their kind, so that they
-/// sort by type, name and value.
+/// Type tags. A document field starts with the generic tag of its type class, so fields sort by
+/// type, name and value.
 mod tag {
     pub(super) const MIN_KEY: u8 = 10;
     pub(super) const UNDEFINED: u8 = 15;
@@ -36,19 +36,18 @@ mod tag {
     pub(super) const MAX_KEY: u8 = 240;
 }
 
-/// Behind the last value of a key.
+/// Terminates a key.
 pub(super) const END: u8 = 4;
 
 const SIGN: u64 = 1 << 63;
 
-/// The first double that is no 64-bit integer.
+/// 2^63, the smallest double that does not fit an `i64`.
 const INTEGERS_END: f64 = 9_223_372_036_854_775_808.0;
 
-/// Fractions below 2^-255 have their exponent raised by 256, as there are no bits left for smaller ones.
+/// Values below 2^-255 are scaled by 2^256, because the encoding has no bits for smaller exponents.
 const SMALL: f64 = f64::from_bits((1023 - 255) << 52);
 const RAISED: f64 = f64::from_bits((1023 + 256) << 52);
 
-/// Appends a value.
 pub(super) fn append(out: &mut Vec<u8>, value: RawValue<'_>) {
     match value {
         RawValue::MinKey | RawValue::MaxKey | RawValue::Undefined | RawValue::Null => {
@@ -109,7 +108,7 @@ pub(super) fn append(out: &mut Vec<u8>, value: RawValue<'_>) {
     }
 }
 
-/// The tag that all values of a kind share.
+/// Returns the generic tag of the value's type class.
 fn kind(value: RawValue<'_>) -> u8 {
     match value {
         RawValue::MinKey => tag::MIN_KEY,
@@ -144,7 +143,7 @@ fn append_fields(out: &mut Vec<u8>, doc: RawDoc<'_>) {
     out.push(0);
 }
 
-/// Its end is a zero, so one within it is followed by a byte that no next value begins with.
+/// Appends a NUL-terminated string. An embedded NUL is escaped as `00 FF`; no type tag is `FF`.
 fn append_text(out: &mut Vec<u8>, text: &str) {
     for (n, part) in text.as_bytes().split(|byte| *byte == 0).enumerate() {
         if n > 0 {
@@ -180,8 +179,8 @@ fn append_integer(out: &mut Vec<u8>, n: i64) {
     }
 }
 
-/// A whole number but zero: as few bytes as it takes with a bit behind it, which says that no fraction
-/// follows.
+/// Appends a non-zero integer in as few bytes as possible. The lowest bit is clear, meaning that no
+/// fraction follows.
 fn append_whole(out: &mut Vec<u8>, magnitude: u64, is_negative: bool) {
     let shifted = magnitude << 1;
     let left_out = shifted.leading_zeros() as u8 / 8;
@@ -190,7 +189,7 @@ fn append_whole(out: &mut Vec<u8>, magnitude: u64, is_negative: bool) {
     out.extend_from_slice(bytes.get(usize::from(left_out)..).unwrap_or_default());
 }
 
-/// The tag of a number whose whole part takes so many bytes less than eight.
+/// Returns the tag for a number whose integer part takes `8 - left_out` bytes.
 fn whole_tag(left_out: u8, is_negative: bool) -> u8 {
     match is_negative {
         true => tag::NEGATIVE_OF_8_BYTES + left_out,
@@ -198,7 +197,7 @@ fn whole_tag(left_out: u8, is_negative: bool) -> u8 {
     }
 }
 
-/// The greater a negative number's magnitude, the less are its bytes.
+/// Inverts the bits of a negative number, so that larger magnitudes sort first.
 fn of_sign(bits: u64, is_negative: bool) -> u64 {
     if is_negative { !bits } else { bits }
 }
@@ -238,8 +237,8 @@ fn append_large(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
     out.extend_from_slice(&of_sign(bits, is_negative).to_be_bytes());
 }
 
-/// The whole part with a bit behind it that says that a fraction follows, and that in what is left of
-/// eight bytes.
+/// Appends a number with a fraction in eight bytes: the integer part, a set marker bit, then the
+/// fraction.
 fn append_mixed(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
     let whole = magnitude as u64;
     let left = (whole << 1).leading_zeros() as u8 / 8;
@@ -250,7 +249,8 @@ fn append_mixed(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
     out.extend_from_slice(&of_sign(bits, is_negative).to_be_bytes());
 }
 
-/// Reads the values with which a key begins; `None` where another kind of value stands, or none.
+/// Decodes the leading values of a `KeyString`. Each method returns `None` if the next value is
+/// missing or has another type.
 pub(super) struct KeyStringReader<'a> {
     rest: &'a [u8],
 }
@@ -270,7 +270,7 @@ impl<'a> KeyStringReader<'a> {
         Some(*first)
     }
 
-    /// Seconds in the high half, the increment in the low one.
+    /// Reads a timestamp: seconds in the high 32 bits, the increment in the low 32 bits.
     pub(super) fn timestamp(&mut self) -> Option<u64> {
         let (bytes, rest) = self.rest.strip_prefix(&[tag::TIMESTAMP])?.split_first_chunk::<8>()?;
         self.rest = rest;
@@ -291,7 +291,7 @@ impl<'a> KeyStringReader<'a> {
         Some(*bytes)
     }
 
-    /// Whether a document follows that begins with this `operationType`.
+    /// Returns whether the next value is a document that starts with this `operationType`.
     pub(super) fn tells_of(&self, name: &str) -> bool {
         let mut begin = vec![tag::DOCUMENT, tag::STRING];
         begin.extend_from_slice(b"operationType\0");
@@ -299,7 +299,7 @@ impl<'a> KeyStringReader<'a> {
         self.rest.starts_with(&begin)
     }
 
-    /// A whole number that is not negative.
+    /// Reads a non-negative integer.
     pub(super) fn count(&mut self) -> Option<u64> {
         let first = self.byte()?;
         if first == tag::ZERO {
@@ -326,9 +326,9 @@ mod tests {
         out
     }
 
-    /// The bytes are those of MongoDB.
+    /// The expected bytes come from MongoDB.
     #[test]
-    fn values_have_the_bytes_that_they_have_in_tokens() {
+    fn encoding_matches_mongodb() {
         let table: [(Bson, &[u8]); 14] = [
             (0.into(), &[0x29]),
             (1.into(), &[0x2B, 0x02]),
@@ -355,7 +355,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_sort_as_their_bytes_do(a in any::<f64>(), b in any::<f64>(), n in any::<i64>()) {
+        fn encoding_preserves_numeric_order(a in any::<f64>(), b in any::<f64>(), n in any::<i64>()) {
             prop_assume!(!a.is_nan() && !b.is_nan());
             prop_assert_eq!(key(a).cmp(&key(b)), a.partial_cmp(&b).unwrap());
             let below = n.saturating_sub(1);
@@ -363,13 +363,13 @@ mod tests {
         }
 
         #[test]
-        fn a_count_is_read_as_it_was_written(n in 0..=i64::MAX) {
+        fn count_round_trips(n in 0..=i64::MAX) {
             let key = key(n);
             prop_assert_eq!(KeyStringReader::new(&key).count(), Some(n.cast_unsigned()));
         }
 
         #[test]
-        fn what_is_no_key_is_not_read(bytes in proptest::collection::vec(any::<u8>(), 0..12)) {
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..12)) {
             let mut reader = KeyStringReader::new(&bytes);
             let _ = (reader.timestamp(), reader.count(), reader.flag(), reader.uuid());
         }

@@ -1,7 +1,7 @@
-//! Events that are too large for a document.
+//! `$changeStreamSplitLargeEvent`: splits change events that exceed the BSON size limit.
 //!
-//! Owns how they are taken apart for clients that ask for it: each part has some of the fields, and a token
-//! behind which the next part follows. For all others the reply refuses them, as any document of that size.
+//! Each fragment holds some of the fields and has its own resume token. Without the stage, an
+//! oversized event fails like any oversized document.
 
 use super::options::StreamStart;
 use super::resume_token::ResumeToken;
@@ -13,20 +13,20 @@ use quire_query::pipeline::{Flow, Stage, StageStep};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// A document of a collection may have 16 MB, and what an event tells beside it has room too.
+/// Maximum event size: a 16 MB document plus room for the event's other fields.
 const EVENT_BYTES_MAX: usize = (16 << 20) + (8 << 10);
 
-/// Token, number and length of a part, but for the bytes of the event's own token.
+/// Overhead per fragment, excluding the event's own resume token.
 const HEAD_BYTES: usize = 128;
 
-/// The last stage of a stream.
+/// The final stage of a change stream, which splits oversized events if requested.
 pub struct LargeEvents {
     are_split: bool,
-    /// Where the stream went on, until its first event has come.
+    /// The token that the stream resumed from. Cleared at the first event.
     start: Option<ResumeToken>,
-    /// Parts that are not given yet.
+    /// Fragments not yet returned.
     waiting: VecDeque<DocBuf>,
-    /// What they take.
+    /// Memory charge for the waiting fragments.
     memory: MemoryCharge,
     /// The part that was returned last.
     current: Option<DocBuf>,
@@ -42,7 +42,7 @@ impl LargeEvents {
         LargeEvents { are_split, start, waiting: VecDeque::new(), memory, current: None }
     }
 
-    /// How many parts of an event the client has already.
+    /// Returns how many fragments of this event the client received before resuming.
     fn known_parts(&mut self, token: RawDoc<'_>, is_large: bool) -> Result<usize> {
         let Some(start) = self.start.take() else { return Ok(0) };
         let Some(Some(last)) = start.is_of(&ResumeToken::parse(token)?) else { return Ok(0) };
@@ -51,11 +51,11 @@ impl LargeEvents {
                 return Ok(usize::try_from(last).unwrap_or(usize::MAX).saturating_add(1));
             }
             (false, _) => "has no $changeStreamSplitLargeEvent stage",
-            (true, false) => "gives the whole event at once",
+            (true, false) => "does not split this event",
         };
         Err(CommandError::new(
             Code::ChangeStreamFatalError,
-            format!("cannot resume behind a part of an event: the pipeline {lacks}"),
+            format!("cannot resume after an event fragment: the pipeline {lacks}"),
         ))
     }
 
@@ -105,7 +105,7 @@ fn too_large(bytes: usize) -> CommandError {
     )
 }
 
-/// Spreads the fields of an event over as few documents as take them, the smallest ones first.
+/// Packs the fields of an event into fragments of at most `bytes_max`, smallest fields first.
 fn split(event: RawDoc<'_>, token: &ResumeToken, bytes_max: usize) -> Result<VecDeque<DocBuf>> {
     let bytes = |field: &RawElement<'_>| 2 + field.key_bytes().len() + field.value_bytes().len();
     let head = HEAD_BYTES + token.to_doc().as_bytes().len();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn each_field_is_in_one_part() {
+    fn each_field_is_in_one_fragment() {
         let event = event(1000);
         let parts = split(event.as_raw(), &token(), 1500).unwrap();
         let keys = |part: &DocBuf| -> Vec<String> {
@@ -181,10 +181,10 @@ mod tests {
         assert_eq!(keys[0], ["_id", "splitEvent", "operationType", "ns", "fullDocument"]);
         assert_eq!(keys[1], ["_id", "splitEvent", "fullDocumentBeforeChange"]);
         assert!(parts.iter().all(|part| part.as_bytes().len() <= 1500));
-        assert!(split(event.as_raw(), &token(), 1000).is_err(), "a field alone is too large");
+        assert!(split(event.as_raw(), &token(), 1000).is_err(), "a single field exceeds the limit");
     }
 
-    /// What comes out for one event that a stream begins with.
+    /// Returns the stage's output for the first event of a stream.
     fn told(stage: &mut LargeEvents, event: &DocBuf) -> Result<Vec<Document>> {
         let mut found = Vec::new();
         let mut full = |row: PipelineRow<'_>| {
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_goes_on_behind_a_part() {
+    fn resumes_after_fragment() {
         let (large, small) = (event(EVENT_BYTES_MAX / 2), event(1));
         let all = told(&mut stage(true, &StreamStart::Now), &large).unwrap();
         let part = |n: i32| Some(doc! {"fragment": n, "of": 2});
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_gets_parts_who_did_not_ask() {
+    fn splits_only_large_events_on_request() {
         let start = StreamStart::After(ResumeToken::of_time(Timestamp::new(1, 1)));
         let expected = [doc! {"_id": token().to_doc().as_raw().to_document(), "split": null}];
         for (are_split, bytes) in [(false, EVENT_BYTES_MAX / 2), (true, 1)] {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_that_wait_count_as_memory_in_use() {
+    fn waiting_fragments_are_charged_to_memory() {
         let large = event(EVENT_BYTES_MAX / 2);
         let token = token().to_doc();
         let row = PipelineRow { doc: large.as_raw(), meta: token.as_raw() };

@@ -1,4 +1,4 @@
-//! What a client says to `$changeStream`.
+//! Options of the `$changeStream` stage.
 
 use super::STAGE;
 use super::resume_token::{ResumeToken, catch_up_of};
@@ -6,41 +6,41 @@ use quire_bson::{DocBuf, FieldReader, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 
-/// The option by which a stream whose place the log has forgotten begins with what has changed since. Drivers
-/// that pass on no options but their own pass on tokens, so it may stand there too.
+/// Option that enables catch-up when the resume point is no longer in the log. It is also accepted
+/// inside the resume token, for drivers that do not pass on unknown options.
 pub(super) const CATCH_UP: &str = "catchUp";
 
-/// Which document goes with an update.
+/// The `fullDocument` option: which post-image an update event includes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PostImage {
     #[default]
     None,
-    /// As it is when the event is read.
+    /// `updateLookup`: the document's version at the time the event is read.
     Current,
-    /// As the update has left it, where that was kept; else null.
+    /// The document right after the update, or null if unavailable.
     WhenAvailable,
     Required,
 }
 
-/// Whether the document that was there before goes with a change of it.
+/// The `fullDocumentBeforeChange` option: whether events include the pre-image.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PreImage {
     #[default]
     None,
-    /// Where it was kept; else null.
+    /// The pre-image, or null if unavailable.
     WhenAvailable,
     Required,
 }
 
-/// Where a stream begins.
+/// The start position of a change stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum StreamStart {
-    /// With what happens from now on.
+    /// Starts with the next change.
     #[default]
     Now,
-    /// With what happened at this time.
+    /// `startAtOperationTime` (inclusive).
     At(Timestamp),
-    /// Behind what the token is of.
+    /// `resumeAfter` or `startAfter`.
     After(ResumeToken),
 }
 
@@ -49,19 +49,20 @@ pub struct StreamOptions {
     pub start: StreamStart,
     pub post_image: PostImage,
     pub pre_image: PreImage,
-    /// Changes of the catalogue are told too, and more of each change.
+    /// `showExpandedEvents`: report DDL events and additional fields.
     pub expanded: bool,
-    /// What an update has changed is told as the oplog has it.
+    /// `showRawUpdateDescription`: report updates in the oplog's diff format.
     pub raw_differences: bool,
     pub whole_deployment: bool,
-    /// How far the stream has come with catching up, empty where it has not begun; `None` where it must not.
+    /// Catch-up progress: empty if it has not started, `None` if catch-up is disabled.
     pub catch_up: Option<DocBuf>,
-    /// For how many seconds documents are told as they were; the server's setting, not the client's.
+    /// How long pre-images and post-images stay available, in seconds. Set by the server, not the
+    /// client.
     pub image_lifetime: Option<u32>,
 }
 
 impl StreamOptions {
-    /// Whether events have the form that most streams ask for, and share.
+    /// Returns whether events use the default format, which streams share through a cache.
     pub(super) fn tell_plainly(&self) -> bool {
         !self.expanded && !self.raw_differences
     }
@@ -116,13 +117,14 @@ fn choice<T: Copy + Default>(
     })
 }
 
-/// To be read before the token is.
+/// Parses the catch-up option. Must run before the resume token is consumed.
 fn catch_up(arguments: &mut FieldReader<'_>) -> Result<Option<DocBuf>> {
     let token = |name| arguments.peek(name)?.as_document();
     let token = ["resumeAfter", "startAfter"].into_iter().find_map(token);
     let is_asked = arguments.optional_bool(CATCH_UP)?.unwrap_or(false)
         || matches!(token.and_then(|token| token.get(CATCH_UP)), Some(RawValue::Boolean(true)));
-    // Who has begun with it goes on, whether or not it is asked for again: the rest would be missing.
+    // A catch-up in progress continues even without the option; otherwise the client would miss
+    // changes.
     Ok(token.and_then(catch_up_of).or_else(|| is_asked.then(DocBuf::new)))
 }
 
@@ -180,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn every_option_is_read() {
+    fn parses_all_options() {
         assert_eq!(parse(doc! {}).unwrap(), StreamOptions::default());
         let all = parse(doc! {
             "startAtOperationTime": BsonTime { time: 7, increment: 2 },
@@ -213,13 +215,13 @@ mod tests {
             let begun = ResumeToken::parse(DocBuf::from(&token(false)).as_raw()).unwrap();
             let begun = begun.to_doc_catching_up(place.as_raw()).as_raw().to_document();
             for token in [begun.clone(), asking(begun)] {
-                assert_eq!(catch_up(token), Some(place.clone()), "it goes on where it was");
+                assert_eq!(catch_up(token), Some(place.clone()), "catch-up continues from its position");
             }
         }
     }
 
     #[test]
-    fn options_that_make_no_sense_are_refused() {
+    fn invalid_options_are_rejected() {
         let time = || BsonTime { time: 7, increment: 2 };
         for (options, code) in [
             (Bson::from(1), 50808),

@@ -1,19 +1,19 @@
-//! Resume tokens: the place of a stream, as the text that clients keep and bring back.
+//! Change stream resume tokens.
 //!
-//! | value | of an event | of a time |
+//! | value | event token | high-water mark token |
 //! |---|---|---|
-//! | time | its own | before which all was looked at |
+//! | timestamp | of the event | everything before it was scanned |
 //! | version | 2 | 2 |
-//! | kind | 128 | 0 |
-//! | number within its transaction | from 0 on | 0 |
-//! | whether it tells that the stream ends | | false |
-//! | UUID of the collection | or null | null; told where the stream may have to [catch up](super::catch_up) |
-//! | what happened | `{operationType, documentKey}` or `{operationType, operationDescription}` | |
-//! | number of the fragment | where it was split | |
+//! | token type | 128 | 0 |
+//! | index within the transaction | from 0 | 0 |
+//! | is an `invalidate` event | | false |
+//! | collection UUID | or null | null, unless the stream may need to catch up |
+//! | event identifier | `{operationType, documentKey}` or `{operationType, operationDescription}` | |
+//! | fragment number | if the event was split | |
 //!
-//! They stand there as [`super::key_string`] writes them, so the texts sort as the events do, and are
-//! those of MongoDB. While a stream catches up, how far it has come with that stands behind their end: whoever
-//! keeps a text has all of it.
+//! The values are encoded as a `KeyString`, so tokens sort in event order and match MongoDB's.
+//! During catch-up, the progress is appended after the terminator, so `_data` alone is enough to
+//! resume.
 
 use super::key_string::{self, KeyStringReader};
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, shell_text, validate};
@@ -26,46 +26,46 @@ const OF_EVENT: u64 = 128;
 
 const DATA: &str = "_data";
 
-/// The last byte of a text in which a document and its length stand behind [`key_string::END`].
+/// Last byte of a token that has a catch-up document and its length after [`key_string::END`].
 const CATCH_UP_END: u8 = 5;
 
-/// Most tokens are no longer.
+/// Initial buffer capacity, enough for most tokens.
 const KEY_BYTES: usize = 128;
 
-/// Where an event stands among all others. Before those of its time comes the time itself.
+/// The position of an event in stream order. A high-water mark sorts before the events with the
+/// same timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EventPlace {
     pub time: Timestamp,
     pub is_event: bool,
-    /// Within its transaction.
+    /// Index of the event within its transaction.
     pub number: u64,
-    /// It tells those who watched what is gone that nothing more will come. Follows the event by which
-    /// that went.
+    /// Whether this is the `invalidate` event, which follows the drop or rename that caused it.
     pub is_invalidation: bool,
 }
 
 impl EventPlace {
-    /// Before everything that happened at this time.
+    /// Returns the position before all events at `time`.
     pub fn before(time: Timestamp) -> EventPlace {
         EventPlace { time, is_event: false, number: 0, is_invalidation: false }
     }
 }
 
-/// The place of a stream: behind an event, or before a time.
+/// A change stream position: after an event, or before a timestamp (a high-water mark).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResumeToken {
     place: EventPlace,
-    /// All values, without the end.
+    /// The encoded values, without the terminator.
     key: Vec<u8>,
 }
 
 impl ResumeToken {
-    /// Of a stream that has seen everything before this time.
+    /// Returns a high-water mark token: all events before `time` have been seen.
     pub fn of_time(time: Timestamp) -> ResumeToken {
         ResumeToken::at(EventPlace::before(time), None)
     }
 
-    /// Of an event; `what` says what happened.
+    /// Returns the token of an event with the given event identifier.
     pub fn of_event(place: EventPlace, uuid: Option<&[u8; 16]>, what: RawDoc<'_>) -> ResumeToken {
         let mut token = ResumeToken::at(place, uuid);
         key_string::append(&mut token.key, RawValue::Document(what));
@@ -89,7 +89,8 @@ impl ResumeToken {
         ResumeToken { place, key }
     }
 
-    /// Everything before this time was looked at. A stream that may have to catch up says in which collection.
+    /// Advances the high-water mark to `time`. A stream that may need to catch up also records its
+    /// collection's UUID.
     pub(super) fn advance_to(&mut self, time: Timestamp, uuid: Option<&[u8; 16]>) {
         let place = EventPlace::before(time);
         if place > self.place || uuid.is_some() && !self.place.is_event {
@@ -97,7 +98,7 @@ impl ResumeToken {
         }
     }
 
-    /// The token of one of the parts into which the event was split.
+    /// Returns the token of one fragment of a split event.
     #[must_use]
     pub fn with_fragment(&self, number: u64) -> ResumeToken {
         let mut part = self.clone();
@@ -109,12 +110,12 @@ impl ResumeToken {
         self.place
     }
 
-    /// That of the collection whose documents the client knows. `None` where it is not told, and behind what put
-    /// others in their place.
+    /// Returns the UUID of the collection whose documents the client has seen. `None` if the token
+    /// has none, or after a rename or invalidation.
     pub(super) fn uuid(&self) -> Option<[u8; 16]> {
         let mut values = KeyStringReader::new(&self.key);
         values.timestamp()?;
-        // Version, kind and number.
+        // Skip the version, token type and transaction index.
         for _ in 0..3 {
             values.count()?;
         }
@@ -123,7 +124,8 @@ impl ResumeToken {
         (!is_invalidation && !values.tells_of("rename")).then_some(uuid)
     }
 
-    /// Whether it is that of an event, or of a part: then with the part's number.
+    /// Returns `Some` if this token belongs to `event`, with the fragment number if it is a
+    /// fragment's token.
     pub fn is_of(&self, event: &ResumeToken) -> Option<Option<u64>> {
         let rest = self.key.strip_prefix(event.key.as_slice())?;
         if rest.is_empty() {
@@ -137,7 +139,7 @@ impl ResumeToken {
         self.to_doc_with(&[])
     }
 
-    /// The token of a stream that has come so far with catching up.
+    /// Encodes the token with the given catch-up progress appended.
     pub(super) fn to_doc_catching_up(&self, place: RawDoc<'_>) -> DocBuf {
         let place = place.as_bytes();
         let length = u32::try_from(place.len()).unwrap_or(u32::MAX).to_be_bytes();
@@ -156,7 +158,7 @@ impl ResumeToken {
         doc.finish()
     }
 
-    /// Reads what a client brings back.
+    /// Parses a resume token sent by a client.
     pub fn parse(token: RawDoc<'_>) -> Result<ResumeToken> {
         let Some(RawValue::String(text)) = token.get(DATA) else {
             return Err(CommandError::location(
@@ -184,13 +186,13 @@ impl ResumeToken {
     }
 }
 
-/// How far the stream whose token this is had come with catching up; `None` where it did not.
+/// Returns the catch-up progress stored in a token, if any.
 pub(super) fn catch_up_of(token: RawDoc<'_>) -> Option<DocBuf> {
     let Some(RawValue::String(text)) = token.get(DATA) else { return None };
     catch_up_in(&bytes_of(text)?).map(|(_, place)| place)
 }
 
-/// The same in the bytes of a token, and where it begins.
+/// Returns the offset and contents of the catch-up document in a token's bytes, if any.
 fn catch_up_in(bytes: &[u8]) -> Option<(usize, DocBuf)> {
     let (rest, length) = bytes.strip_suffix(&[CATCH_UP_END])?.split_last_chunk()?;
     let begin = rest.len().checked_sub(u32::from_be_bytes(*length) as usize)?;
@@ -216,7 +218,7 @@ fn bytes_of(text: &str) -> Option<Vec<u8>> {
 }
 
 fn malformed() -> CommandError {
-    CommandError::new(Code::InvalidResumeToken, "Invalid resume token: no server has made it")
+    CommandError::new(Code::InvalidResumeToken, "Invalid resume token: _data is malformed")
 }
 
 fn place_of(key: &[u8]) -> Result<EventPlace> {
@@ -261,9 +263,9 @@ mod tests {
         doc! {"operationType": "insert", "documentKey": {"_id": id}}
     }
 
-    /// As MongoDB 8.2 gives them for the same events.
+    /// The expected tokens come from MongoDB 8.2.
     #[test]
-    fn tokens_are_those_of_mongodb() {
+    fn tokens_match_mongodb() {
         let begin = "826B0096EA000000";
         let uuid = "6E5A10044247CE608D744FCE92499E04EA1B0523";
         let inserted = "463C6F7065726174696F6E54797065003C696E736572740046646F63756D656E744B657900";
@@ -298,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn they_sort_as_events_happen() {
+    fn tokens_sort_in_event_order() {
         let first = event(4, 0, insert(9));
         let later = [
             ResumeToken::of_time(Timestamp::new(1_795_200_746, 4)),
@@ -312,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_knows_its_event_and_the_part_of_it() {
+    fn token_identifies_event_and_fragment() {
         let (one, other) = (event(4, 0, insert(1)), event(4, 0, insert(10)));
         assert_eq!(one.is_of(&one), Some(None));
         assert_eq!(one.with_fragment(3).is_of(&one), Some(Some(3)));
@@ -321,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_knows_whose_documents_were_seen() {
+    fn token_records_collection_uuid() {
         assert_eq!(event(4, 0, insert(1)).uuid(), Some(UUID));
         assert_eq!(event(4, 0, doc! {"operationType": "rename"}).uuid(), None);
         let mut idle = ResumeToken::of_time(Timestamp::new(5, 1));
@@ -334,18 +336,18 @@ mod tests {
     }
 
     #[test]
-    fn how_far_a_stream_has_caught_up_stands_behind_the_end() {
+    fn catch_up_progress_follows_terminator() {
         let place = DocBuf::from(&doc! {"told": {"_id": 4}});
         let token = event(4, 0, insert(1));
         let marked = token.to_doc_catching_up(place.as_raw());
-        assert_eq!(marked.as_raw().iter().count(), 1, "the text is all that has to be kept");
+        assert_eq!(marked.as_raw().iter().count(), 1, "_data alone must be enough to resume");
         assert_eq!(catch_up_of(marked.as_raw()), Some(place));
         assert_eq!(ResumeToken::parse(marked.as_raw()).unwrap(), token);
         assert_eq!(catch_up_of(token.to_doc().as_raw()), None);
     }
 
     #[test]
-    fn what_is_no_token_is_refused() {
+    fn invalid_tokens_are_rejected() {
         for (token, code) in [
             (doc! {}, 40647),
             (doc! {"_data": 1}, 40647),

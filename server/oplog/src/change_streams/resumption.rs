@@ -1,11 +1,11 @@
-//! The beginning of a stream that goes on where another one was.
+//! Locates the resume point when a change stream is resumed.
 
 use super::resume_token::{EventPlace, ResumeToken};
 use quire_bson::shell_text;
 use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
 
-/// Lets nothing through up to the place of a token.
+/// Filters out events up to and including a resume token's position.
 pub(super) struct Resumption {
     token: ResumeToken,
     is_found: bool,
@@ -20,8 +20,8 @@ impl Resumption {
         &self.token
     }
 
-    /// Whether an event is behind the place. Fails when that was another event's, or nobody's: then the
-    /// client's token is from somewhere else, and what it has seen is not what happened here.
+    /// Returns whether an event comes after the resume point. Fails if the token's event is not
+    /// found, which means that the token belongs to a different history.
     pub(super) fn is_passed(
         &mut self,
         place: EventPlace,
@@ -31,7 +31,7 @@ impl Resumption {
         let found = if order == Ordering::Equal { self.token.is_of(&token()) } else { None };
         if let Some(part) = found {
             self.is_found = true;
-            // Of an event that was split, the other parts are still to come.
+            // The remaining fragments of a split event must still be returned.
             return Ok(part.is_some());
         }
         match order {

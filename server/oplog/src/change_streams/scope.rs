@@ -1,21 +1,21 @@
-//! Which collections a stream is about.
+//! The scope of a change stream: a collection, a database or the deployment.
 
 use quire_documents::Namespace;
 
-/// Databases that are the server's own.
+/// Internal databases, which deployment-wide streams exclude.
 const INTERNAL: [&str; 3] = ["admin", "config", "local"];
 
-/// What is watched. Collections are known by their names, whichever have them at the time.
+/// The namespaces that a change stream watches. Collections are matched by name, not by UUID.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum StreamScope {
     Collection(Namespace),
     Database(String),
-    /// All databases but the server's own.
+    /// All databases except the internal ones.
     Deployment,
 }
 
 impl StreamScope {
-    /// All that what happens to a collection of this name may belong to.
+    /// Returns all scopes that a change to this namespace may affect.
     pub(super) fn around(namespace: &Namespace) -> impl Iterator<Item = StreamScope> + use<> {
         let database = namespace.database();
         let deployment = StreamScope::Deployment;
@@ -24,7 +24,7 @@ impl StreamScope {
         [StreamScope::Collection(namespace.clone()), database].into_iter().chain(whole)
     }
 
-    /// Whether what happens to a collection of this name belongs to it.
+    /// Returns whether changes to this namespace are in scope.
     pub fn includes(&self, namespace: &Namespace) -> bool {
         match self {
             StreamScope::Collection(watched) => watched == namespace,
@@ -34,10 +34,10 @@ impl StreamScope {
         }
     }
 
-    /// Whether the end of a database is told as such.
+    /// Returns whether database-level events such as `dropDatabase` are in scope.
     pub fn includes_database(&self, database: &str) -> bool {
         match self {
-            // It hears of its collection alone.
+            // A collection stream sees only its own collection's events.
             StreamScope::Collection(_) => false,
             StreamScope::Database(watched) => watched == database,
             StreamScope::Deployment => !INTERNAL.contains(&database),

@@ -1,4 +1,4 @@
-//! One stream: its place in the log, and what it tells of each change.
+//! A single change stream: tracks its log position and produces its events.
 
 use super::catch_up::{CatchUpPlace, CatchUpStep};
 use super::change::{ChangeKind, LoggedChange};
@@ -19,20 +19,20 @@ use quire_query::interruption::checkpoint;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Bytes of events that are made at once, unless one alone takes more.
+/// Maximum bytes of events produced per call, unless a single event is larger.
 const MADE_BYTES: usize = 64 << 10;
 
-/// Bytes of entries that are looked through in one turn on the thread, and what an entry counts besides its
-/// own. A stream that finds nothing in a long log lets others have their turns.
+/// Bytes of log scanned before yielding the thread, and the fixed cost counted per entry. Keeps a
+/// stream that finds no events from starving other tasks.
 const LOOKED_BYTES: usize = 256 << 10;
 const ENTRY_BYTES: usize = 256;
 
-/// What is to be looked at next.
+/// The next log entry and effect to examine.
 #[derive(Clone, Copy)]
 struct LogPlace {
     entry: u64,
     effect: usize,
-    /// The entry is a part of the transaction that this one commits, and told in its place.
+    /// While replaying the parts of a large transaction, the index of its commit entry.
     commit: Option<u64>,
 }
 
@@ -41,7 +41,7 @@ impl LogPlace {
         LogPlace { entry, effect: 0, commit: None }
     }
 
-    /// The place behind the entry.
+    /// Returns the position after the current entry.
     fn behind(self) -> LogPlace {
         let next = self.entry + 1;
         match self.commit {
@@ -51,30 +51,29 @@ impl LogPlace {
     }
 }
 
-/// The events of a stream, made while they are asked for. Between two batches it holds its place and
-/// nothing else.
+/// A change stream. Events are produced on demand; between batches it holds only its position.
 pub struct ChangeStream {
     feed: Arc<ChangeFeed>,
     watching: Watching,
     scope: StreamScope,
     options: StreamOptions,
-    /// Until the place is behind it from which the stream goes on.
+    /// Set until the stream has passed its resume point.
     resumption: Option<Resumption>,
-    /// While it tells what has changed since a time that the log has forgotten.
+    /// Set while the stream catches up from a resume point that is no longer in the log.
     catch_up: Option<CatchUpPlace>,
-    /// `None` until its beginning was looked for.
+    /// `None` until the start position has been located.
     next: Option<LogPlace>,
-    /// Entries from the next one on.
+    /// Read-ahead buffer, starting at the next entry.
     ahead: VecDeque<Arc<WatchedEntry>>,
-    /// Behind all that was looked at.
+    /// Resume token after everything scanned so far.
     token: ResumeToken,
-    /// There is more to look through that is applied.
+    /// Whether applied entries remain to be scanned.
     is_behind: bool,
     is_over: bool,
 }
 
 impl ChangeStream {
-    /// A stream that is opened when so much of the log is applied.
+    /// Opens a stream. `applied` is the current applied position of the log.
     pub fn open(
         feed: Arc<ChangeFeed>,
         scope: StreamScope,
@@ -102,7 +101,8 @@ impl ChangeStream {
         }
     }
 
-    /// Looks for the beginning of a stream that may catch up, and begins with that where the log has forgotten it.
+    /// Locates the start of a stream that may catch up, and starts catch-up if the resume point is
+    /// no longer in the log.
     fn find_beginning(&mut self, view: &ReadView, applied: AppliedPosition) -> Result<()> {
         let Some(from) = self.resumption.as_ref().map(Resumption::token) else { return Ok(()) };
         let (place, uuid) = (from.place(), from.uuid());
@@ -113,7 +113,7 @@ impl ChangeStream {
                 self.next = Some(LogPlace::at(entry));
                 return Ok(());
             }
-            // The documents that it has come by were others.
+            // The catch-up progress refers to a different collection.
             Ok(_) => forgotten(),
             Err(refused) => refused,
         };
@@ -124,7 +124,7 @@ impl ChangeStream {
         self.catch_up = Some(match &self.catch_up {
             Some(former) if is_same => former.begin_again(),
             None if is_same => CatchUpPlace::since(place.time),
-            // Its documents may have been there for long, under another name.
+            // A renamed collection may hold documents of any age, so report them all.
             _ => CatchUpPlace::since(Timestamp::ZERO),
         });
         self.next = Some(LogPlace::at(applied.index.next().0));
@@ -132,14 +132,14 @@ impl ChangeStream {
         Ok(())
     }
 
-    /// The collection that is watched, for a stream that may catch up.
+    /// Returns the watched collection if catch-up is enabled.
     fn watched<'v>(&self, view: &'v ReadView) -> Option<&'v Arc<Collection>> {
         let StreamScope::Collection(watched) = &self.scope else { return None };
         self.options.catch_up.as_ref()?;
         view.catalog().find(watched).filter(|found| !found.is_view())
     }
 
-    /// Takes a step among the documents. Everything in the log that the view knows of is told.
+    /// Runs one catch-up step. All log entries included in `view` must already have been reported.
     fn go_on_catching_up(
         &mut self,
         (view, applied): (&ReadView, Timestamp),
@@ -151,12 +151,12 @@ impl ChangeStream {
         self.token.advance_to(applied.next(), uuid);
         let (options, token) = (&self.options, &self.token);
         self.catch_up = CatchUpStep { view, watched, options, token }.tell(place, made)?;
-        // Where a step tells nothing, others have their turn before the next one.
+        // If the step produced no events, yield before the next one.
         self.is_behind = made.is_empty() && self.catch_up.is_some();
         Ok(())
     }
 
-    /// The entry to be looked at next, and from where on; `None` where it is not applied yet.
+    /// Returns the next entry to scan and the position in it, or `None` if it is not applied yet.
     fn entry(&mut self, applied: AppliedPosition) -> Result<Option<(Arc<WatchedEntry>, LogPlace)>> {
         let mut place = match (self.next, &self.resumption) {
             (Some(place), _) => place,
@@ -177,15 +177,14 @@ impl ChangeStream {
         if !is_read {
             self.ahead = match place.commit {
                 Some(commit) => self.feed.read_parts(place.entry, commit - 1)?,
-                // What lies between is not even taken along.
+                // `through` excludes entries that cannot affect this stream.
                 None => self.feed.read(place.entry, through)?,
             };
         }
         Ok(self.ahead.front().map(|entry| (entry.clone(), place)))
     }
 
-    /// Looks through an entry from one of its effects on, and makes as many events as should be made at
-    /// once.
+    /// Scans an entry from the given effect and produces up to one batch of events.
     fn look_through(
         &mut self,
         (entry, place): (&WatchedEntry, LogPlace),
@@ -193,12 +192,12 @@ impl ChangeStream {
         made: &mut Vec<DocBuf>,
     ) -> Result<()> {
         if let Some(parts) = entry.parts() {
-            // Its transaction is told by going through these once more.
+            // A commit entry: go back and replay the parts of its transaction.
             let first = LogPlace::at(entry.index.saturating_sub(parts));
             self.next = Some(LogPlace { commit: Some(entry.index), ..first });
             return Ok(());
         }
-        // A part is passed by until its transaction commits.
+        // Skip a staged part until its transaction commits.
         let is_told = place.commit.is_some() || !entry.is_part();
         let end = if is_told { entry.len() } else { 0 };
         let (mut bytes, mut last, mut effect) = (0_usize, None, place.effect);
@@ -208,7 +207,7 @@ impl ChangeStream {
                 let before = made.len();
                 let plain = || entry.plain_event(effect, &change);
                 let told = match self.tell(&change, plain, moment, made) {
-                    // Those before it are given first. It fails again when it is its turn.
+                    // Return the earlier events first; the error recurs on the next call.
                     Err(_) if !made.is_empty() => break,
                     told => told?,
                 };
@@ -230,8 +229,8 @@ impl ChangeStream {
         Ok(())
     }
 
-    /// Makes the events of a change: none, its own, or behind that the one that ends the stream. Gives the
-    /// place of the last one.
+    /// Appends the events for a change: its own if in scope, then `invalidate` if it ends the
+    /// stream. Returns the position of the last one.
     fn tell(
         &mut self,
         change: &LoggedChange<'_>,
@@ -262,7 +261,7 @@ impl ChangeStream {
         Ok(last)
     }
 
-    /// Whether the event that a change has at this place is behind that where the stream goes on.
+    /// Returns whether the event at this position comes after the resume point.
     fn is_passed(&mut self, change: &LoggedChange<'_>, place: EventPlace) -> Result<bool> {
         let Some(resumption) = &mut self.resumption else { return Ok(true) };
         let is_passed = resumption.is_passed(place, || change.token_at(place))?;
@@ -275,7 +274,7 @@ impl ChangeStream {
     fn is_told(&self, change: &LoggedChange<'_>) -> bool {
         match change.kind {
             _ if change.is_of_view() && !self.hears_of_views() => false,
-            // No stream tells of measurements.
+            // Writes to time series collections are never reported.
             _ if change.is_of_view() && change.kind.is_of_document() => false,
             ChangeKind::Expanded { .. } if !self.options.expanded => false,
             ChangeKind::DropDatabase(name) => self.scope.includes_database(name),
@@ -284,12 +283,12 @@ impl ChangeStream {
         }
     }
 
-    /// Who watches a collection does not, whatever else has its name.
+    /// Returns whether view events are reported. A collection stream never reports them.
     fn hears_of_views(&self) -> bool {
         self.options.expanded && !matches!(self.scope, StreamScope::Collection(_))
     }
 
-    /// Whether what is watched is gone by a change.
+    /// Returns whether the change invalidates the stream.
     fn is_last(&self, change: &LoggedChange<'_>) -> bool {
         match (&self.scope, &change.kind) {
             _ if change.is_of_view() => false,
@@ -312,7 +311,8 @@ impl DocumentMaker for ChangeStream {
         self.is_behind = false;
         if self.next.is_none() && self.options.catch_up.is_some() {
             if self.token.place() > EventPlace::before(applied.timestamp.next()) {
-                // Documents are older on this member than the client knows them.
+                // This member lags behind the resume token, so its documents are too old for
+                // catch-up.
                 return Ok(made);
             }
             self.find_beginning(view, applied)?;
@@ -332,7 +332,7 @@ impl DocumentMaker for ChangeStream {
         }
         if made.is_empty() && !self.is_over {
             let uuid = match self.is_behind {
-                // The name may be another collection's by now.
+                // The name may refer to a different collection by now.
                 true => self.token.uuid().filter(|_| self.options.catch_up.is_some()),
                 false => self.watched(view).map(|found| found.uuid),
             };

@@ -1,24 +1,23 @@
-//! What an update has changed, by the paths of its fields.
+//! Builds the `updateDescription` of a change event from the diff stored in the log.
 //!
-//! Owns the way from the difference that the log has ([`quire_bson::difference`]) to what watchers read.
-//! A path such as `a.1` may lead to a place in an array or to a field of that name; where it is the
-//! field's, or a name has a dot in it, the path is told by its parts as well.
+//! A path such as `a.1` can mean an array index or a field name. Paths with numeric or dotted field
+//! names are also listed by component in `disambiguatedPaths`.
 
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 
-/// So much is told of an update, which is more than a reply takes. The log has each name once and a path
-/// repeats it, so little in the log could be gigabytes here.
+/// Size at which a description is cut off, just above the reply limit. Paths repeat their prefixes,
+/// so a small diff could otherwise expand to gigabytes.
 const TOLD_BYTES_MAX: usize = 17 << 20;
 
-/// One name on the way to a value.
+/// One component of a field path.
 #[derive(Clone, Copy)]
 enum PathPart<'a> {
     Field(&'a str),
-    /// The place in an array, as text.
+    /// An array index, as text.
     Item(&'a str),
 }
 
-/// What was found so far, and the way to where it is looked.
+/// The description built so far, and the current path in the diff.
 struct Found<'a> {
     path: Vec<PathPart<'a>>,
     updated: DocBuilder,
@@ -117,7 +116,7 @@ impl<'a> Found<'a> {
         self.truncated.push_with(|b| _ = b.append_str("field", &path).append("newSize", length));
     }
 
-    /// The path with dots. Its parts are noted where it could be another one.
+    /// Returns the current dotted path, and adds it to `disambiguatedPaths` if it is ambiguous.
     fn tell_path(&mut self) -> String {
         let names: Vec<&str> = self.path.iter().map(|part| part.name()).collect();
         let path = names.join(".");
@@ -152,7 +151,7 @@ impl<'a> PathPart<'a> {
     }
 }
 
-/// Whether a name looks like a place in an array.
+/// Returns whether a field name looks like an array index.
 fn is_place(name: &str) -> bool {
     let has_digits = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit());
     has_digits && (name == "0" || !name.starts_with('0'))
@@ -172,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn each_change_is_told_by_its_path() {
+    fn changes_are_reported_by_path() {
         let before = doc! {
             "_id": 1, "a": 1, "b": {"c": 1, "d": 2}, "gone": 0,
             "list": ["x", {"y": 1, "z": 1}, 3, 4],
@@ -190,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn little_in_the_log_does_not_become_more_than_a_reply_takes() {
+    fn description_size_is_bounded() {
         let fields = || (0..1000).map(|n| (format!("f{n}"), Bson::from(n))).collect::<Document>();
         for section in ["u", "d"] {
             let within = format!("s{}", "x".repeat(100_000));
@@ -203,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_could_be_another_is_told_by_its_parts() {
+    fn ambiguous_paths_are_disambiguated() {
         for (before, after, paths) in [
             (doc! {"a": {"1": 1, "b": 0}}, doc! {"a": {"1": 2, "b": 0}}, doc! {"a.1": ["a", "1"]}),
             (

@@ -1,8 +1,8 @@
-//! Who watches what, and which entries of the log are about it.
+//! Registry of open change streams by scope, with the log entries that affect each scope.
 //!
-//! Owns that a stream is called only for what concerns it, and passes by the rest without reading it. One
-//! task looks through each entry once ([`super::ChangeFeed::follow`]) and notes it here for the scopes that
-//! it touches; it does nothing while nobody watches. It calls the streams too, in rounds ([`CallRound`]).
+//! A stream is woken only for relevant entries and skips the others without reading them. A single
+//! task, the follower ([`super::ChangeFeed::follow`]), scans each entry once, records it here and
+//! wakes the streams in paced rounds.
 
 use super::call_round::CallRound;
 use super::scope::StreamScope;
@@ -13,46 +13,47 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Instant;
 
-/// Entries that are noted for a scope. Who is further behind looks for himself.
+/// Maximum entries recorded per scope. A stream that lags further scans the log itself.
 const NOTED_MAX: usize = 64;
 
 pub(super) struct Watchers {
     state: Mutex<WatchersState>,
-    /// Rings when a stream is opened.
+    /// Notified when a stream is opened.
     opened: Signal,
-    /// How many there are to serve those who are called.
+    /// Number of CPUs, which sets the pace of wake-ups.
     processors: u32,
 }
 
 #[derive(Default)]
 struct WatchersState {
-    /// Somebody looks through the log. Until then streams are woken by whatever is applied.
+    /// Whether the follower task is scanning the log. Until it is, streams wake on every applied
+    /// entry.
     is_followed: bool,
-    /// The entry that is to be looked through next.
+    /// Index of the next log entry to scan.
     next: u64,
     scopes: HashMap<StreamScope, WatchedScope>,
-    /// Those whose streams are to be called.
+    /// Scopes with pending wake-ups.
     calling: Vec<StreamScope>,
 }
 
 #[derive(Default)]
 struct WatchedScope {
     signal: Arc<Signal>,
-    /// How many streams there are on it.
+    /// Number of open streams on this scope.
     streams: usize,
-    /// From this entry on everything was looked through.
+    /// The list of relevant entries is complete from this log index on.
     since: u64,
-    /// The entries since then that touch it.
+    /// Indexes of the log entries that affect this scope.
     noted: VecDeque<u64>,
-    /// Behind the last of them.
+    /// One past the last entry that affects this scope.
     touched: u64,
-    /// Streams were called for those before this one.
+    /// Streams have been woken for all entries before this index.
     called: u64,
     round: Option<CallRound>,
 }
 
 impl WatchedScope {
-    /// Everything before `next` is for the streams to find by themselves.
+    /// Restarts tracking at `next`. Streams must scan earlier entries themselves.
     fn begin_at(&mut self, next: u64) {
         (self.since, self.touched, self.called) = (next, next, next);
         self.noted = VecDeque::new();
@@ -62,8 +63,8 @@ impl WatchedScope {
         self.called < self.touched || self.round.is_some()
     }
 
-    /// Adds those streams whose turn it is, of this round or of the next one. Tells whether others have to wait
-    /// for theirs.
+    /// Adds the wakers that are due, starting a new round if needed. Returns whether a round is
+    /// still in progress.
     fn call(&mut self, (now, processors): (Instant, u32), due: &mut Vec<Waker>) -> bool {
         if let Some(round) = &mut self.round {
             due.extend(round.due(now));
@@ -94,7 +95,7 @@ impl Watchers {
         Watchers { state: Mutex::default(), opened: Signal::default(), processors }
     }
 
-    /// Waits until somebody watches.
+    /// Waits until at least one stream is open.
     pub(super) async fn first(&self) {
         loop {
             let generation = self.opened.generation();
@@ -105,7 +106,7 @@ impl Watchers {
         }
     }
 
-    /// Where there are none, nobody will look until one comes.
+    /// Returns whether any stream is open. If none is, marks the follower task as idle.
     pub(super) fn are_there(&self) -> bool {
         let mut state = self.state.lock();
         let are_there = !state.scopes.is_empty();
@@ -113,8 +114,8 @@ impl Watchers {
         are_there
     }
 
-    /// The next entry to look through. None up to `applied` is, if nobody would hear of it, or if this is
-    /// the first time.
+    /// Returns the next entry to scan, if any. Skips past `applied` if no stream is open or the
+    /// follower was idle.
     pub(super) fn begin(&self, applied: u64) -> Option<u64> {
         let mut state = self.state.lock();
         if !state.is_followed || state.scopes.is_empty() {
@@ -124,14 +125,14 @@ impl Watchers {
         Some(state.next).filter(|next| *next <= applied)
     }
 
-    /// Entries were looked through up to `next`, each of which touches these scopes.
+    /// Records that the log was scanned up to `next`, and which scopes each entry affects.
     pub(super) fn note(&self, next: u64, touched: &[(u64, StreamScope)]) {
         let mut state = self.state.lock();
         let WatchersState { scopes, calling, .. } = &mut *state;
         for (entry, scope) in touched {
             let Some(watched) = scopes.get_mut(scope) else { continue };
             if watched.touched > *entry {
-                // An entry may touch it more than once.
+                // An entry can list the same scope more than once.
                 continue;
             }
             if !watched.is_calling() {
@@ -142,7 +143,8 @@ impl Watchers {
         state.next = next;
     }
 
-    /// Entries before `next` cannot be looked through any more. Everybody has to see for himself.
+    /// Skips to `next` because earlier entries are unavailable. All streams are woken to check for
+    /// themselves.
     pub(super) fn skip(&self, next: u64) {
         let mut state = self.state.lock();
         state.next = next;
@@ -153,7 +155,7 @@ impl Watchers {
         }
     }
 
-    /// Calls the streams whose turn it is. Tells whether others have to wait for theirs.
+    /// Wakes the streams that are due. Returns whether more wake-ups are pending.
     pub(super) fn call(&self, now: Instant) -> bool {
         let mut due = Vec::new();
         let mut state = self.state.lock();
@@ -169,7 +171,7 @@ impl Watchers {
     }
 }
 
-/// A stream among the watchers, for as long as it is open.
+/// Registers a change stream with its scope until dropped.
 pub(super) struct Watching {
     watchers: Arc<Watchers>,
     scope: StreamScope,
@@ -189,21 +191,24 @@ impl Watching {
         Watching { watchers: watchers.clone(), scope: scope.clone() }
     }
 
-    /// What rings when there is something new; `None` where nobody looks.
+    /// Returns the signal notified on new changes in this scope, or `None` if the follower task is
+    /// idle.
     pub(super) fn signal(&self) -> Option<Arc<Signal>> {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed)?;
         Some(watched.signal.clone())
     }
 
-    /// Whether streams were called for something from `next` on, as far as somebody looks.
+    /// Returns whether streams were woken for an entry at or after `next`. Always true while the
+    /// follower task is idle.
     pub(super) fn is_called(&self, next: u64) -> bool {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed);
         watched.is_none_or(|watched| next < watched.called)
     }
 
-    /// The first entry from `next` on that may be of interest, and the last one up to which all others may be too.
+    /// Returns the first and last index of the next run of possibly relevant entries, at or after
+    /// `next`.
     pub(super) fn first_from(&self, next: u64) -> (u64, u64) {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope);
@@ -245,72 +250,72 @@ mod tests {
         StreamScope::Collection(Namespace::new("db", name).unwrap())
     }
 
-    /// Notes entries and calls whom they concern.
+    /// Records entries and wakes the affected streams.
     fn note(watchers: &Watchers, entries: &[(u64, &str)], next: u64) {
         let touched = entries.iter().map(|(entry, name)| (*entry, collection(name)));
         watchers.note(next, &touched.collect::<Vec<_>>());
-        assert!(!watchers.call(Instant::now()), "few are called at once");
+        assert!(!watchers.call(Instant::now()), "a few streams must be woken at once");
     }
 
     #[test]
-    fn only_those_are_woken_whom_it_concerns() {
+    fn wakes_only_affected_streams() {
         let watchers = watchers();
         let early = Watching::begin(&watchers, &collection("a"));
-        assert!(early.signal().is_none(), "nobody looks");
+        assert!(early.signal().is_none(), "the follower has not started");
         drop(early);
-        assert_eq!(watchers.begin(9), None, "nobody would hear of it");
+        assert_eq!(watchers.begin(9), None, "no stream is open");
         let (a, b) = (collection("a"), collection("b"));
         let (a, b) = (Watching::begin(&watchers, &a), Watching::begin(&watchers, &b));
         let rung = || [&a, &b].map(|watching| watching.signal().unwrap().generation());
         assert_eq!(watchers.begin(9), None);
         assert_eq!(watchers.begin(20), Some(10));
         note(&watchers, &[(11, "a"), (11, "a"), (13, "a"), (14, "c")], 15);
-        assert_eq!(rung(), [1, 0], "once for all of them");
+        assert_eq!(rung(), [1, 0], "one wake-up covers all entries");
         note(&watchers, &[(15, "a"), (16, "b")], 21);
         assert_eq!(rung(), [2, 1]);
         watchers.skip(30);
         assert!(!watchers.call(Instant::now()));
-        assert_eq!(rung(), [3, 2], "everybody looks for himself");
+        assert_eq!(rung(), [3, 2], "a skip wakes every stream");
         assert_eq!((a.first_from(25).0, a.first_from(30).0), (25, 30));
     }
 
     #[test]
-    fn a_stream_passes_by_what_is_not_for_it() {
+    fn stream_skips_irrelevant_entries() {
         let watchers = watchers();
         assert_eq!(watchers.begin(9), None);
         let a = Watching::begin(&watchers, &collection("a"));
         let first = |next| a.first_from(next).0;
-        assert_eq!((first(5), first(10)), (5, 10), "what was before is not known");
+        assert_eq!((first(5), first(10)), (5, 10), "earlier entries are not tracked");
         note(&watchers, &[(12, "a"), (15, "b"), (17, "a")], 20);
         assert_eq!([9, 10, 12, 13, 18, 20, 25].map(first), [9, 12, 12, 17, 20, 20, 25]);
-        assert_eq!(a.first_from(12), (12, 12), "its neighbour is not for it");
+        assert_eq!(a.first_from(12), (12, 12), "the following entry is irrelevant");
         note(&watchers, &[(20, "a"), (21, "a"), (23, "a")], 24);
-        assert_eq!(a.first_from(18), (20, 21), "these are read at once");
-        assert_eq!(a.first_from(24), (24, u64::MAX), "nobody has looked there");
+        assert_eq!(a.first_from(18), (20, 21), "consecutive entries form one run");
+        assert_eq!(a.first_from(24), (24, u64::MAX), "not scanned yet");
         let many: Vec<_> = (0..NOTED_MAX as u64).map(|n| (24 + n, "a")).collect();
         note(&watchers, &many, 200);
-        assert_eq!([12, 17].map(first), [12, 17], "forgotten, so nothing is passed by");
+        assert_eq!([12, 17].map(first), [12, 17], "evicted entries cannot be skipped");
         assert_eq!([24, 80, 150].map(first), [24, 80, 200]);
     }
 
     #[test]
-    fn who_has_seen_all_that_he_was_called_for_need_not_look() {
+    fn up_to_date_stream_needs_no_scan() {
         let watchers = watchers();
         let a = Watching::begin(&watchers, &collection("a"));
-        assert!(a.is_called(10), "nobody looks for him");
+        assert!(a.is_called(10), "the follower has not started");
         assert_eq!(watchers.begin(9), None);
         assert_eq!([9, 10].map(|next| a.is_called(next)), [true, false]);
         note(&watchers, &[(12, "a"), (13, "b")], 15);
         assert_eq!([12, 13, 15].map(|next| a.is_called(next)), [true, false, false]);
         let late = Watching::begin(&watchers, &collection("b"));
-        assert!(late.is_called(13), "nobody has noted that for him");
+        assert!(late.is_called(13), "the entry predates the stream");
         watchers.skip(30);
         assert!(!watchers.call(Instant::now()));
         assert!(a.is_called(20) && late.is_called(20));
     }
 
     #[test]
-    fn what_happens_during_a_round_is_for_the_next_one() {
+    fn changes_during_round_wait_for_next_round() {
         const STREAMS: usize = 100;
         let watchers = watchers();
         let a = Watching::begin(&watchers, &collection("a"));
@@ -323,7 +328,7 @@ mod tests {
         }
         let now = Instant::now();
         watchers.note(13, &[(12, collection("a"))]);
-        assert!(watchers.call(now), "they are called one after the other");
+        assert!(watchers.call(now), "wake-ups must be paced");
         watchers.note(15, &[(14, collection("a"))]);
         assert!(watchers.call(now));
         assert_eq!((a.is_called(12), a.is_called(14)), (true, false));
@@ -333,23 +338,23 @@ mod tests {
     }
 
     #[test]
-    fn nobody_looks_where_nobody_watches() {
+    fn follower_idles_without_streams() {
         let watchers = watchers();
         let mut context = Context::from_waker(Waker::noop());
         let mut first = pin!(watchers.first());
         assert!(first.as_mut().poll(&mut context).is_pending());
         let watching = Watching::begin(&watchers, &collection("a"));
         assert!(first.as_mut().poll(&mut context).is_ready());
-        assert_eq!(watchers.begin(50), None, "it begins with what is new");
+        assert_eq!(watchers.begin(50), None, "the follower starts with new entries");
         assert!(watching.signal().is_some());
         assert_eq!(watchers.begin(51), Some(51));
     }
 
     #[test]
-    fn nothing_is_left_of_streams_that_are_closed() {
+    fn closed_streams_are_unregistered() {
         let watchers = watchers();
         let both = [(); 2].map(|()| Watching::begin(&watchers, &collection("a")));
-        assert_eq!(watchers.begin(1), None, "streams from before look for themselves");
+        assert_eq!(watchers.begin(1), None, "existing streams scan earlier entries themselves");
         let [one, other] = both;
         drop(one);
         assert!(other.signal().is_some());

@@ -1,20 +1,18 @@
-//! Which times a filter lets through.
+//! Extracts bounds on `ts` from an oplog query filter, to avoid scanning the whole log.
 //!
-//! Owns reading bounds of `ts` off a filter, so that whoever goes on from a time does not walk the
-//! whole log. The filter is still applied to what is found: bounds may be too wide and never too
-//! narrow.
+//! The filter is still applied to the results, so the bounds may be too wide but never too narrow.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_log::Timestamp;
 
-/// The times of the entries that may match, both included.
+/// The inclusive range of timestamps that may match a filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OplogBounds {
     pub lower: Timestamp,
     pub upper: Timestamp,
 }
 
-/// How deep `$and` is looked into.
+/// Maximum depth of nested `$and` that is inspected.
 const DEPTH_MAX: usize = 4;
 
 impl Default for OplogBounds {
@@ -76,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_are_what_every_match_lies_between() {
+    fn bounds_contain_all_matches() {
         const END: u32 = u32::MAX;
         let table = [
             (doc! {}, (0, END)),

@@ -5,7 +5,7 @@
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 
-/// See the module.
+/// A `collMod` request and the state before it, as stored in the log.
 #[derive(Clone, Copy, Debug)]
 pub struct Modification<'a> {
     /// The options that the command set.

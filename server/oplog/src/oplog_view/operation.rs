@@ -1,8 +1,8 @@
-//! Entries of the log as operations of MongoDB's oplog.
+//! Converts log entries to operations in MongoDB's oplog format.
 //!
-//! Owns the form of each operation and its time. An entry holds one operation or many; each has a
-//! time of its own, and the last has the entry's. An update is shown as what differs (`$v: 2`), a
-//! replacement as the whole new document. The start of a term has no time and is not shown.
+//! An entry holds one or more operations, each with its own timestamp; the last has the entry's.
+//! Updates appear as diffs (`$v: 2`) and replacements as whole documents. Term-start entries have
+//! no timestamp and are omitted.
 
 mod commands;
 mod time_series;
@@ -19,28 +19,28 @@ use quire_log::{Entry, EntryKind, Term, Timestamp};
 use quire_replset::{BoundConfig, OpTime};
 use transaction::ToldTransaction;
 
-/// One operation.
+/// One oplog document with its timestamp.
 pub struct OplogOperation {
     pub time: Timestamp,
     pub document: DocBuf,
 }
 
-/// What there is to tell of an entry.
+/// The oplog form of a log entry.
 pub enum ToldEntry {
-    /// These operations, in their order.
+    /// The entry's operations, in order.
     Operations(Vec<OplogOperation>),
-    /// What stands in so many entries right before it, which is to be read with [`of_part`].
+    /// The entry commits this many preceding transaction parts; convert them with [`of_part`].
     Parts(u32),
 }
 
-/// A collection as the entry knows it.
+/// A collection's UUID and name as recorded in a log entry.
 struct Target<'a> {
-    /// Views and time series have none.
+    /// `None` for views and time series.
     uuid: Option<&'a [u8; 16]>,
     namespace: &'a Namespace,
 }
 
-/// What an operation does.
+/// The content of an oplog operation.
 enum Operation<'a> {
     Row {
         op: &'static str,
@@ -63,12 +63,12 @@ enum Operation<'a> {
     /// Several operations for one effect, as an `applyOps` command.
     Group(Vec<DocBuf>),
     DropDatabase(&'a str),
-    /// A record of a session is forgotten, which MongoDB has as a document of a collection.
+    /// Removal of a session record, shown as a delete from `config.transactions`.
     Forgotten(&'a SessionKey),
     Note(DocBuf),
 }
 
-/// What is told at the place of an entry.
+/// Converts a log entry to its oplog form.
 pub fn told(entry: &Entry) -> Result<ToldEntry> {
     let operations = match entry.kind {
         EntryKind::TermStart => Vec::new(),
@@ -90,7 +90,7 @@ pub fn told(entry: &Entry) -> Result<ToldEntry> {
     Ok(ToldEntry::Operations(operations))
 }
 
-/// The operations of an entry that is a part of a transaction, once that has committed.
+/// Converts one part of a committed large transaction to oplog operations.
 pub fn of_part(entry: &Entry, is_last: bool) -> Result<Vec<OplogOperation>> {
     let content = effects_of(entry)?;
     Ok(content.part().map_or_else(Vec::new, |part| {
@@ -98,13 +98,13 @@ pub fn of_part(entry: &Entry, is_last: bool) -> Result<Vec<OplogOperation>> {
     }))
 }
 
-/// What an entry of effects holds.
+/// Decodes the effects of a log entry.
 pub(crate) fn effects_of(entry: &Entry) -> Result<Effects> {
     Effects::decode(&entry.payload).map_err(|why| {
         let index = entry.index;
         CommandError::new(
             Code::DataCorruptionDetected,
-            format!("entry {index} of the log cannot be read: {why}"),
+            format!("failed to decode log entry {index}: {why}"),
         )
     })
 }
@@ -114,7 +114,7 @@ fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
         return Ok(ToldTransaction::whole(entry, name).operations(entry, content));
     }
     if content.part().is_some() {
-        // Nobody knows yet whether it ever happens.
+        // A staged part stays hidden until its transaction commits.
         return Ok(Vec::new());
     }
     let effects = &content.effects;
@@ -143,13 +143,14 @@ fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
     Ok(shown)
 }
 
-/// When an effect took place that has so many behind it in its entry. Effects that carry no time of their
-/// own have as many in a row as they are.
+/// Returns an effect's timestamp. An effect without a row revision counts back from the entry's
+/// timestamp by the number of effects after it.
 pub(crate) fn time_of(effect: &Effect, behind: usize, entry_time: Timestamp) -> Timestamp {
     effect.row_revision().unwrap_or(Timestamp(entry_time.0.saturating_sub(behind as u64)))
 }
 
-/// `None` for what is a part of other operations.
+/// Converts an effect to an operation. Returns `None` for internal effects that the oplog does not
+/// show.
 fn operation<'a>(
     content: &'a Effects,
     effect: &'a Effect,
@@ -188,7 +189,7 @@ fn operation<'a>(
         | Effect::SaveState { .. }
         | Effect::ForgetState { .. }
         | Effect::KeepImage { .. } => return None,
-        Effect::ForkCollection(_) => note("a collection begins as it was saved"),
+        Effect::ForkCollection(_) => note("collection forked from a snapshot"),
         Effect::DropDatabase { name } => Operation::DropDatabase(name),
         Effect::ForgetSession { session, .. } => Operation::Forgotten(session),
         Effect::Noop { note } => Operation::Note(note.clone()),
@@ -198,16 +199,16 @@ fn operation<'a>(
     })
 }
 
-/// Entries of the first version do not tell what their collections were called.
+/// Returns a no-op for entries in log format version 1, which do not record collection names.
 fn unknown<'a>() -> Operation<'a> {
-    note("an operation of a collection whose name was not kept")
+    note("operation on a collection whose name was not recorded")
 }
 
 fn note<'a>(text: &str) -> Operation<'a> {
     Operation::Note(DocBuf::from(&doc! { "msg": text }))
 }
 
-/// A collection by its id: known to the entry, or created by it.
+/// Finds a collection by id among those that the entry names or creates.
 fn target(content: &Effects, id: CollectionId) -> Option<Target<'_>> {
     let created = |effect| match effect {
         &Effect::CreateCollection {
@@ -230,7 +231,7 @@ fn target(content: &Effects, id: CollectionId) -> Option<Target<'_>> {
     }
 }
 
-/// UUID and name of a collection, as the entry knows it; of a view the name alone.
+/// Returns a collection's UUID and name as recorded in the entry. Views have no UUID.
 pub(crate) fn identity_of(
     content: &Effects,
     id: CollectionId,
@@ -238,7 +239,7 @@ pub(crate) fn identity_of(
     target(content, id).map(|Target { uuid, namespace }| (uuid, namespace))
 }
 
-/// The oplog's command for the creation of a collection.
+/// Returns the oplog command for a catalog effect, such as `create`.
 pub(crate) fn command_of(content: &Effects, effect: &Effect) -> Option<DocBuf> {
     match commands::of(content, effect, None)? {
         Operation::Command { o, .. } => Some(o),
@@ -246,14 +247,14 @@ pub(crate) fn command_of(content: &Effects, effect: &Effect) -> Option<DocBuf> {
     }
 }
 
-/// The statements of a numbered command, which go with its writes one by one.
+/// Assigns the statement ids of a retryable write to its operations.
 struct Numbered<'a> {
     session: &'a SessionKey,
     number: i64,
     statements: &'a [Statements],
-    /// How many of the first statements were given out.
+    /// Number of ids already assigned from the first statement range.
     given: u32,
-    /// The write before, as far as this entry has it.
+    /// Optime of the previous write in the same entry (`prevOpTime`).
     previous: OpTime,
 }
 
@@ -289,7 +290,7 @@ impl<'a> Numbered<'a> {
     }
 }
 
-/// When, and in which term.
+/// The timestamp, term and wall-clock time of an operation.
 struct Stamp {
     time: Timestamp,
     term: Term,
@@ -398,11 +399,11 @@ fn append_time(b: &mut DocBuilder, at: OpTime) {
     b.append_i64("t", at.t);
 }
 
-/// What is told of an entry that changes the set.
+/// Builds the no-op message for a replica set configuration entry.
 fn reconfiguration(payload: &[u8]) -> DocBuf {
     let membership = Membership::decode(payload).unwrap_or_default();
     let detail = BoundConfig::decode(&membership.detail).ok();
-    // Whoever else votes was let in by a later entry.
+    // The initial configuration has one voter; later entries add the others.
     let is_first = membership.voters.len() == 1 && !membership.is_joint();
     DocBuf::from(&match detail.map(|detail| detail.config.version) {
         Some(1) if is_first => doc! { "msg": "initiating set" },

@@ -1,11 +1,10 @@
-//! A walk over the log.
+//! Scans the Raft log as the oplog, forwards or backwards.
 //!
-//! Owns where the walk stands and how much is read at a time. It never reads what is not applied
-//! here, so no reader sees an entry before its effects. Between two looks the log may forget what is
-//! next: then the walk has lost its place, as one over a capped collection that was overtaken.
+//! The scan reads only applied entries, so no reader sees an entry before its effects. If the log
+//! is truncated past its position, it fails with `CappedPositionLost`.
 //!
-//! A transaction that takes several entries is told where it commits, by going through its parts once more.
-//! Where the log begins among them, the first ones are not there any more, as in MongoDB.
+//! A multi-entry transaction is reported at its commit by reading its parts again. Parts that were
+//! truncated are omitted, as in MongoDB.
 
 use super::bounds::OplogBounds;
 use super::operation::{self, OplogOperation, ToldEntry};
@@ -17,13 +16,13 @@ use quire_log::{Entry, LogError, LogIndex, LogStore, Timestamp};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Bytes of entries that are read at once, unless one alone takes more.
+/// Maximum bytes per log read, unless a single entry is larger.
 const READ_BYTES: usize = 256 << 10;
 
-/// Entries that are read at once on the way back.
+/// Maximum entries per read in a backward scan.
 const BACK_ENTRIES_MAX: u64 = 256;
 
-/// How often a place to begin at is looked for while the log forgets.
+/// Attempts to locate the start position while the log is being truncated.
 const ATTEMPTS: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,14 +35,13 @@ pub struct Walker {
     log: Arc<dyn LogStore>,
     bounds: OplogBounds,
     direction: OplogDirection,
-    /// The entry to be read next, once the walk has begun.
+    /// Index of the next entry to read; `None` before the scan starts.
     next: Option<u64>,
-    /// Everything within the bounds was shown.
+    /// Whether the scan has passed its bounds.
     ended: bool,
-    /// How many entries to read on the way back.
+    /// Number of entries in the next backward read.
     stride: u64,
-    /// Those parts of a transaction that are to be told before the walk goes on, and the entry behind all of
-    /// them.
+    /// Transaction parts to report before the scan continues, and the index of their commit entry.
     parts: Option<(Range<u64>, u64)>,
 }
 
@@ -56,7 +54,6 @@ impl Walker {
         self.ended || self.bounds.lower > self.bounds.upper
     }
 
-    // --- in order ---
 
     fn forward(&mut self, through: u64) -> Result<Vec<DocBuf>> {
         let mut made = Vec::new();
@@ -82,7 +79,8 @@ impl Walker {
         Ok(made)
     }
 
-    /// The entries that follow; the first ones of all when the walk begins.
+    /// Reads the next batch of entries, first seeking to the lower bound if the scan has not
+    /// started.
     fn read_on(&self, through: u64) -> Result<Vec<Entry>> {
         if let Some(next) = self.next {
             return self.log.read(next..=through, READ_BYTES).map_err(failed);
@@ -101,7 +99,6 @@ impl Walker {
         self.log.read(first..=through, READ_BYTES)
     }
 
-    // --- against the order ---
 
     fn backward(&mut self, through: u64) -> Result<Vec<DocBuf>> {
         let mut made = Vec::new();
@@ -130,7 +127,7 @@ impl Walker {
         Ok(made)
     }
 
-    /// The last entry whose effects may lie within the bounds.
+    /// Returns the index of the last entry that may have operations within the bounds.
     fn last_within(&self, through: u64) -> Result<u64> {
         if self.bounds.upper == OplogBounds::default().upper {
             return Ok(through);
@@ -142,7 +139,7 @@ impl Walker {
         }
     }
 
-    /// Entries up to this one, as many as one look should take; none when they are forgotten.
+    /// Reads a batch of entries ending at `last`. Returns none if they have been truncated.
     fn read_back(&mut self, last: u64) -> Result<Vec<Entry>> {
         loop {
             let first = self.log.first_index().0;
@@ -155,7 +152,8 @@ impl Walker {
                     self.stride = self.stride.saturating_mul(2).min(BACK_ENTRIES_MAX);
                     return Ok(entries);
                 }
-                // They are larger than expected; one alone is always given.
+                // The batch hit the byte limit, so retry with fewer entries; a single entry always
+                // fits.
                 Ok(_) => self.stride = (self.stride / 2).max(1),
                 Err(LogError::Compacted(_)) => {}
                 Err(error) => return Err(failed(error)),
@@ -163,9 +161,9 @@ impl Walker {
         }
     }
 
-    // --- one entry ---
 
-    /// Adds the operations of an entry. True where they stand in others, which come first.
+    /// Appends an entry's operations. Returns true if it commits transaction parts, which must be
+    /// read next.
     fn show(&mut self, entry: &Entry, made: &mut Vec<DocBuf>) -> Result<bool> {
         let parts = match operation::told(entry)? {
             ToldEntry::Operations(operations) => {
@@ -178,13 +176,13 @@ impl Walker {
         let first = end.saturating_sub(parts);
         self.parts = Some((first.max(self.log.first_index().0)..end, end));
         if self.direction == OplogDirection::Backward {
-            // They are not looked at again.
+            // Continue before the parts, so that they are not read twice.
             self.next = Some(first.saturating_sub(1));
         }
         Ok(true)
     }
 
-    /// Adds the operations of the next part of a transaction. False where there is none.
+    /// Appends the operations of the next pending transaction part. Returns false if there is none.
     fn show_part(&mut self, made: &mut Vec<DocBuf>) -> Result<bool> {
         let Some((left, end)) = &mut self.parts else { return Ok(false) };
         let next = match self.direction {
@@ -203,7 +201,7 @@ impl Walker {
         Ok(true)
     }
 
-    /// Adds those operations that lie within the bounds.
+    /// Appends the operations that lie within the bounds.
     fn add(&self, mut operations: Vec<OplogOperation>, made: &mut Vec<DocBuf>) {
         if self.direction == OplogDirection::Backward {
             operations.reverse();
@@ -224,13 +222,13 @@ impl DocumentMaker for Walker {
     }
 }
 
-/// The place behind the last kept entry that is older than `time`, of those up to `through`.
+/// Returns the index of the first retained entry at or after `time`, at most `through + 1`.
 fn seek(log: &dyn LogStore, time: Timestamp, through: u64) -> std::result::Result<u64, LogError> {
     let behind = log.first_since(time)?.0;
     Ok(behind.min(through.saturating_add(1)))
 }
 
-/// What a reader is told whom the log does not serve.
+/// Converts a log error to the error reported to an oplog reader.
 fn failed(error: LogError) -> CommandError {
     match error {
         LogError::Compacted(LogIndex(index)) => CommandError::new(

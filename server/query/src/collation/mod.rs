@@ -1,7 +1,7 @@
-//! The `collation` option of commands.
+//! Parsing of the `collation` command option.
 //!
-//! Owns reading it, with the refusals and words that clients know, and filling in what it leaves
-//! open. What a collation does is `quire_collation`'s.
+//! Validates the fields with MongoDB's error messages and fills in locale defaults. Comparison
+//! itself is in `quire_collation`.
 
 use quire_bson::{Number, RawDoc, RawElement, RawValue, fields};
 use quire_collation::{
@@ -10,10 +10,10 @@ use quire_collation::{
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// The version of collations that clients may name.
+/// The only collation version that clients may request.
 const VERSION: &str = "57.1";
 
-/// The fields as they were given.
+/// The collation fields that the client specified.
 #[derive(Default)]
 struct Given<'a> {
     locale: Option<&'a str>,
@@ -27,12 +27,12 @@ struct Given<'a> {
     backwards: Option<bool>,
 }
 
-/// Reads a collation; `None` is the simple one, which compares bytes.
+/// Parses a collation. Returns `None` for the `simple` (binary) collation.
 pub fn collation(spec: RawDoc<'_>) -> Result<Option<Arc<Collation>>> {
     let mut given = Given::default();
     for element in spec {
         let is_absent = matches!(element.value(), RawValue::Null | RawValue::Undefined);
-        // MongoDB wants one of them to be there for itself.
+        // MongoDB treats null as absent for every field except `backwards`.
         if !is_absent || element.key() == "backwards" {
             read(element, &mut given)?;
         }
@@ -41,7 +41,7 @@ pub fn collation(spec: RawDoc<'_>) -> Result<Option<Arc<Collation>>> {
         return Err(fields::missing("collation.locale"));
     };
     if name == "simple" {
-        // Whatever else it says changes nothing about comparing bytes.
+        // The other fields have no effect on binary comparison.
         return Ok(None);
     }
     let settings = complete(&given, name, spec)?;
@@ -130,7 +130,7 @@ fn invalid_locale(spec: RawDoc<'_>) -> CommandError {
     ))
 }
 
-/// What is left open is as the locale has it.
+/// Fills in unspecified fields with the locale's defaults.
 fn complete(given: &Given<'_>, name: &str, spec: RawDoc<'_>) -> Result<CollationSettings> {
     let parts = match locale::parse(name) {
         Ok(parts) => parts,
@@ -153,7 +153,7 @@ fn complete(given: &Given<'_>, name: &str, spec: RawDoc<'_>) -> Result<Collation
     })
 }
 
-/// Refuses settings that cannot be meant together.
+/// Rejects incompatible combinations of settings.
 fn check(settings: &CollationSettings, spec: RawDoc<'_>) -> Result<()> {
     let refused = |why: &str| {
         Err(CommandError::bad_value(format!(

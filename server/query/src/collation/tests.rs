@@ -12,7 +12,7 @@ fn refused(spec: Document) -> (i32, String) {
 }
 
 #[test]
-fn what_is_left_open_is_as_the_locale_has_it() {
+fn unspecified_fields_use_locale_defaults() {
     assert_eq!(
         full(doc! {"locale": "en_US"}),
         doc! {
@@ -38,7 +38,7 @@ fn what_is_left_open_is_as_the_locale_has_it() {
 }
 
 #[test]
-fn the_simple_collation_is_none() {
+fn simple_collation_parses_to_none() {
     for simple in [
         doc! {"locale": "simple"},
         doc! {"locale": "simple", "strength": 1, "backwards": true},
@@ -50,7 +50,7 @@ fn the_simple_collation_is_none() {
 }
 
 #[test]
-fn refusals_name_the_field() {
+fn errors_name_invalid_field() {
     for (spec, code, words) in [
         (doc! {"strength": 1}, 40414, "collation.locale"),
         (doc! {"locale": 1}, 14, "wrong type 'int', expected type 'string'"),

@@ -1,10 +1,10 @@
-//! The clock, for who asks what time it is while a query runs.
+//! An injected clock, for expressions that read the current time during a query.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// Tells the milliseconds since the epoch. Whoever runs the query brings it; nothing else of the query
-/// language sees time pass.
+/// Returns milliseconds since the Unix epoch. Supplied by the caller; the query language has no
+/// other live clock.
 #[derive(Clone)]
 pub struct TickingClock(Arc<dyn Fn() -> i64 + Send + Sync>);
 

@@ -1,4 +1,4 @@
-//! The values that are fixed for the whole run of one command.
+//! Values that stay constant for the duration of one command.
 
 use crate::context::clock::TickingClock;
 use crate::context::details::AskedDetails;
@@ -12,27 +12,27 @@ use quire_collation::ValueOrder;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// What a query may know of the world. The leader resolves it once per command, so evaluating the
-/// same query over the same documents always gives the same result.
+/// The external inputs of a query. They are resolved once per command, so that evaluating it again
+/// over the same documents gives the same result.
 #[derive(Clone, Debug, Default)]
 pub struct Constants {
     /// `$$NOW`, in milliseconds since the epoch.
     pub now_millis: i64,
-    /// `$$CLUSTER_TIME`, seconds and increment, where there is a replica set.
+    /// `$$CLUSTER_TIME` as (seconds, increment), if the server is in a replica set.
     pub cluster_time: Option<(u32, u32)>,
-    /// `$$USER_ROLES`: those of the user who has sent the command, each as a document. What the catalogue keeps is
-    /// the same for all users, and has none.
+    /// `$$USER_ROLES`: the current user's roles, as documents. `None` for filters stored in the
+    /// catalog, which are shared by all users.
     pub user_roles: Option<Arc<[Bson]>>,
-    /// The command's `let` variables, already evaluated; one may be missing.
+    /// The command's evaluated `let` variables. `None` is a missing value.
     pub variables: VariableScope<Option<Bson>>,
-    /// Names of variables that get their values with each run of what is parsed: as many
-    /// [`Variables`](crate::expression::Variables), in this order.
+    /// Variables that are bound on each execution, mapped to their slots in
+    /// [`Variables`](crate::expression::Variables).
     pub unbound: VariableScope<usize>,
-    /// In how many stages of other pipelines that stands which is parsed.
+    /// Nesting depth of the sub-pipeline being parsed.
     pub nesting: usize,
-    /// How many stages the pipelines have that it stands in, without the outermost.
+    /// Number of stages in the enclosing pipelines, excluding the outermost.
     pub inner_stages: usize,
-    /// Where the stages come from that are parsed with these constants.
+    /// Whether the stages being parsed come from a request or a view definition.
     pub origin: StageOrigin,
     /// Seeds `$rand`, `$sampleRate`, `$sample` and the like, each differently.
     pub random: RandomStream,
@@ -41,16 +41,17 @@ pub struct Constants {
     pub uses_randomness: Option<Arc<AtomicBool>>,
     /// An error in a constant expression is raised when the expression is evaluated, not when it is parsed.
     pub defers_constant_errors: bool,
-    /// By which values are compared, sorted and gathered.
+    /// The collation used to compare, sort and group values.
     pub order: ValueOrder,
     pub vocabulary: Vocabulary,
-    /// For the expressions that ask for the time again and again; without it, it stands still.
+    /// A live clock for expressions that read the current time repeatedly. Without it, time is
+    /// fixed.
     pub clock: Option<TickingClock>,
-    /// What has to be told of its documents.
+    /// The document metadata (`$meta`) that the query needs.
     pub details: AskedDetails,
-    /// Whether scripts may be run, and by whom.
+    /// Whether JavaScript is allowed, and the engine that runs it.
     pub scripting: Scripting,
-    /// What its stages may take of the server.
+    /// The memory and disk resources available to the query's stages.
     pub workspace: Workspace,
 }
 
@@ -93,18 +94,19 @@ impl Constants {
         }
     }
 
-    /// A variable that the command gave a value to; its value may be missing.
+    /// Returns a `let` variable of the command. The inner `None` is a missing value.
     pub(crate) fn variable(&self, name: &str) -> Option<&Option<Bson>> {
         self.variables.get(name)
     }
 
-    /// The slot of a variable that gets its value later. It hides one of the same name that the command
-    /// has.
+    /// Returns the slot of a late-bound variable, which shadows a command variable of the same
+    /// name.
     pub(crate) fn slot(&self, name: &str) -> Option<usize> {
         self.unbound.get(name).copied()
     }
 
-    /// The same for a filter that a collection keeps: it may not bring scripts, nor ask for a user's roles.
+    /// Returns the constants for a filter stored in the catalog, which may use neither JavaScript
+    /// nor `$$USER_ROLES`.
     pub fn for_catalog(&self) -> Constants {
         Constants { scripting: Scripting::InCatalog, user_roles: None, ..self.clone() }
     }

@@ -1,10 +1,10 @@
-//! What expressions ask to be told of documents besides their fields (`{$meta: …}`).
+//! Document metadata that a query requests with `$meta`.
 //!
-//! Scans and stages tell it only where a query asks: it is work for every document.
+//! Scans and stages produce metadata only on request, because it adds work for every document.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// What a filter knows of the documents that it finds, by the names that `$meta` has for it.
+/// The `$meta` names of the metadata that a filter computes.
 pub(crate) const TEXT_SCORE: &str = "textScore";
 pub(crate) const DISTANCE: &str = "geoNearDistance";
 pub(crate) const NEAREST_PLACE: &str = "geoNearPoint";
@@ -12,28 +12,28 @@ pub(crate) const NEAREST_PLACE: &str = "geoNearPoint";
 /// The `$meta` name of the random number by which `$sample` chose a document.
 pub(crate) const RANDOM_VALUE: &str = "randVal";
 
-/// What a scan or a stage tells of a document when it is asked to.
+/// A kind of document metadata that a scan or stage can provide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RowDetail {
-    /// The key by which an index found it.
+    /// The index key through which the document was found.
     IndexKey = 1 << 0,
-    /// Its place in the collection.
+    /// The document's record id.
     RecordId = 1 << 1,
-    /// The number by which it came into a sample.
+    /// The random number by which `$sample` selected the document.
     RandomValue = 1 << 2,
-    /// The values that it was sorted by.
+    /// The document's sort key.
     SortKey = 1 << 3,
-    /// How well it fits what was asked. The stages that know it tell it always, and say so.
+    /// The relevance score. Stages that compute it always provide it, and set this flag.
     Score = 1 << 4,
-    /// How well it fits the `$text` that found it, which says that it knows.
+    /// The `$text` relevance score. Set by the filter to indicate availability.
     TextScore = 1 << 5,
-    /// How far it is from the point of the `$near` that found it, which says that it knows.
+    /// The distance from the `$near` point. Set by the filter to indicate availability.
     Distance = 1 << 6,
-    /// What the filter knows that found it: one of the two above.
+    /// Requests the filter's metadata: the text score or the distance.
     FilterKnows = 1 << 7,
 }
 
-/// Details that something in a command asks for.
+/// The set of metadata that a command requests.
 #[derive(Debug, Default)]
 pub struct AskedDetails(AtomicU8);
 
@@ -56,14 +56,14 @@ impl AskedDetails {
         self.0.fetch_and(!(detail as u8), Ordering::Relaxed);
     }
 
-    /// The same for other documents, which this filter has not found.
+    /// Returns a copy without the filter's metadata, for documents from another source.
     pub(crate) fn without_filter(&self) -> AskedDetails {
         let of_filter = [RowDetail::TextScore, RowDetail::Distance, RowDetail::FilterKnows];
         let of_filter = of_filter.into_iter().fold(0, |all, detail| all | detail as u8);
         AskedDetails(AtomicU8::new(self.0.load(Ordering::Relaxed) & !of_filter))
     }
 
-    /// Adds those that a pipeline over the same documents asks for.
+    /// Adds the metadata requested by another pipeline over the same documents.
     pub(crate) fn add_all(&self, others: &AskedDetails) {
         self.0.fetch_or(others.0.load(Ordering::Relaxed), Ordering::Relaxed);
     }

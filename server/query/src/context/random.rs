@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A counter that a mixer turns into numbers (SplitMix64): good enough for sampling, and it needs no
-/// lock. A copy gives numbers of its own.
+/// A lock-free SplitMix64 generator, good enough for sampling. A clone yields an independent
+/// stream.
 #[derive(Debug, Default)]
 pub struct RandomStream {
     state: AtomicU64,
@@ -23,19 +23,19 @@ impl RandomStream {
     }
 
     pub(crate) fn next_u64(&self) -> u64 {
-        // Wraps around, as the atomic's addition always does.
+        // Wrap on overflow, as `fetch_add` does.
         let mut z = self.state.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);
         z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
         z ^ (z >> 31)
     }
 
-    /// At least 0 and below 1.
+    /// Returns a random number in `[0, 1)`.
     pub(crate) fn next_f64(&self) -> f64 {
         RandomStream::fraction(self.next_u64())
     }
 
-    /// The same of a number of this stream.
+    /// Maps a random `u64` to `[0, 1)`.
     pub(crate) fn fraction(number: u64) -> f64 {
         (number >> 11) as f64 / (1_u64 << 53) as f64
     }

@@ -1,7 +1,7 @@
-//! Scripts: functions that a query brings along in a language of its own.
+//! The interface to server-side JavaScript (`$where`, `$function`, `$accumulator`).
 //!
-//! Owns the traits through which a filter or an expression has them compiled and called, and whether
-//! it may. Never knows an engine: whoever runs the query brings one, or none.
+//! Filters and expressions compile and call scripts through these traits. This crate contains no
+//! engine; the caller that runs the query supplies one, if scripting is enabled.
 
 use quire_bson::{Bson, RawDoc};
 use quire_errors::Result;
@@ -9,52 +9,54 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Asked while a script runs; fails when the operation it runs for has to stop.
+/// An interruption check, polled while a script runs. It fails when the operation must stop.
 pub type Check = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
-/// What makes scripts run on a node.
+/// A server-wide script engine.
 pub trait ScriptEngine: fmt::Debug + Send + Sync {
-    /// The scripts of one operation. Costs next to nothing until one of them is compiled. A single call that runs
-    /// longer than `call_timeout` fails with `Interrupted`.
+    /// Creates the script context of one operation, which is cheap until a script is compiled. A
+    /// single call that exceeds `call_timeout` fails with `Interrupted`.
     fn begin(&self, check: Check, call_timeout: Duration) -> Arc<dyn Scripts>;
 }
 
-/// The scripts of one operation, or of the operations of one cursor. They share their variables.
+/// The script context of one operation or cursor. Its scripts share global variables.
 pub trait Scripts: fmt::Debug + Send + Sync {
     /// Compiles a function, an expression, or the body of a function.
     fn compile(self: Arc<Self>, source: &str) -> Result<Arc<dyn Script>>;
 
-    /// Whether anything was ever compiled.
+    /// Returns whether any script has been compiled.
     fn are_used(&self) -> bool;
 
-    /// Gives back all memory, and forgets the operation. The functions stay: they are compiled again
-    /// when they are called again.
+    /// Releases all memory and detaches from the operation. Functions stay valid and are recompiled
+    /// on their next call.
     fn rest(&self);
 
-    /// Goes on for another operation.
+    /// Attaches the context to another operation.
     fn resume(&self, check: Check);
 }
 
-/// A function.
+/// A compiled script function.
 pub trait Script: fmt::Debug + Send + Sync {
-    /// Whether what it says of a document, as `this` and as `obj`, counts as true.
+    /// Calls the function with `document` bound to `this` and `obj`, and returns whether the result
+    /// is truthy.
     fn holds(&self, document: RawDoc<'_>) -> Result<bool>;
 
-    /// Its value for some arguments.
+    /// Calls the function with `arguments` and returns its result.
     fn call(&self, arguments: &[Bson]) -> Result<Bson>;
 }
 
-/// Whether a query may bring scripts.
+/// Whether a query may contain scripts.
 #[derive(Clone, Debug, Default)]
 pub enum Scripting {
-    /// The server does not run any.
+    /// Scripting is disabled on the server.
     #[default]
     Off,
-    /// Not here: what is parsed belongs to a collection, and outlives the command.
+    /// Scripts are not allowed, because the expression is stored in the catalog and outlives the
+    /// command.
     InCatalog,
     On(Arc<dyn Scripts>),
 }
 
-/// How to switch scripts on, told to who meets them switched off.
+/// The advice appended to the error when scripting is disabled.
 pub(crate) const HOW_TO_ENABLE: &str =
     "start the server without --noscripting and without security.javascriptEnabled: false";

@@ -1,7 +1,8 @@
-//! Which operators, accumulators and stages there are, and what they mean.
+//! Versions of the query language, which determine the available operators, accumulators and
+//! stages.
 
-/// The release of MongoDB whose query language is spoken. What came later is unknown to it, and refused as
-/// any name that there is not.
+/// The MongoDB version whose query language is emulated. Features from later versions are rejected
+/// as unknown names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Vocabulary {
     #[default]
@@ -9,6 +10,6 @@ pub enum Vocabulary {
     Of8_1,
     Of8_2,
     Of8_3,
-    /// A path that leads to no value leads to null, also where only scalars stand in its arrays.
+    /// From 9.0, a dotted path also matches null if it ends in an array that contains only scalars.
     Of9_0,
 }

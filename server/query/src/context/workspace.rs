@@ -1,23 +1,23 @@
-//! What the stages of one query may take of the server: memory, and files for what is too much for it.
+//! The resources available to a query's stages: a memory budget and spill files.
 
 use crate::spill::SpillStore;
 use quire_memory::MemoryBudget;
 use std::sync::Arc;
 
-/// The room that a query works in.
+/// The memory budget and spill storage of a query.
 #[derive(Clone, Debug, Default)]
 pub struct Workspace {
     pub memory: Arc<MemoryBudget>,
     pub disk: DiskUse,
 }
 
-/// Whether stages may put documents into files.
+/// Whether stages may spill to disk.
 #[derive(Clone, Debug, Default)]
 pub enum DiskUse {
-    /// Whoever asked said no, or nobody asked.
+    /// `allowDiskUse` is false or was not set.
     #[default]
     NotAllowed,
-    /// The server keeps nothing on a disk.
+    /// The server has no disk storage.
     NoDisk,
     Allowed(Arc<dyn SpillStore>),
 }

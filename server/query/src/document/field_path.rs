@@ -1,16 +1,14 @@
-//! Dotted field paths as the client writes them in sorts and projections.
-//!
-//! Owns what a path may look like and the refusals for one that does not; never looks at a document.
+//! Validation of dotted field paths in sorts, projections and expressions.
 
 use quire_errors::{Code, CommandError, Result};
 
-/// How many components a path may have: no stored document is nested deeper.
+/// Maximum number of components in a path. No stored document is nested deeper.
 pub(crate) const COMPONENTS_MAX: usize = 200;
 
-/// Names with a dollar that old database references are made of.
+/// The `$`-prefixed field names of a DBRef, which are allowed in paths.
 pub(crate) const REFERENCE_NAMES: [&str; 3] = ["$ref", "$id", "$db"];
 
-/// The components of `path`, or why it is no path.
+/// Validates a path and returns its components.
 pub(crate) fn components(path: &str) -> Result<std::str::Split<'_, char>> {
     if path.is_empty() {
         return Err(CommandError::location(
@@ -44,7 +42,7 @@ pub(crate) fn components(path: &str) -> Result<std::str::Split<'_, char>> {
     Ok(path.split('.'))
 }
 
-/// The components of `path`, to be kept.
+/// Validates a path and returns its components as owned strings.
 pub(crate) fn names(path: &str) -> Result<Vec<String>> {
     Ok(components(path)?.map(str::to_owned).collect())
 }
@@ -63,7 +61,7 @@ fn empty_name() -> CommandError {
     CommandError::location(15998, "FieldPath field names may not be empty strings.")
 }
 
-/// Refuses what cannot be the one name of a field.
+/// Rejects a string that is not a valid single field name.
 pub(crate) fn check_name(name: &str) -> Result<()> {
     if name.is_empty() {
         return Err(empty_name());
@@ -77,12 +75,12 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
     components(name).map(|_| ())
 }
 
-/// Refuses what is no path.
+/// Rejects an invalid field path.
 pub fn check_field_path(path: &str) -> Result<()> {
     components(path).map(|_| ())
 }
 
-/// The array position a component names: decimal digits without a leading zero.
+/// Parses a path component as an array index: decimal digits without a leading zero.
 pub(crate) fn array_index(component: &str) -> Option<usize> {
     let digits = component.as_bytes();
     let plain = !digits.is_empty()
@@ -96,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_malformed_path_is_refused_with_its_own_code() {
+    fn malformed_paths_have_specific_codes() {
         for (path, code) in [
             ("", 40352),
             ("a.", 40353),
@@ -112,12 +110,12 @@ mod tests {
     }
 
     #[test]
-    fn the_names_of_a_database_reference_are_allowed() {
+    fn dbref_field_names_are_allowed() {
         assert_eq!(components("owner.$id").unwrap().collect::<Vec<_>>(), ["owner", "$id"]);
     }
 
     #[test]
-    fn only_plain_digits_are_an_array_position() {
+    fn array_index_requires_plain_digits() {
         for (text, index) in
             [("0", Some(0)), ("10", Some(10)), ("01", None), ("-1", None), ("", None), ("a", None)]
         {

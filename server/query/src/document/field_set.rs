@@ -1,13 +1,13 @@
-//! Which fields of a document something looks at or changes.
+//! Sets of top-level fields that a stage or expression reads or writes, for dependency analysis.
 //!
-//! Fields are told apart by the first names of their paths alone. Whoever changes `a.b` may change what a
-//! question about `a.c` finds: `a` may be an array, or no document before.
+//! Only the first path component is tracked: writing `a.b` can affect a query on `a.c`, because `a`
+//! may be an array or may not have been a document.
 
 use crate::document::row::PipelineRow;
 use quire_bson::{DocBuilder, RawDoc, RawElement, ScratchBuffer, key_word};
 use std::collections::BTreeSet;
 
-/// Fields at the top of a document.
+/// A set of top-level fields, given by inclusion or exclusion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FieldSet {
     Of(BTreeSet<Box<str>>),
@@ -18,12 +18,12 @@ impl FieldSet {
     pub(crate) const NONE: FieldSet = FieldSet::Of(BTreeSet::new());
     pub(crate) const ALL: FieldSet = FieldSet::AllBut(BTreeSet::new());
 
-    /// The fields of these names.
+    /// Creates the set of the named fields.
     pub(crate) fn of<'n>(names: impl IntoIterator<Item = &'n str>) -> FieldSet {
         FieldSet::Of(names.into_iter().map(Box::from).collect())
     }
 
-    /// All fields but those of these names.
+    /// Creates the set of all fields except the named ones.
     pub(crate) fn all_but<'n>(names: impl IntoIterator<Item = &'n str>) -> FieldSet {
         FieldSet::AllBut(names.into_iter().map(Box::from).collect())
     }
@@ -36,7 +36,7 @@ impl FieldSet {
         }
     }
 
-    /// Takes in the fields of another set.
+    /// Adds the fields of another set (union).
     pub(crate) fn extend(&mut self, other: &FieldSet) {
         match (&mut *self, other) {
             (_, FieldSet::Of(names)) => names.iter().for_each(|name| self.add(name)),
@@ -49,7 +49,7 @@ impl FieldSet {
         }
     }
 
-    /// These fields but for those of another set.
+    /// Returns the set difference.
     #[must_use]
     pub(crate) fn without(&self, other: &FieldSet) -> FieldSet {
         match (self, other) {
@@ -67,13 +67,13 @@ impl FieldSet {
         }
     }
 
-    /// Whether some field is in both.
+    /// Returns true if the sets have a field in common.
     pub(crate) fn meets(&self, other: &FieldSet) -> bool {
         match (self, other) {
             (FieldSet::Of(a), FieldSet::Of(b)) => !a.is_disjoint(b),
             (FieldSet::Of(few), FieldSet::AllBut(spared))
             | (FieldSet::AllBut(spared), FieldSet::Of(few)) => !few.is_subset(spared),
-            // There is no end of names.
+            // Two exclusion sets always overlap, since there are infinitely many names.
             (FieldSet::AllBut(_), FieldSet::AllBut(_)) => true,
         }
     }
@@ -82,12 +82,13 @@ impl FieldSet {
 /// Up to this many names are searched linearly.
 const LINEAR_MAX: usize = 64;
 
-/// Makes documents with some of their fields alone. Of several fields with one name the first counts, as for whoever
-/// looks one up.
+/// Copies a subset of a document's top-level fields. For duplicate field names, only the first
+/// occurrence counts, as in lookups.
 pub(crate) struct FieldPicker {
-    /// In any order, which changes; sorted if there are more than [`LINEAR_MAX`].
+    /// Reordered during use, unless there are more than [`LINEAR_MAX`], in which case they stay
+    /// sorted.
     names: Box<[PickedName]>,
-    /// The names are those that are left out.
+    /// True if `names` lists the fields to exclude.
     spares: bool,
     picked: ScratchBuffer,
 }
@@ -102,12 +103,12 @@ impl FieldPicker {
         }
     }
 
-    /// Whether it leaves documents as they are.
+    /// Returns true if all fields are kept.
     pub(crate) fn picks_all(&self) -> bool {
         self.spares && self.names.is_empty()
     }
 
-    /// The document with the fields that are picked, in their order.
+    /// Returns the document with only the selected fields, in their original order.
     pub(crate) fn pick<'d>(&'d mut self, doc: RawDoc<'d>) -> RawDoc<'d> {
         if self.names.is_empty() {
             return if self.spares { doc } else { RawDoc::EMPTY };
@@ -116,7 +117,8 @@ impl FieldPicker {
         picked.make(|picked| append_picked(names, *spares, doc, picked))
     }
 
-    /// The same for longer than a call: appends the [parts](PipelineRow::parts) of the row.
+    /// Appends the [parts](PipelineRow::parts) of a row with only the selected fields, for
+    /// buffering.
     #[inline]
     pub(crate) fn keep(&mut self, row: PipelineRow<'_>, parts: &mut Vec<u8>) {
         match (&*self.names, row.meta.is_empty() && !self.spares) {
@@ -125,13 +127,13 @@ impl FieldPicker {
         }
     }
 
-    /// Appends the fields that are picked to another document.
+    /// Appends the selected fields to another document.
     pub(crate) fn append(&mut self, doc: RawDoc<'_>, out: &mut DocBuilder) {
         append_picked(&mut self.names, self.spares, doc, out);
     }
 }
 
-/// Appends a document that has these elements, as they lie in another one.
+/// Appends a document that consists of these already encoded elements.
 #[inline]
 fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
     let length = elements.len().saturating_add(RawDoc::EMPTY.as_bytes().len());
@@ -140,8 +142,8 @@ fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
     out.push(0);
 }
 
-/// Copies fields of these names, or all others, and looks at none behind the last one that has a name. Those that
-/// stand side by side are copied together.
+/// Copies the named fields, or all others. Stops examining fields once every name is found, and
+/// copies adjacent fields together.
 fn append_picked(names: &mut [PickedName], spares: bool, doc: RawDoc<'_>, out: &mut DocBuilder) {
     if names.len() > LINEAR_MAX {
         return append_picked_of_many(names, spares, doc, out);
@@ -162,7 +164,7 @@ fn append_picked(names: &mut [PickedName], spares: bool, doc: RawDoc<'_>, out: &
     }
 }
 
-/// [`append_picked`] by binary search in sorted names.
+/// Like [`append_picked`], using binary search over sorted names.
 #[cold]
 fn append_picked_of_many(
     names: &[PickedName],
@@ -179,7 +181,8 @@ fn append_picked_of_many(
     }
 }
 
-/// Whether a field has one of the names that are still looked for. These come first, `left` of them.
+/// Returns true if the element has one of the first `left` names, and moves that name out of the
+/// search range.
 fn is_found(names: &mut [PickedName], left: &mut usize, element: RawElement<'_>) -> bool {
     let found = names.iter().take(*left).position(|name| name.is_of(element));
     let Some(at) = found else { return false };
@@ -188,7 +191,7 @@ fn is_found(names: &mut [PickedName], left: &mut usize, element: RawElement<'_>)
     true
 }
 
-/// A name with its first bytes as one word, which tells nearly all others apart at once.
+/// A field name with its first bytes packed into a word, for fast comparison.
 struct PickedName {
     word: u64,
     name: Box<str>,
@@ -203,7 +206,7 @@ impl PickedName {
         element.key_word() == self.word && element.has_key(self.name.as_bytes())
     }
 
-    /// The bytes of the element that has it; none where there is none.
+    /// Returns the encoded element with this name, or an empty slice if there is none.
     fn find_in<'d>(&self, doc: RawDoc<'d>) -> &'d [u8] {
         let mut elements = doc.iter();
         loop {
@@ -224,7 +227,7 @@ mod tests {
     use quire_bson::{DocBuf, Document, doc};
 
     #[test]
-    fn fields_are_picked_in_the_order_of_the_document() {
+    fn picked_fields_keep_document_order() {
         let document = DocBuf::from(&doc! { "b": 1, "a": 2, "c": 3 });
         for (fields, expected) in [
             (FieldSet::ALL, doc! { "b": 1, "a": 2, "c": 3 }),
@@ -238,13 +241,14 @@ mod tests {
     }
 
     #[test]
-    fn one_document_after_the_other_is_picked_whatever_order_their_fields_have() {
+    fn picker_handles_varying_field_order() {
         let documents = [
             doc! { "a": 1, "x": 2, "b": 3, "y": 4 },
             doc! { "y": 1, "b": 2, "a": 3, "x": 4 },
             doc! { "b": 1 },
             doc! {},
-            // With this field alone a document has as many bytes as are kept in place, and with the next one more.
+            // With only `b`, the first document exactly fills the inline buffer and the second
+            // exceeds it.
             doc! { "a": 1, "b": "eleven byte" },
             doc! { "b": "twelve bytes", "a": 1 },
             doc! { "x": 1, "a": 2, "y": 3, "b": 4 },
@@ -276,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn long_names_that_begin_alike_are_different_fields() {
+    fn names_with_common_prefix_are_distinct() {
         let document = DocBuf::from(&doc! { "delivery": 1, "delivery1": 2, "delivery2": 3 });
         for (name, value) in [("delivery", 1), ("delivery1", 2), ("delivery2", 3)] {
             let mut picker = FieldPicker::new(&FieldSet::of([name]));
@@ -285,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn sets_are_joined_and_compared_whether_they_name_fields_or_leave_them_out() {
+    fn set_operations_handle_inclusion_and_exclusion() {
         let of = |names: &[&str]| FieldSet::of(names.iter().copied());
         let but = |names: &[&str]| FieldSet::all_but(names.iter().copied());
         for (a, b, joined, meet) in [

@@ -86,7 +86,7 @@ mod tests {
     use super::NameMap;
 
     #[test]
-    fn lookups_agree_with_and_without_the_index() {
+    fn lookups_agree_with_and_without_index() {
         for count in [2, 8, 9, 10, 100] {
             let mut map = NameMap::default();
             assert!((0..count).all(|n| map.add(&n.to_string(), n)));

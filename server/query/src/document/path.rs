@@ -1,11 +1,11 @@
-//! Dotted field paths over raw documents.
+//! Dotted field path traversal over raw documents, with MongoDB's query semantics.
 //!
-//! Owns MongoDB's rule for what a path such as `a.b.0` means: an array in the middle of a path is
-//! entered, every document in it is asked for the rest; a numeric component is both a field name
-//! and an array position; an array at the end stands for its items and for itself. Walks borrowed
-//! bytes in document order, never allocates, never recurses deeper than the document is nested.
+//! In a path such as `a.b.0`, an intermediate array is traversed by applying the rest of the path
+//! to each document in it. A numeric component is both a field name and an array index. An array at
+//! the end yields its elements and then itself. Traversal follows document order, never allocates,
+//! and recurses no deeper than the document's nesting.
 //!
-//! | document | path | visited, with items |
+//! | document | path | values visited |
 //! |---|---|---|
 //! | `{a: 5}` | `a` | `5` |
 //! | `{a: [1, 2]}` | `a` | `1`, `2`, `[1, 2]` |
@@ -20,7 +20,7 @@ use crate::document::field_set::FieldSet;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use std::sync::Arc;
 
-/// A parsed dotted path. Each predicate on it has one.
+/// A parsed dotted field path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldPath {
     text: Arc<str>,
@@ -31,16 +31,16 @@ pub struct FieldPath {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Part {
     name: Box<str>,
-    /// The array position that the name spells, if it is a number without leading zeros.
+    /// The name as an array index, if it is a number without leading zeros.
     position: Option<usize>,
 }
 
-/// What an array at the end of a path stands for.
+/// How traversal treats an array at the end of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeafArrays {
-    /// For each of its items, then for itself: how most predicates see it.
+    /// Visit each element and then the array itself, as most predicates do.
     Items,
-    /// Only for itself: how `$size` and `$elemMatch` see it.
+    /// Visit only the array itself, as `$size` and `$elemMatch` do.
     Whole,
 }
 
@@ -61,25 +61,25 @@ impl FieldPath {
         &self.text
     }
 
-    /// The first component: the top-level field that the path starts from.
+    /// Returns the first component, which names a top-level field.
     pub fn first(&self) -> &str {
         self.parts.first().map_or("", |part| &part.name)
     }
 
-    /// The field that it leads to, where that is one at the top of the document.
+    /// Returns the field that a single-component path names, or `None` for a dotted path.
     #[inline]
     pub(crate) fn field_in<'d>(&self, doc: RawDoc<'d>) -> Option<RawElement<'d>> {
         if let [only] = &*self.parts { doc.find(&only.name) } else { None }
     }
 
-    /// The same where it is no array, but one value alone.
+    /// Returns the value that a single-component path names, unless it is an array.
     #[inline]
     pub(crate) fn value_in<'d>(&self, doc: RawDoc<'d>) -> Option<RawValue<'d>> {
         self.field_in(doc).filter(|field| field.tag() != ARRAY).map(RawElement::value)
     }
 
-    /// Which fields of the documents in a field it leads to: one where it goes on behind that field's name,
-    /// unless by a position of an array.
+    /// Returns the subfields of `field` that this path reads: its second component, or all
+    /// subfields if that is absent or numeric.
     pub(crate) fn fields_below(&self, field: &str) -> FieldSet {
         match self.parts.get(1) {
             _ if self.first() != field => FieldSet::NONE,
@@ -88,15 +88,15 @@ impl FieldPath {
         }
     }
 
-    /// True when the path has more than one component.
     pub fn is_dotted(&self) -> bool {
         self.parts.len() > 1
     }
 
-    /// Visits what the path means in `doc` until `visit` answers true, and tells whether it did.
+    /// Visits the values at this path in `doc` until `visit` returns true, and returns whether it
+    /// did.
     ///
-    /// `visit` gets the value (`None`: missing) and the position of the item in the outermost array
-    /// that was entered implicitly on the way.
+    /// `visit` receives the value (`None` if missing) and the element's index in the outermost
+    /// implicitly traversed array.
     pub fn any<'a, E>(
         &self,
         doc: RawDoc<'a>,
@@ -106,7 +106,8 @@ impl FieldPath {
         walk_document(doc, &self.parts, leaf, None, visit)
     }
 
-    /// Like [`FieldPath::any`], where the top-level field is already found.
+    /// Like [`FieldPath::any`], but starts from a top-level field that the caller has already
+    /// located.
     pub fn any_from<'a, E>(
         &self,
         field: RawElement<'a>,
@@ -123,7 +124,7 @@ impl std::fmt::Display for FieldPath {
     }
 }
 
-/// Visits `value` as the end of a path, as [`FieldPath::any`] does when it gets there.
+/// Visits `value` as [`FieldPath::any`] visits the value at the end of a path.
 pub fn any_of_value<'a, E>(
     value: RawValue<'a>,
     leaf: LeafArrays,
@@ -162,7 +163,7 @@ fn walk_element<'a, E>(
         RawValue::Array(items) => walk_array(items, rest, leaf, at, visit),
         value if rest.is_empty() => visit(Some(value), at),
         RawValue::Document(inner) => walk_document(inner, rest, leaf, at, visit),
-        // A scalar has no fields: whatever lies below it is missing.
+        // A path that continues below a scalar yields a missing value.
         _ => visit(None, at),
     }
 }
@@ -199,8 +200,8 @@ fn walk_array<'a, E>(
     Ok(false)
 }
 
-/// The item that a numeric component names. `at` is where the walk stood before this array: an item
-/// that the path names was not found by looking, so it is not what a position means.
+/// Traverses the array element selected by a numeric component. `at` is passed through unchanged,
+/// because an explicit index does not set the matched position.
 fn walk_position<'a, E>(
     item: RawElement<'a>,
     after: &[Part],
@@ -209,7 +210,7 @@ fn walk_position<'a, E>(
     visit: &mut impl FnMut(Option<RawValue<'a>>, Option<usize>) -> Result<bool, E>,
 ) -> Result<bool, E> {
     match item.tag() {
-        // An item that is named is taken as it is: its own items are not visited.
+        // An explicitly indexed element is not expanded, even if it is an array.
         _ if after.is_empty() => visit(Some(item.value()), at),
         ARRAY | DOCUMENT => walk_element(item, after, leaf, at, visit),
         _ => Ok(false),
@@ -221,7 +222,7 @@ mod tests {
     use super::*;
     use quire_bson::{Bson, DocBuf, Document, bson, doc};
 
-    /// What a walk shows: a value or a missing one, and a position.
+    /// The visited values (`None` if missing), each with its matched array position.
     type Visits = Vec<(Option<Bson>, Option<usize>)>;
 
     fn visited(doc: &Document, path: &str, leaf: LeafArrays) -> Visits {
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_visits_items_then_the_array_and_enters_arrays_of_documents() {
+    fn path_traversal_expands_arrays() {
         let items = LeafArrays::Items;
         let cases: Vec<(Document, &str, Visits)> = vec![
             (doc! {"a": 5}, "a", vec![(Some(bson!(5)), None)]),
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_array_is_visited_once() {
+    fn whole_array_is_visited_once() {
         let seen = visited(&doc! {"a": [{"b": [1, 2]}]}, "a.b", LeafArrays::Whole);
         assert_eq!(seen, vec![(Some(bson!([1, 2])), Some(0))]);
     }

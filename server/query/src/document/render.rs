@@ -1,37 +1,36 @@
-//! Values as they read inside error messages: `{ a: 1, b: "x" }`.
+//! Renders BSON values for error messages in MongoDB's notation: `{ a: 1, b: "x" }`.
 //!
-//! Owns the notation of messages that quote a part of a document or of a command, which clients and
-//! people match on. Never used for data that is sent as data.
+//! Clients match on these messages. This format is never used to transmit data.
 
 use quire_bson::{RawDoc, RawValue};
 use std::fmt::Write;
 
-/// Quoted parts nest at most this deep and are cut at this length, so that a message stays readable.
+/// Maximum nesting depth rendered. Output is also truncated at `TEXT_MAX` bytes.
 const DEPTH_MAX: usize = 100;
 const TEXT_MAX: usize = 2048;
 
-/// A document: `{ a: 1, b: "x" }`, or `{}`.
+/// Renders a document: `{ a: 1, b: "x" }`, or `{}`.
 pub(crate) fn document(doc: RawDoc<'_>) -> String {
     let mut out = String::new();
     write_document(&mut out, doc, 0);
     out
 }
 
-/// A value alone.
+/// Renders a single value.
 pub(crate) fn value(value: RawValue<'_>) -> String {
     let mut out = String::new();
     write_value(&mut out, value, 0);
     out
 }
 
-/// A named value: `a: 1`.
+/// Renders a named value: `a: 1`.
 pub(crate) fn element(name: &str, value: RawValue<'_>) -> String {
     let mut out = format!("{name}: ");
     write_value(&mut out, value, 0);
     out
 }
 
-/// The element `_id: …` of a document inside braces, by which messages name a document.
+/// Renders `{_id: …}` to identify a document in a message.
 pub(crate) fn id_of(doc: RawDoc<'_>) -> String {
     match doc.get("_id") {
         Some(id) => format!("{{{}}}", element("_id", id)),
@@ -108,7 +107,7 @@ fn write_value(out: &mut String, value: RawValue<'_>, depth: usize) {
     };
 }
 
-/// A double always shows that it is one: `1.0`.
+/// Renders a double with a decimal point, even if it is integral: `1.0`.
 fn write_double(out: &mut String, x: f64) -> std::fmt::Result {
     if x.is_nan() {
         out.write_str("nan.0")
@@ -139,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn values_read_as_in_the_shell() {
+    fn values_render_in_shell_notation() {
         for (value, text) in [
             (Bson::Int32(1), "{ v: 1 }"),
             (Bson::Double(1.0), "{ v: 1.0 }"),
@@ -156,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_document_is_cut() {
+    fn long_document_is_truncated() {
         let items = vec![Bson::Int32(1_000_000); 10_000];
         assert!(rendered(Bson::Array(items)).len() < TEXT_MAX + 64);
     }

@@ -1,14 +1,14 @@
-//! What flows between the stages of a pipeline: documents, and what is known of each besides its fields.
+//! Pipeline rows: a document together with its metadata.
 
 use quire_bson::{DocBuilder, RawDoc, ScratchBuffer};
 use quire_errors::{Code, CommandError, Result};
 use smallvec::SmallVec;
 
-/// A document on its way through a pipeline, there for one call only.
+/// A row passed between pipeline stages, borrowed for one call.
 #[derive(Clone, Copy, Debug)]
 pub struct PipelineRow<'a> {
     pub doc: RawDoc<'a>,
-    /// What `{$meta: …}` gives, by the names it has there. Mostly there is nothing, which costs nothing.
+    /// The values of `{$meta: …}`, by name. Usually empty.
     pub meta: RawDoc<'a>,
 }
 
@@ -19,13 +19,14 @@ impl<'a> From<RawDoc<'a>> for PipelineRow<'a> {
 }
 
 impl<'a> PipelineRow<'a> {
-    /// What became of the document. It is known of it what was known before.
+    /// Returns a row with a new document and the same metadata.
     #[must_use]
     pub(crate) fn with(self, doc: RawDoc<'a>) -> PipelineRow<'a> {
         PipelineRow { doc, ..self }
     }
 
-    /// The same, of which more is known, in place of what had these names. `known` is where it is put.
+    /// Returns a row whose metadata fields `names` are replaced by those that `append` writes. The
+    /// new metadata is built in `scratch`.
     pub(crate) fn telling<'s>(
         self,
         names: &[&str],
@@ -44,8 +45,7 @@ impl<'a> PipelineRow<'a> {
         PipelineRow { doc: self.doc, meta }
     }
 
-    /// The bytes by which it is kept, in memory or in a file: the document, and behind it what is known
-    /// of it, if anything is.
+    /// Returns the row's serialised form: the document, followed by the metadata if there is any.
     pub(crate) fn parts(self) -> [&'a [u8]; 2] {
         [self.doc.as_bytes(), if self.meta.is_empty() { &[] } else { self.meta.as_bytes() }]
     }
@@ -54,7 +54,7 @@ impl<'a> PipelineRow<'a> {
         self.parts().iter().for_each(|part| out.extend_from_slice(part));
     }
 
-    /// The row that was kept by these bytes.
+    /// Reconstructs a row from its serialised form.
     #[inline]
     pub(crate) fn of_parts(bytes: &'a [u8]) -> PipelineRow<'a> {
         let length = bytes.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
@@ -63,20 +63,22 @@ impl<'a> PipelineRow<'a> {
     }
 }
 
-/// What whoever takes documents says after each of them.
+/// A consumer's flow-control response to each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
-    /// The next one, please.
+    /// Send the next row.
     More,
-    /// Enough for now. This document was taken, and the next one follows when the pipeline goes on.
+    /// The row was accepted and the batch is full. Send the next row when the pipeline resumes.
     Full,
-    /// The same, but nobody has to ask for more: a stage has to read something else before it goes on.
+    /// The row was accepted, and a stage must read another collection first. Unlike `Full`,
+    /// execution continues without a client request.
     Pause,
-    /// No further document would be looked at.
+    /// No more rows are needed.
     End,
 }
 
-/// The largest intermediate document. It exceeds the 100 MiB that `$facet`, `$lookup` and `$group` may gather.
+/// Maximum size of an intermediate document. It exceeds the 100 MiB that `$facet`, `$lookup` and
+/// `$group` may accumulate.
 const ROW_BYTES_MAX: usize = 128 << 20;
 
 /// Rejects an intermediate document that has grown too large.
@@ -93,10 +95,10 @@ pub(crate) fn check_row_size(bytes: usize) -> Result<()> {
     ))
 }
 
-/// Rows that are no longer take no memory elsewhere.
+/// Rows up to this size are stored inline.
 const SHORT_BYTES: usize = 24;
 
-/// A row that is kept for longer than a call. One of which only a short field was kept takes no memory elsewhere.
+/// An owned row, for stages that retain rows between calls. Very small rows need no allocation.
 #[derive(Debug, Default)]
 pub(crate) struct KeptRow {
     bytes: SmallVec<[u8; SHORT_BYTES]>,
@@ -120,7 +122,7 @@ impl KeptRow {
         PipelineRow::of_parts(&self.bytes)
     }
 
-    /// Becomes another one in the same memory.
+    /// Overwrites the row, reusing its allocation.
     pub(crate) fn replace(&mut self, row: PipelineRow<'_>) {
         self.bytes.clear();
         row.parts().iter().for_each(|part| self.bytes.extend_from_slice(part));
@@ -137,7 +139,7 @@ mod tests {
     use quire_bson::{DocBuf, RawDoc, doc};
 
     #[test]
-    fn a_row_is_kept_with_what_is_known_of_it() {
+    fn owned_row_round_trips_metadata() {
         let (doc, meta) = (DocBuf::from(&doc! { "a": 1 }), DocBuf::from(&doc! { "score": 0.5 }));
         let mut kept = KeptRow::from(PipelineRow::from(RawDoc::EMPTY));
         for meta in [RawDoc::EMPTY, meta.as_raw(), RawDoc::EMPTY] {
@@ -147,7 +149,7 @@ mod tests {
             assert_eq!(
                 kept.len() == doc.as_bytes().len(),
                 meta.is_empty(),
-                "nothing takes nothing"
+                "empty metadata takes no space"
             );
         }
     }

@@ -1,10 +1,10 @@
-//! Operands given by name: `{$filter: {input: …, cond: …}}`.
+//! Parsing of named operator arguments, as in `{$filter: {input: …, cond: …}}`.
 
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
-/// Reads the fields named `names` from an operator's argument, in the order of `names`. The two
-/// refusals are the operator's own, because each has its number and words.
+/// Returns the arguments listed in `names`, in that order. The caller supplies both errors, because
+/// each operator has its own codes and messages.
 pub(crate) fn named<'v, const N: usize>(
     operands: RawValue<'v>,
     names: [&str; N],
@@ -25,8 +25,8 @@ pub(crate) fn named<'v, const N: usize>(
     Ok(found)
 }
 
-/// [`named`] for the operators that refuse in the same words, by numbers of their own: one for what is no
-/// object, one for an argument that there is not.
+/// Like [`named`], for operators that share MongoDB's standard messages. Takes the error codes for
+/// a non-object operand and for an unknown argument.
 pub(crate) fn named_of<'v, const N: usize>(
     operator: &str,
     operands: RawValue<'v>,
@@ -48,7 +48,7 @@ pub(crate) fn named_of<'v, const N: usize>(
     )
 }
 
-/// The refusal of an operator without an operand that it needs.
+/// Returns the error for a missing required argument.
 pub(crate) fn missing(number: i32, field: &str, operator: &str) -> CommandError {
     CommandError::location(number, format!("Missing '{field}' parameter to {operator}"))
 }

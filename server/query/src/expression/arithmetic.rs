@@ -1,6 +1,7 @@
-//! `$add`, `$subtract`, `$multiply`, `$divide`, `$mod`, `$abs`; dates where they make sense.
+//! Arithmetic operators on numbers and dates: `$add`, `$subtract`, `$multiply`, `$divide`, `$mod`
+//! and `$abs`.
 //!
-//! Integers stay integers while the result fits: an int grows to a long, a long to a double.
+//! On overflow an int widens to a long, and a long to a double.
 
 use super::numeric::{int_or_long, of_number};
 use super::syntax::{Family, Syntax};
@@ -19,8 +20,8 @@ pub(super) const TABLE: Family = &[
     ("$subtract", Syntax::Binary(subtract)),
 ];
 
-/// What `$add` and `$multiply` make of their operands one by one. Between integers it is a long; the
-/// result is an int again if all operands were and it fits.
+/// The running result of `$add` or `$multiply`. Integers are combined as longs, and narrowed to an
+/// int if all operands were ints and the result fits.
 struct Running {
     number: Number,
     ints_only: bool,
@@ -74,7 +75,7 @@ fn add(operands: Vec<Value>) -> Result<Value> {
     Ok(at.map_or_else(|| Some(sum.result()), date))
 }
 
-/// A date moved by a number of milliseconds, rounded when it has a fraction.
+/// Shifts a date by a number of milliseconds, rounding any fraction.
 fn shifted(at: i64, by: Number, shift: fn(i64, i64) -> Option<i64>) -> Result<i64> {
     let whole = match by {
         Number::Double(x) => Number::Double(x.round()),
@@ -85,12 +86,11 @@ fn shifted(at: i64, by: Number, shift: fn(i64, i64) -> Option<i64>) -> Result<i6
     moved.ok_or_else(|| CommandError::new(Code::Overflow, "date overflow"))
 }
 
-/// Both operands as numbers.
+/// Returns both operands if they are numbers.
 fn numbers(left: &Value, right: &Value) -> Option<(Number, Number)> {
     Some((Number::from_bson(left.as_ref()?)?, Number::from_bson(right.as_ref()?)?))
 }
 
-/// `$subtract`.
 pub(crate) fn subtract(left: Value, right: Value) -> Result<Value> {
     if is_nullish(&left) || is_nullish(&right) {
         return Ok(NULL);

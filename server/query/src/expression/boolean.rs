@@ -11,7 +11,8 @@ pub(super) const TABLE: Family = &[
     ("$not", Syntax::Unary(|value| Ok(boolean(!is_true(value.as_ref()))))),
 ];
 
-/// Both junctions: the first operand whose truth is `decider` decides, and the rest is not looked at.
+/// Short-circuiting `$and` or `$or`: evaluation stops at the first operand whose truth value equals
+/// `decider`.
 #[derive(Debug)]
 struct Junction {
     operands: Vec<ExpressionNode>,
@@ -19,7 +20,8 @@ struct Junction {
 }
 
 impl Junction {
-    /// A constant operand decides at once, wherever it stands, or has no say.
+    /// Folds constant operands: a constant either decides the result, in any position, or is
+    /// dropped.
     fn of(mut operands: Vec<ExpressionNode>, decider: bool) -> ExpressionNode {
         let truth = |node: &ExpressionNode| node.as_constant().map(|value| is_true(value.as_ref()));
         if operands.iter().any(|operand| truth(operand) == Some(decider)) {

@@ -1,4 +1,5 @@
-//! `$cmp`, `$eq`, `$ne`, `$gt`, `$gte`, `$lt`, `$lte`: BSON order across all types.
+//! Comparison operators `$cmp`, `$eq`, `$ne`, `$gt`, `$gte`, `$lt` and `$lte`, using BSON order
+//! across types.
 
 use super::syntax::{Family, Syntax};
 use super::value::{Value, boolean, compare_values};

@@ -1,4 +1,4 @@
-//! `$cond`, `$ifNull`, `$switch`: only the branch that counts is evaluated.
+//! Conditional operators `$cond`, `$ifNull` and `$switch`. Only the selected branch is evaluated.
 
 use super::arguments::named;
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
@@ -17,7 +17,7 @@ pub(super) const TABLE: Family = &[
 #[derive(Debug)]
 struct Branches {
     branches: Vec<(ExpressionNode, ExpressionNode)>,
-    /// `None` makes it an error that no branch matches.
+    /// If `None`, it is an error for no branch to match.
     default: Option<ExpressionNode>,
 }
 
@@ -39,8 +39,8 @@ impl LazyOperator for Branches {
     }
 }
 
-/// All three operands are looked at, whichever is taken in the end: one that is constant and has no
-/// value is an error.
+/// Parses `$cond`. All three operands are constant-folded, so a failing constant is an error even
+/// in the branch not taken.
 fn parse_cond(
     parser: &mut Parser<'_>,
     name: &'static str,
@@ -154,8 +154,8 @@ fn parse_switch(
     Ok(decide(parser, branches, default))
 }
 
-/// Leaves out the branches that are never taken: those whose case is constant and false, and all
-/// behind one whose case is true, which becomes the default.
+/// Removes unreachable `$switch` branches: those with a constant false case, and those after a
+/// constant true case, which becomes the default.
 fn decide(
     parser: &mut Parser<'_>,
     all: Vec<[Branch; 2]>,
@@ -187,7 +187,7 @@ fn decide(
     }
 }
 
-/// The `case` and the `then` of one branch.
+/// Parses the `case` and `then` of one `$switch` branch.
 fn parse_branch(parser: &mut Parser<'_>, branch: RawValue<'_>) -> Result<[Branch; 2]> {
     let [case, then] = named(
         branch,

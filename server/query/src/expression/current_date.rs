@@ -1,4 +1,4 @@
-//! `$currentDate`: the time at which a document is looked at, where `$$NOW` is that of the command.
+//! `$currentDate`: the time of evaluation, whereas `$$NOW` is fixed for the command.
 
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use super::syntax::{Family, Syntax};

@@ -1,29 +1,27 @@
-//! What an expression is evaluated in: a row of a pipeline, and the variables that had only names when it
-//! was parsed.
+//! The evaluation environment of an expression: a pipeline row and late-bound variables.
 //!
-//! A command's own variables are known before its expressions are, so those are folded in. The ones of
-//! [`Constants::unbound`](crate::Constants::unbound) get their values with each run of a pipeline: the
-//! parser turns their names into slots, and [`Variables`] has the values by slot. So what is run for
-//! each document of another pipeline is parsed once.
+//! A command's `let` variables are folded in at parse time. Variables in
+//! [`Constants::unbound`](crate::Constants::unbound) are resolved to slots and bound on each
+//! execution, so a correlated sub-pipeline (as in `$lookup`) is parsed only once.
 
 use super::value::Value;
 use crate::document::row::PipelineRow;
 use quire_bson::{Bson, RawDoc, RawValue};
 use std::sync::Arc;
 
-/// The values of variables by their slots. Cheap to clone; none take no memory.
+/// Variable values indexed by slot. Cheap to clone, and allocation-free when empty.
 #[derive(Clone, Debug, Default)]
 pub struct Variables(Option<Arc<[Value]>>);
 
 static NO_VARIABLES: Variables = Variables(None);
 
 impl Variables {
-    /// The values in the order in which the names were given to the parser; one may be missing.
+    /// Creates the variables from values in slot order. `None` is a missing value.
     pub fn new(values: Vec<Value>) -> Variables {
         Variables(if values.is_empty() { None } else { Some(values.into()) })
     }
 
-    /// These values, and behind them others for further names.
+    /// Returns these variables extended with further values.
     #[must_use]
     pub(crate) fn with(&self, values: Vec<Value>) -> Variables {
         if values.is_empty() {
@@ -33,7 +31,7 @@ impl Variables {
         Variables(Some(known.iter().cloned().chain(values).collect()))
     }
 
-    /// Gives the variable in a slot another value: in its place, unless somebody else has these.
+    /// Sets the variable in a slot, copying the values first if they are shared.
     pub(crate) fn set(&mut self, slot: usize, value: Value) {
         if let Some(place) = self.0.as_mut().and_then(|values| Arc::make_mut(values).get_mut(slot))
         {
@@ -41,7 +39,6 @@ impl Variables {
         }
     }
 
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |values| values.len())
     }
@@ -51,25 +48,25 @@ impl Variables {
     }
 }
 
-/// A document that stands in a field of another one, where nobody has put it.
+/// A document that expressions see as a field of the root document, without it being copied there.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FieldBeside<'a> {
     pub(crate) name: &'a str,
     pub(crate) document: RawDoc<'a>,
 }
 
-/// What an expression sees.
+/// The document, metadata and variables that an expression is evaluated against.
 #[derive(Clone, Copy, Debug)]
 pub struct Env<'a> {
     pub(crate) root: RawDoc<'a>,
-    /// In place of what the root has in that field.
+    /// Overrides one field of the root document.
     pub(super) beside: Option<&'a FieldBeside<'a>>,
     meta: RawDoc<'a>,
     pub(crate) variables: &'a Variables,
 }
 
 impl<'a> Env<'a> {
-    /// A row or a document alone, where all variables were known to the parser.
+    /// Creates an environment without late-bound variables.
     pub fn of(row: impl Into<PipelineRow<'a>>) -> Env<'a> {
         Env::new(row, &NO_VARIABLES)
     }
@@ -79,17 +76,18 @@ impl<'a> Env<'a> {
         Env { root: doc, beside: None, meta, variables }
     }
 
-    /// The same with another document in a field, for expressions that look at no document as a whole.
+    /// Overrides one field with another document. Only valid for expressions that do not read the
+    /// whole root document.
     pub(crate) fn with_beside(self, beside: &'a FieldBeside<'a>) -> Env<'a> {
         Env { beside: Some(beside), ..self }
     }
 
-    /// What is known of the document by this name.
+    /// Returns the document's metadata with this `$meta` name.
     pub(super) fn meta(&self, name: &str) -> Option<RawValue<'a>> {
         self.meta.get(name)
     }
 
-    /// The value of the variable in a slot, unless it is missing.
+    /// Returns the value of the variable in a slot, or `None` if it is missing.
     pub(super) fn variable(&self, slot: usize) -> Option<&'a Bson> {
         self.variables.get(slot)
     }

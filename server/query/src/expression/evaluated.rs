@@ -1,20 +1,19 @@
-//! A value as an expression gives it: where it stands in the document if it is there already, so that
-//! who only looks at it needs no copy.
+//! Expression results that borrow from the document where possible, to avoid copies.
 
 use super::value::Value;
 use quire_bson::{Bson, DocBuf, Number, RawValue};
 
-/// What an expression gives for a document.
+/// The result of evaluating an expression: missing, borrowed or owned.
 #[derive(Debug)]
 pub enum Evaluated<'d> {
     Missing,
-    /// It stands in the document, or in the expression.
+    /// Borrowed from the document or from a constant in the expression.
     Stored(RawValue<'d>),
     Made(Bson),
 }
 
 impl Evaluated<'_> {
-    /// The value as one that is kept.
+    /// Converts the result into an owned value.
     pub fn into_value(self) -> Value {
         match self {
             Evaluated::Missing => None,
@@ -23,7 +22,7 @@ impl Evaluated<'_> {
         }
     }
 
-    /// The number it is, if it is one.
+    /// Returns the value if it is a number.
     pub fn number(&self) -> Option<Number> {
         match self {
             Evaluated::Missing => None,
@@ -32,7 +31,7 @@ impl Evaluated<'_> {
         }
     }
 
-    /// Shows the value to `look`; what is missing shows as null.
+    /// Calls a closure with the raw value. A missing value is passed as null.
     pub fn look<R>(&self, look: impl FnOnce(RawValue<'_>) -> R) -> R {
         match self {
             Evaluated::Missing => look(RawValue::Null),

@@ -1,8 +1,8 @@
-//! Field paths of expressions: `$a.b.c`.
+//! Field path expressions such as `$a.b.c`.
 //!
-//! Reads raw bytes as far as the path goes and decodes only what it ends at. Unlike a filter's path,
-//! a number is a field name here, never an array position, and an array in the middle gives the array
-//! of what its documents hold.
+//! Traverses raw BSON and decodes only the final value. Unlike in a filter's path, a number is
+//! always a field name rather than an array index, and an array along the path yields an array of
+//! its documents' values.
 
 use crate::limits::working_memory::WorkingMemory;
 use quire_bson::validate::BYTES_MAX;
@@ -13,24 +13,24 @@ use super::Value;
 use super::environment::Env;
 use crate::document::field_path;
 
-/// The components of a path; none means the whole value.
+/// The components of a field path. An empty path refers to the whole value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ExpressionPath {
     parts: Box<[Box<str>]>,
 }
 
 impl ExpressionPath {
-    /// Parses `a.b.c` without its dollar.
+    /// Parses a path such as `a.b.c`, without the leading `$`.
     pub(crate) fn parse(path: &str) -> Result<ExpressionPath> {
         Ok(ExpressionPath { parts: field_path::components(path)?.map(Box::from).collect() })
     }
 
-    /// The name at the top of the document; none when it means all of it.
+    /// Returns the first component, or `None` for the whole document.
     pub(crate) fn first(&self) -> Option<&str> {
         self.parts.first().map(|part| &**part)
     }
 
-    /// The name below that; none when it means the whole field.
+    /// Returns the second component, if any.
     pub(super) fn second(&self) -> Option<&str> {
         self.parts.get(1).map(|part| &**part)
     }
@@ -39,7 +39,7 @@ impl ExpressionPath {
         self.parts.join(".")
     }
 
-    /// The document in which it begins, and how it goes on there.
+    /// Returns the document in which traversal starts, and the remaining components.
     #[inline]
     fn begin<'d>(&self, env: Env<'d>) -> (RawDoc<'d>, &[Box<str>]) {
         match (env.beside, self.parts.split_first()) {
@@ -50,7 +50,7 @@ impl ExpressionPath {
         }
     }
 
-    /// What the path leads to in what an expression sees.
+    /// Evaluates the path against the environment's document.
     pub(super) fn found_in(&self, env: Env<'_>) -> Result<Value> {
         let (doc, parts) = self.begin(env);
         let _memory = match doc.as_bytes().len() > BYTES_MAX {
@@ -60,8 +60,7 @@ impl ExpressionPath {
         Ok(in_raw(RawValue::Document(doc), parts))
     }
 
-    /// The same where it stands in the document; `None` where nothing is, and where there is an array
-    /// on the way, of which a new one is to be made.
+    /// Borrows the value at the path. Returns `None` if it is missing or the path crosses an array.
     pub(super) fn stored_in<'d>(&self, env: Env<'d>) -> Option<RawValue<'d>> {
         let (mut doc, parts) = self.begin(env);
         let Some((last, parts)) = parts.split_last() else { return Some(RawValue::Document(doc)) };
@@ -71,7 +70,7 @@ impl ExpressionPath {
         doc.get(last)
     }
 
-    /// The field that it leads to, when that is one at the top of a document and is there.
+    /// Returns the element if the path is a single top-level field that exists.
     #[inline]
     pub(super) fn field_in<'d>(&self, env: Env<'d>) -> Option<RawElement<'d>> {
         match self.begin(env) {
@@ -80,7 +79,7 @@ impl ExpressionPath {
         }
     }
 
-    /// What the path leads to in a computed value.
+    /// Evaluates the path against a computed value.
     pub(crate) fn in_value(&self, value: &Bson) -> Value {
         in_bson(value, &self.parts)
     }
@@ -127,8 +126,8 @@ fn in_bson(value: &Bson, path: &[Box<str>]) -> Value {
     }
 }
 
-/// Refuses what cannot be the one name of a field of an object literal.
+/// Rejects an invalid field name in an object literal.
 pub(crate) fn validate_field_name(name: &str) -> Result<()> {
-    // An empty name is no path, but a fine field of an object literal.
+    // An empty name is not a valid path, but is allowed in an object literal.
     if name.is_empty() { Ok(()) } else { field_path::check_name(name) }
 }

@@ -1,8 +1,8 @@
-//! `$toHashedIndexKey`: the number by which MongoDB's hashed indexes and shards know a value.
+//! `$toHashedIndexKey`: the hash used by MongoDB's hashed indexes and hashed sharding.
 //!
-//! It is the first half of the MD5 of a seed of zero and of the value: its canonical type, then its
-//! bytes as BSON has them, numbers as whole 64-bit ones. An object or array gives its elements, each
-//! with its name between type and bytes, and then the type of the end.
+//! The hash is the first 8 bytes of the MD5 of a zero seed, the value's canonical type and its BSON
+//! bytes, with numbers truncated to 64-bit integers. An object or array contributes the type, name
+//! and bytes of each element, followed by an end marker.
 
 use super::syntax::{Family, Syntax};
 use super::value::Value;
@@ -22,14 +22,14 @@ fn to_hashed_index_key(value: Value) -> Result<Value> {
     Ok(Some(Bson::Int64(hash_of(value.as_raw()))))
 }
 
-/// The key of a value in a hashed index.
+/// Returns a value's key in a hashed index.
 pub fn hashed_index_key(value: RawValue<'_>) -> i64 {
     let mut holder = DocBuilder::new();
     holder.append("", value);
     hash_of(holder.finish().as_raw())
 }
 
-/// The hash of the one value in a document.
+/// Hashes the single value in a holder document.
 fn hash_of(holder: RawDoc<'_>) -> i64 {
     let mut hash = Md5::new_with_prefix(SEED.to_le_bytes());
     for element in holder {
@@ -65,7 +65,8 @@ fn add_elements(hash: &mut Md5, doc: RawDoc<'_>) {
     hash.update(END.to_le_bytes());
 }
 
-/// The rank of a type, where only the smallest and undefined are told otherwise than in comparing.
+/// Returns MongoDB's canonical type number, which differs from the sort rank only for MinKey and
+/// undefined.
 fn canonical_type(tag: u8) -> i32 {
     match canonical_type_of_tag(tag) {
         0 => -1,
@@ -74,7 +75,7 @@ fn canonical_type(tag: u8) -> i32 {
     }
 }
 
-/// The whole part, or the end of the range that a number lies beyond; not a number is zero.
+/// Truncates a number to an `i64`, saturating on overflow. NaN becomes zero.
 fn whole(number: Number) -> i64 {
     number.to_i64_truncating().unwrap_or_else(|| number.to_f64() as i64)
 }

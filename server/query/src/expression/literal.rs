@@ -31,7 +31,7 @@ struct Let {
 
 impl LazyOperator for Let {
     fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        // All values are computed before the first variable exists: they cannot see each other.
+        // Evaluate all values before binding any, since they cannot refer to each other.
         let values = evaluate_all(&self.values, scope)?;
         scope.with_all(values, &self.body)
     }
@@ -52,7 +52,7 @@ fn parse_let(
         vars.ok_or_else(|| CommandError::location(16876, "Missing 'vars' parameter to $let"))?;
     let body =
         body.ok_or_else(|| CommandError::location(16877, "Missing 'in' parameter to $let"))?;
-    // An array is taken for the object of its positions, which are no names of variables.
+    // An array is treated as an object keyed by index, and indexes are not valid variable names.
     let (RawValue::Document(vars) | RawValue::Array(vars)) = vars else {
         return Err(CommandError::location(10065, "invalid parameter: expected an object (vars)"));
     };

@@ -1,13 +1,13 @@
-//! The memory that computed values may take.
+//! Memory and nesting limits for computed values.
 //!
-//! A short expression can ask for a huge value: a range, a list that doubles at every level, a string
-//! split into single letters. What would not fit is refused before it is built.
+//! A short expression can request a huge value, such as a large `$range` or an array that doubles
+//! at every level. Such values are rejected before they are built.
 
 use quire_bson::{Bson, Document};
 use quire_errors::{Code, CommandError, Result};
 
-/// What the values of one evaluation may take together. Decoded values are several times larger than
-/// their BSON, and an array of a document of 16 MiB still has to fit.
+/// Memory limit for all values in one evaluation. Decoded values are several times larger than
+/// BSON, and an array from a 16 MiB document must still fit.
 const BYTES_MAX: usize = 256 * 1024 * 1024;
 
 pub(crate) fn check(bytes: usize, what: &str) -> Result<()> {
@@ -23,16 +23,16 @@ pub(crate) fn check(bytes: usize, what: &str) -> Result<()> {
     ))
 }
 
-/// Refuses to build an array of `len` elements that would take too much memory.
+/// Fails if an array of `len` elements would exceed the memory limit.
 pub(crate) fn check_elements(len: usize, what: &str) -> Result<()> {
     check(len.saturating_mul(size_of::<Bson>()), what)
 }
 
-/// How deep values nest at most, as documents do. An expression, a step of `$reduce` and a stage can each put a
-/// value into another one, and whatever walks over it goes down on the stack.
+/// Maximum nesting depth of a value. Expressions, `$reduce` steps and stages can each add nesting,
+/// and values are traversed recursively.
 const LEVELS_MAX: usize = 200;
 
-/// What a value takes in memory. Refuses one that is nested so deeply that no document could hold it.
+/// Returns a value's approximate size in memory. Fails if it is nested too deeply.
 pub(crate) fn measure(value: &Bson) -> Result<usize> {
     size_within(value, LEVELS_MAX).ok_or_else(|| {
         CommandError::new(
@@ -58,12 +58,12 @@ pub fn collect_values(
     Ok((all, bytes))
 }
 
-/// About what a value takes in memory.
+/// Returns a value's approximate size in memory.
 pub(crate) fn size_of_value(value: &Bson) -> usize {
     size_within(value, usize::MAX).unwrap_or(usize::MAX)
 }
 
-/// The size of a value that has so many levels at most.
+/// Returns a value's size, or `None` if it is nested deeper than `levels`.
 fn size_within(value: &Bson, levels: usize) -> Option<usize> {
     let own = size_of::<Bson>();
     let content = match value {
@@ -89,7 +89,7 @@ fn size_within(value: &Bson, levels: usize) -> Option<usize> {
 
 fn fields_within(doc: &Document, levels: usize) -> Option<usize> {
     let levels = levels.checked_sub(1)?;
-    // Each field has its name, its place in the order and its hash beside its value.
+    // Besides its value, each field stores its name, position and hash.
     let sizes = doc.iter().map(|(key, value)| {
         size_within(value, levels).map(|size| size_of::<Bson>() / 2 + key.len() + size)
     });

@@ -1,4 +1,4 @@
-//! `$meta`: what a query knows of a document besides its fields.
+//! `$meta`: access to document metadata such as the text score or record id.
 
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use super::parser::Parser;
@@ -18,8 +18,8 @@ pub(super) const TABLE: Family = &[(
     }),
 )];
 
-/// What documents may have: its name, and who has to be asked to tell it. A document has it where a source
-/// or a stage has given it to the row.
+/// Metadata that may always be requested, with the flag that asks scans and stages to provide it.
+/// It is missing if none does.
 const KNOWN: &[(&str, Option<RowDetail>)] = &[
     ("indexKey", Some(RowDetail::IndexKey)),
     ("randVal", Some(RowDetail::RandomValue)),
@@ -32,7 +32,8 @@ const KNOWN: &[(&str, Option<RowDetail>)] = &[
     ("vectorSearchScore", None),
 ];
 
-/// Only to be asked for where something gives it: the name, its name in errors, and who says that it does.
+/// Metadata that requires a provider in the query: its `$meta` name, its name in errors, and the
+/// provider's flag.
 const GIVEN: &[(&str, &str, RowDetail)] = &[
     (DISTANCE, "$geoNear distance", RowDetail::Distance),
     (NEAREST_PLACE, "$geoNear point", RowDetail::Distance),

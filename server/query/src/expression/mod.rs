@@ -1,12 +1,11 @@
-//! Expressions: values computed from a document.
+//! Aggregation expressions: parsing and evaluation.
 //!
-//! An expression is parsed once into a tree (variables become slots, constant parts are folded) and
-//! evaluated many times, each time in an environment: a raw document and the values of variables that
-//! were not known before ([`Env`]). Operators live in the tables of their families: a
-//! table line names the operator and its function or its parser, so adding one touches one file.
+//! An expression is parsed once into a tree, with variables resolved to slots and constants folded.
+//! It is then evaluated against an [`Env`]: a raw document and the values of late-bound variables.
+//! Each operator family has a table that maps names to functions or parsers.
 //!
-//! Evaluation is pure: the clock, the `let` variables and the random seed come from [`Constants`].
-//! Recursion is bounded by [`parser::DEPTH_MAX`] when the tree is built.
+//! Evaluation is pure: the time, `let` variables and random seed come from [`Constants`]. The
+//! parser limits tree depth, which bounds recursion.
 
 pub mod accumulator;
 mod arguments;
@@ -81,11 +80,11 @@ pub use table::operator_names;
 pub use value::{Value, compare_values, is_true, show, type_name};
 pub use variables::validate_for_write as check_variable_name;
 
-/// What stands before an error that a constant part of a pipeline's expression gives.
+/// Prefix of an error raised while folding constants in a pipeline expression.
 const FOLD_FAILURE: &str = "Failed to optimize pipeline";
 
-/// Names the stage whose specification is refused. What a constant part gives is no fault of the
-/// specification's form and is told without the stage.
+/// Prefixes an error with the name of the invalid stage. Constant folding errors are left
+/// unchanged, since the stage's syntax is not at fault.
 pub(crate) fn invalid_stage(name: &str, error: CommandError) -> CommandError {
     if error.message().starts_with(FOLD_FAILURE) {
         return error;
@@ -98,7 +97,7 @@ pub(crate) fn invalid_stage(name: &str, error: CommandError) -> CommandError {
 pub struct Expression {
     node: ExpressionNode,
     reads: ExpressionReads,
-    /// The charge for its constants.
+    /// The memory charge for the expression's constants.
     _memory: WorkingMemory,
 }
 
@@ -107,7 +106,7 @@ impl Expression {
         Expression::parse_with(value, constants, &[])
     }
 
-    /// Parses an expression that its owner gives variables of his own: their values are handed to
+    /// Parses an expression with additional variables, whose values are passed to
     /// [`Expression::evaluate_with`] in the same order.
     pub(crate) fn parse_with(
         value: RawValue<'_>,
@@ -117,8 +116,8 @@ impl Expression {
         Expression::parsed_by(Parser::new(table::find, constants, variables), value)
     }
 
-    /// Parses an expression of a pipeline: what goes wrong in a constant part is told as a failed
-    /// optimisation of the pipeline, in the words clients know.
+    /// Parses a pipeline expression. Constant folding errors get MongoDB's "Failed to optimize
+    /// pipeline" prefix.
     pub fn parse_in_pipeline(
         value: RawValue<'_>,
         constants: &Arc<Constants>,
@@ -133,13 +132,13 @@ impl Expression {
         Ok(Expression { node, reads, _memory: memory })
     }
 
-    /// An expression that always gives `value`.
+    /// Creates an expression that always evaluates to `value`.
     pub fn constant(value: Bson) -> Expression {
         let node = ExpressionNode::Constant(Some(value));
         Expression { node, reads: ExpressionReads::NONE, _memory: WorkingMemory::default() }
     }
 
-    /// The value; `None` is a missing one.
+    /// Evaluates the expression. `None` is a missing value.
     pub fn evaluate(&self, env: Env<'_>) -> Result<Option<Bson>> {
         let value = self.node.evaluate(&mut EvaluationScope::new(env))?;
         // The result may be bound to a variable and nested again, so its depth is checked here.
@@ -151,7 +150,8 @@ impl Expression {
         Ok(value)
     }
 
-    /// [`Expression::evaluate`] for who may only look at the value.
+    /// Like [`Expression::evaluate`], but borrows the value from the document or constant where
+    /// possible.
     pub fn look_up<'d>(&'d self, env: Env<'d>) -> Result<Evaluated<'d>> {
         if let ExpressionNode::Field(path) = &self.node
             && let Some(value) = path.stored_in(env)
@@ -166,14 +166,15 @@ impl Expression {
         self.evaluate(env).map(Evaluated::from)
     }
 
-    /// The field whose value it gives, when it is nothing but one at the top of the document and that is there.
+    /// Fast path: returns the document's element if the expression is just a top-level field that
+    /// exists.
     #[inline]
     pub(crate) fn field_in<'d>(&self, env: Env<'d>) -> Option<RawElement<'d>> {
         if let ExpressionNode::Field(path) = &self.node { path.field_in(env) } else { None }
     }
 
-    /// The number that it gives, when that is one at the top of the document, or the same for every document. Not
-    /// all such numbers are found this way.
+    /// Fast path: returns the number if the expression is a numeric top-level field or constant.
+    /// `None` means that the caller must evaluate it normally.
     #[inline]
     pub(crate) fn number_in(&self, env: Env<'_>) -> Option<Number> {
         match &self.node {
@@ -183,28 +184,30 @@ impl Expression {
         }
     }
 
-    /// The value with the variables named to [`Expression::parse_with`].
+    /// Evaluates the expression with values for the variables declared to
+    /// [`Expression::parse_with`].
     pub(crate) fn evaluate_with(&self, env: Env<'_>, own: &[Value]) -> Result<Option<Bson>> {
         self.node.evaluate(&mut EvaluationScope::with_variables(env, own))
     }
 
-    /// The fields of the document that it looks at, besides those that its owner hands to it in variables.
+    /// Returns the document fields that the expression reads, excluding those accessed through the
+    /// caller's variables.
     pub(crate) fn reads(&self) -> &FieldSet {
         &self.reads.fields
     }
 
-    /// The fields that it looks at of documents in a field.
+    /// Returns the subfields of `field` that the expression reads.
     pub(crate) fn reads_below(&self, field: &str) -> FieldSet {
         self.reads.below(field)
     }
 
-    /// The value, when it is the same for every document.
+    /// Returns the value if the expression is constant.
     pub fn as_constant(&self) -> Option<&Option<Bson>> {
         if let ExpressionNode::Constant(value) = &self.node { Some(value) } else { None }
     }
 
-    /// Of an object those fields, by their names, that are nothing but fields of the document, and their
-    /// dotted paths.
+    /// For an object expression, returns the name and dotted path of each field whose value is a
+    /// plain field path.
     pub(crate) fn field_paths(&self) -> impl Iterator<Item = (&str, String)> {
         let fields = match &self.node {
             ExpressionNode::Object(fields) => fields.as_slice(),
@@ -216,7 +219,7 @@ impl Expression {
         })
     }
 
-    /// The dotted path, when the expression is nothing but a field of the document: `"$a.b"`.
+    /// Returns the dotted path if the expression is a plain field path such as `"$a.b"`.
     pub fn as_field_path(&self) -> Option<String> {
         if let ExpressionNode::Field(path) = &self.node { Some(path.dotted()) } else { None }
     }
@@ -237,7 +240,7 @@ pub fn bind_command_variables(constants: &mut Arc<Constants>, variables: RawDoc<
     Ok(())
 }
 
-/// The integer that a value stands for, when it is a number without fraction that fits.
+/// Returns the value as an integer, if it is a whole number that fits in an `i64`.
 pub(crate) fn exact_integer(value: RawValue<'_>) -> Option<i64> {
     numeric::exact_i64(&value.to_bson())
 }

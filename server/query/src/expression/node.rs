@@ -1,4 +1,4 @@
-//! The tree of an expression and how it is evaluated.
+//! The expression tree and its evaluation.
 
 use super::environment::Env;
 use super::field_path::ExpressionPath;
@@ -10,13 +10,12 @@ use quire_collation::ValueOrder;
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// What an evaluation sees: its environment, and the values of the variables that the expression has
-/// for parts of itself.
+/// The state of one evaluation: the environment and the expression's local variables.
 #[derive(Debug)]
 pub(crate) struct EvaluationScope<'a> {
     env: Env<'a>,
     slots: Vec<Value>,
-    /// The bytes of the values that are kept while others are computed.
+    /// Total size of the intermediate values currently held.
     held_bytes: usize,
 }
 
@@ -29,7 +28,7 @@ impl<'a> EvaluationScope<'a> {
         self.env
     }
 
-    /// For what is constant and looks at nothing.
+    /// Creates an empty scope for evaluating constant expressions.
     pub(crate) fn of_constants() -> EvaluationScope<'static> {
         EvaluationScope::new(Env::of(RawDoc::EMPTY))
     }
@@ -38,9 +37,8 @@ impl<'a> EvaluationScope<'a> {
         EvaluationScope { env, slots: variables.to_vec(), held_bytes: 0 }
     }
 
-    /// Counts a value that is kept until the node being evaluated is done. A few levels of lists that
-    /// repeat a variable could fill any memory, or nest deeper than the stack reaches, so both are refused
-    /// early: whatever becomes part of a larger value comes by here.
+    /// Charges an intermediate value until the current node finishes. Every part of a larger value
+    /// passes through here, so the memory and nesting limits are enforced before it is built.
     pub(crate) fn hold(&mut self, value: &Value) -> Result<()> {
         let bytes = match value {
             Some(value) if memory::is_of_variable_size(value) => memory::measure(value)?,
@@ -50,13 +48,13 @@ impl<'a> EvaluationScope<'a> {
         memory::check(self.held_bytes, "the expression")
     }
 
-    /// Evaluates `node` while `value` is kept.
+    /// Evaluates `node` while `value` is charged as held.
     pub(crate) fn holding(&mut self, value: &Value, node: &ExpressionNode) -> Result<Value> {
         self.hold(value)?;
         node.evaluate(self)
     }
 
-    /// Evaluates `node` with more variables, in the slots that the parser gave them.
+    /// Evaluates `node` with additional variables, in the slots assigned by the parser.
     pub(crate) fn with<const N: usize>(
         &mut self,
         values: [Value; N],
@@ -69,7 +67,7 @@ impl<'a> EvaluationScope<'a> {
         result
     }
 
-    /// Like [`EvaluationScope::with`] for a number of variables that only the parser knew.
+    /// Like [`EvaluationScope::with`], for a variable number of values.
     pub(crate) fn with_all(&mut self, values: Vec<Value>, node: &ExpressionNode) -> Result<Value> {
         let depth = self.slots.len();
         self.slots.extend(values);
@@ -79,7 +77,7 @@ impl<'a> EvaluationScope<'a> {
     }
 }
 
-/// An operator that decides itself which of its operands are evaluated, and in which scope.
+/// An operator that controls which of its operands are evaluated, and in which scope.
 pub(crate) trait LazyOperator: std::fmt::Debug + Send + Sync {
     fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value>;
 }
@@ -91,15 +89,15 @@ pub(crate) type Variadic = fn(Vec<Value>) -> Result<Value>;
 pub(crate) type BinaryBy = fn(&ValueOrder, Value, Value) -> Result<Value>;
 pub(crate) type VariadicBy = fn(&ValueOrder, Vec<Value>) -> Result<Value>;
 
-/// One node of an expression.
+/// A node of the expression tree.
 #[derive(Clone, Debug)]
 pub(crate) enum ExpressionNode {
     Constant(Value),
-    /// A path from the document; an empty one is the document itself.
+    /// A path in the current document. An empty path is the document itself.
     Field(ExpressionPath),
-    /// A path from the variable in a slot of the expression's own.
+    /// A path in a local variable, identified by its slot.
     Variable(usize, ExpressionPath),
-    /// A path from the variable in a slot of the environment.
+    /// A path in a late-bound variable of the environment, identified by its slot.
     Given(usize, ExpressionPath),
     Object(Vec<(String, ExpressionNode)>),
     Array(Vec<ExpressionNode>),
@@ -147,7 +145,7 @@ impl ExpressionNode {
             ExpressionNode::Object(fields) => evaluate_object(fields, scope),
             ExpressionNode::Array(items) => {
                 let items = evaluate_all(items, scope)?;
-                // An array has no holes: a missing element shows as null.
+                // Missing array elements become null.
                 let items = items.into_iter().map(|item| item.unwrap_or(Bson::Null));
                 Ok(Some(Bson::Array(items.collect())))
             }
@@ -179,7 +177,7 @@ impl ExpressionNode {
     }
 }
 
-/// Out of [`ExpressionNode::compute`], whose frame is on the stack once for each level of nesting.
+/// Separate from [`ExpressionNode::compute`] to keep its recursive stack frame small.
 fn evaluate_by(
     function: BinaryBy,
     order: &ValueOrder,
@@ -200,7 +198,7 @@ fn evaluate_all_by(
     function(order, evaluate_all(operands, scope)?)
 }
 
-/// The values of all operands, held until the node that has them is done.
+/// Evaluates all operands, charging them as held until the parent node finishes.
 pub(crate) fn evaluate_all(
     nodes: &[ExpressionNode],
     scope: &mut EvaluationScope<'_>,

@@ -1,11 +1,11 @@
-//! Reading numbers out of values, whatever their numeric type.
+//! Helpers for numeric operands of any BSON number type.
 
 use super::value::{NULL, Value, double_text, present, type_name};
 use quire_bson::decimal::Rounding;
 use quire_bson::{Bson, Decimal, Number};
 use quire_errors::{CommandError, Result};
 
-/// The value as an integer, when it is a number without fraction that fits.
+/// Returns the value as an integer, if it is a whole number that fits.
 pub(crate) fn exact_i64(value: &Bson) -> Option<i64> {
     Number::from_bson(value)?.to_exact_i64()
 }
@@ -14,8 +14,8 @@ pub(crate) fn exact_i32(value: &Bson) -> Option<i32> {
     Number::from_bson(value)?.to_exact_i32()
 }
 
-/// The integer that operators take a number for which need not be whole: doubles are cut off,
-/// decimals rounded; a decimal that is too large is the smallest integer.
+/// Coerces a number to an `i64` as MongoDB does: doubles are truncated, decimals are rounded, and
+/// an out-of-range decimal becomes `i64::MIN`.
 pub(crate) fn coerced_i64(value: Option<&Bson>) -> Result<i64> {
     match value.and_then(Number::from_bson) {
         Some(Number::Int32(n)) => Ok(n.into()),
@@ -40,7 +40,7 @@ pub(crate) fn decimal(decimal: Decimal) -> Bson {
     Number::Decimal(decimal).to_bson()
 }
 
-/// The integer in the smallest type that holds it, at least `long` when asked for.
+/// Returns an int if the value fits and `long` is false, and otherwise a long.
 pub(crate) fn int_or_long(n: i64, long: bool) -> Bson {
     match i32::try_from(n) {
         Ok(n) if !long => Bson::Int32(n),
@@ -48,7 +48,7 @@ pub(crate) fn int_or_long(n: i64, long: bool) -> Bson {
     }
 }
 
-/// An operator of one number: of null it gives null, and what is no number it refuses.
+/// Applies a unary numeric operator. Null yields null, and other non-numbers are an error.
 pub(crate) fn of_number(
     value: Value,
     operator: &str,

@@ -17,7 +17,7 @@ pub(super) const TABLE: Family = &[
 
 fn merge(operands: Vec<Value>) -> Result<Value> {
     let mut merged = Document::new();
-    // A single operand that is an array stands for its elements.
+    // A single array operand is treated as the list of operands.
     let operands = match <[Value; 1]>::try_from(operands) {
         Ok([Some(Bson::Array(items))]) => items.into_iter().map(Some).collect(),
         Ok([single]) => vec![single],
@@ -29,7 +29,7 @@ fn merge(operands: Vec<Value>) -> Result<Value> {
     Ok(Some(Bson::Document(merged)))
 }
 
-/// Lays the fields of one more operand of `$mergeObjects` over those already there.
+/// Merges one operand of `$mergeObjects` into `merged`, overwriting existing fields.
 pub(crate) fn merge_into(merged: &mut Document, operand: Value) -> Result<()> {
     match operand {
         None | Some(Bson::Null | Bson::Undefined) => Ok(()),
@@ -48,7 +48,7 @@ pub(crate) fn merge_into(merged: &mut Document, operand: Value) -> Result<()> {
     }
 }
 
-/// Parses the name of a field, which must be a constant string and not look like a path.
+/// Parses a field name, which must be a constant string that does not start with `$`.
 fn parse_name(
     parser: &mut Parser<'_>,
     operator: &str,
@@ -66,7 +66,7 @@ fn parse_name(
         ));
     }
     let node = parser.operand(field)?;
-    // Arrays and objects are taken for computed, whatever is in them.
+    // Array and object literals count as non-constant, whatever they contain.
     let is_literal = match field {
         RawValue::Array(_) => false,
         RawValue::Document(doc) => doc.iter().all(|first| first.key().starts_with('$')),
@@ -133,8 +133,8 @@ fn parse_get_field(
     name: &'static str,
     operands: RawValue<'_>,
 ) -> Result<ExpressionNode> {
-    // `{$getField: <field>}` is short for a field of the document itself, unless the operand is an
-    // object with the named arguments.
+    // Unless the operand is an object of named arguments, it is shorthand for a field of
+    // `$$CURRENT`.
     let named_form = match operands {
         RawValue::Document(doc) => !doc.iter().next().is_some_and(|e| e.key().starts_with('$')),
         _ => false,

@@ -1,4 +1,4 @@
-//! `$createObjectId`: an id that no other document has.
+//! `$createObjectId`: generates a new ObjectId.
 
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use super::syntax::{Family, Syntax};
@@ -15,7 +15,7 @@ pub(super) const TABLE: Family = &[(
         }
         let seconds = parser.constants.now_millis.div_euclid(1000);
         Ok(ExpressionNode::operator(CreateObjectId {
-            // An id has the lowest four bytes of them.
+            // An ObjectId stores only the low 32 bits of the seconds.
             seconds: (seconds & i64::from(u32::MAX)) as u32,
             random: parser.constants.random_stream(),
         }))

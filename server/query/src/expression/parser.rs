@@ -1,8 +1,7 @@
-//! From a BSON value to a tree.
+//! The expression parser, which builds a tree from a BSON value.
 //!
-//! Owns the rules that hold for every operator: what is an operator and what an object literal; how many
-//! operands there may be; how deep a tree may get; what a path or a variable means (`names`); and the
-//! folding of constant parts (`folding`).
+//! Implements the rules common to all operators: distinguishing operators from object literals,
+//! operand counts, the depth limit, name resolution and constant folding.
 
 mod folding;
 mod names;
@@ -25,17 +24,18 @@ use std::sync::Arc;
 
 pub(super) use folding::Branch;
 
-/// How deep expressions nest at most, which bounds the recursion of parsing and evaluating them.
+/// Maximum nesting depth of an expression, which bounds recursion in parsing and evaluation.
 pub(crate) const DEPTH_MAX: usize = 200;
 
-/// Finds an operator by its name, if it is known by then.
+/// Looks up an operator by name, if it exists in the emulated version.
 type FindOperator = fn(&str, Vocabulary) -> Option<&'static OperatorEntry>;
 
 pub(crate) struct Parser<'c> {
-    /// The operators know the parser, as some parse their own operands; so it is told where they are.
+    /// Injected to avoid a dependency cycle, since operators call the parser for their own
+    /// operands.
     find_operator: FindOperator,
     pub(super) constants: &'c Arc<Constants>,
-    /// The names of the expression's own variables in scope, with their slots.
+    /// The local variables in scope, with their slots.
     slots: VariableScope<usize>,
     /// The size of the constants in the tree. Folding and variables can make it far larger than the request.
     constant_bytes: usize,
@@ -43,12 +43,11 @@ pub(crate) struct Parser<'c> {
     depth: usize,
     reads: ExpressionReads,
     fold_context: Option<&'static str>,
-    /// What constant parts gave instead of a value. It is told when everything is parsed, because
-    /// what is wrong with the form comes first, and forgotten where it turns out that nobody would
-    /// have asked for the value.
+    /// Errors from constant folding. They are reported after parsing, so that syntax errors take
+    /// precedence, and are discarded for unreachable branches.
     failures: Vec<CommandError>,
-    /// Settings that could not be read, of the operator that is being parsed. They count as failures
-    /// unless all of it is constant: then its value does.
+    /// Errors in the constant options of the operator being parsed. They are reported unless the
+    /// whole operator is constant, in which case its evaluation decides.
     refused_settings: Vec<CommandError>,
 }
 
@@ -72,22 +71,23 @@ impl<'c> Parser<'c> {
         }
     }
 
-    /// The words put before an error that evaluating a constant part gives.
+    /// Sets the prefix for constant folding errors.
     pub(super) fn fold_context(&mut self, context: &'static str) {
         self.fold_context = Some(context);
     }
 
-    /// What is asked for belongs to all of a document, and to the place where it is then: nothing may go by.
+    /// Marks the expression as depending on the whole document and its position in the pipeline,
+    /// which prevents stage reordering.
     pub(super) fn reads_all(&mut self) {
         self.reads.add_all();
     }
 
-    /// The order by which values are compared.
+    /// Returns the collation used to compare values.
     pub(super) fn order(&self) -> ValueOrder {
         self.constants.order.clone()
     }
 
-    /// Parses anything that may stand as an operand.
+    /// Parses any expression.
     pub(super) fn operand(&mut self, value: RawValue<'_>) -> Result<ExpressionNode> {
         checkpoint()?;
         if self.depth >= DEPTH_MAX {
@@ -121,7 +121,7 @@ impl<'c> Parser<'c> {
         self.memory.grow_to(self.constant_bytes)
     }
 
-    /// Parses an object: an operator with its operands, or an object literal.
+    /// Parses an object as either an operator or an object literal.
     fn object(&mut self, doc: RawDoc<'_>) -> Result<ExpressionNode> {
         let Some(first) = doc.iter().next() else {
             return Ok(ExpressionNode::Constant(Some(Bson::Document(Document::new()))));
@@ -190,8 +190,8 @@ impl<'c> Parser<'c> {
         Ok(self.fold(node))
     }
 
-    /// An operator that compares. Out of [`Parser::operator`], whose frame is on the stack once for
-    /// each level of nesting.
+    /// Parses a collation-aware operator. Separate from [`Parser::operator`] to keep its recursive
+    /// stack frame small.
     fn by_order(
         &mut self,
         name: &'static str,
@@ -211,11 +211,11 @@ impl<'c> Parser<'c> {
             Syntax::VariadicBy(function) => {
                 ExpressionNode::VariadicBy(function, order, self.list(operands)?)
             }
-            _ => return Err(CommandError::internal("an operator that does not compare")),
+            _ => return Err(CommandError::internal("expected a collation-aware operator")),
         })
     }
 
-    /// The operands of an operator that takes a list: an array's elements, or the one value.
+    /// Parses an operand list: the elements of an array, or a single value.
     pub(super) fn list(&mut self, operands: RawValue<'_>) -> Result<Vec<ExpressionNode>> {
         match operands {
             RawValue::Array(items) => items.iter().map(|e| self.operand(e.value())).collect(),
@@ -259,7 +259,7 @@ impl<'c> Parser<'c> {
         ))
     }
 
-    /// An operand that may be left out.
+    /// Parses an optional operand.
     pub(super) fn optional(
         &mut self,
         operand: Option<RawValue<'_>>,
@@ -267,7 +267,7 @@ impl<'c> Parser<'c> {
         operand.map(|value| self.operand(value)).transpose()
     }
 
-    /// An operand that must be there.
+    /// Parses a required operand, failing with `missing` if it is absent.
     pub(super) fn required(
         &mut self,
         operand: Option<RawValue<'_>>,
@@ -277,7 +277,7 @@ impl<'c> Parser<'c> {
     }
 }
 
-/// The refusal of an operator that there is not.
+/// Returns the error for an unknown operator.
 fn unrecognized(name: &str) -> CommandError {
     CommandError::new(Code::InvalidPipelineOperator, format!("Unrecognized expression '{name}'"))
 }

@@ -1,5 +1,5 @@
-//! `$median` and `$percentile` of the numbers in one document, and how both are written wherever
-//! they stand.
+//! The `$median` and `$percentile` expressions, and the argument syntax shared with their
+//! accumulators.
 
 use super::accumulator::{Accumulator, Percentiles, Shares};
 use super::arguments::named;
@@ -49,14 +49,14 @@ fn parse(
     Ok(parser.fold_operator(ExpressionNode::operator(Percentile { input, shares }), constant))
 }
 
-/// `{input: …, p: […], method: "approximate"}`, without `p` for a median.
+/// The arguments `{input: …, p: […], method: "approximate"}`. `$median` has no `p`.
 pub(crate) struct PercentileOperands<'v> {
     pub(crate) input: RawValue<'v>,
     pub(crate) shares: Option<RawValue<'v>>,
 }
 
 impl<'v> PercentileOperands<'v> {
-    /// `not_an_object` is the number of the refusal that each place has for itself.
+    /// Parses the arguments. `not_an_object` is the caller's error code for a non-object operand.
     pub(crate) fn read(
         name: &str,
         operand: RawValue<'v>,
@@ -97,7 +97,7 @@ fn check_method(name: &str, method: RawValue<'_>) -> Result<()> {
 }
 
 impl Shares {
-    /// Reads `p`, which has to be the same for every document.
+    /// Parses `p`, which must be a constant.
     pub(crate) fn read(value: Option<&Value>) -> Result<Shares> {
         let refusal = |number, found: Option<&Bson>| {
             let text = format!(

@@ -1,4 +1,5 @@
-//! `$exp`, `$ln`, `$log`, `$log10`, `$pow`, `$sqrt`: of a decimal a decimal with all its digits.
+//! `$exp`, `$ln`, `$log`, `$log10`, `$pow` and `$sqrt`. Decimal operands are computed at full
+//! decimal precision.
 
 use super::node::ExpressionNode;
 use super::numeric::{decimal, int_or_long, of_number};
@@ -30,7 +31,7 @@ pub(super) const TABLE: Family = &[
 
 pub(super) const SINCE_8_1: Family = &[("$sigmoid", Syntax::Own(parse_sigmoid))];
 
-/// A function of one number, which is checked before.
+/// Applies a unary real function after checking its domain.
 fn real(
     value: Value,
     name: &str,
@@ -71,7 +72,7 @@ fn not_negative(x: Number) -> Result<()> {
     Err(CommandError::location(28714, "$sqrt's argument must be greater than or equal to 0"))
 }
 
-/// Two operands that must be numbers, each refused by its own number.
+/// Converts two operands to numbers, with a separate error code for each.
 fn pair(left: &Value, right: &Value, name: &str, whats: [(&str, i32); 2]) -> Result<[Number; 2]> {
     let read = |value: &Value, (what, refusal): (&str, i32)| {
         value.as_ref().and_then(Number::from_bson).ok_or_else(|| {
@@ -112,7 +113,7 @@ fn parse_sigmoid(
     _: &'static str,
     operands: RawValue<'_>,
 ) -> Result<ExpressionNode> {
-    // No list of operands: an array is a value.
+    // `$sigmoid` takes no operand list, so an array is treated as a value.
     let x = parser.operand(operands)?;
     let constant = x.is_constant();
     Ok(parser.fold_operator(ExpressionNode::Unary(sigmoid, Box::new(x)), constant))
@@ -157,7 +158,7 @@ fn power(base: Value, exponent: Value) -> Result<Value> {
     }))
 }
 
-/// The power of two integers, when it is one that fits.
+/// Returns an integer power, or `None` if it is fractional or overflows.
 fn integer_power(base: i64, exponent: i64, long: bool) -> Option<Bson> {
     let power = match (base, exponent) {
         (1, _) => 1,

@@ -1,4 +1,4 @@
-//! `$rand`, from the command's seed: the same command gives the same numbers again.
+//! `$rand`, seeded per command so that re-evaluation gives the same numbers.
 
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use super::parser::Parser;

@@ -1,4 +1,4 @@
-//! Which fields of a document an expression looks at.
+//! Dependency analysis: the document fields that an expression reads.
 
 use super::field_path::ExpressionPath;
 use crate::document::field_set::FieldSet;
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug)]
 pub(super) struct ExpressionReads {
     pub(super) fields: FieldSet,
-    /// Of those that are named, which fields of the documents in them.
+    /// For each top-level field read, the subfields that are read.
     below: BTreeMap<Box<str>, FieldSet>,
 }
 
@@ -32,7 +32,7 @@ impl ExpressionReads {
         self.fields = FieldSet::ALL;
     }
 
-    /// The fields that are looked at of documents in a field.
+    /// Returns the subfields of `field` that the expression reads.
     pub(super) fn below(&self, field: &str) -> FieldSet {
         match (&self.fields, self.below.get(field)) {
             (FieldSet::AllBut(_), _) => FieldSet::ALL,

@@ -14,7 +14,8 @@ pub(super) const TABLE: Family = &[
     ("$trunc", Syntax::Between(1, 2, |operands| to_places(operands, "$trunc", Mode::TowardZero))),
 ];
 
-/// A decimal that no integer of 34 digits can stand for, infinity too, gives NaN, as MongoDB's does.
+/// Rounds to an integer. As in MongoDB, an infinite decimal or one that needs more than 34 digits
+/// yields NaN.
 fn to_whole(
     value: Value,
     name: &str,
@@ -64,7 +65,8 @@ fn to_places(operands: Vec<Value>, name: &str, mode: Mode) -> Result<Value> {
                 Mode::HalfToEven => Rounding::HalfEven,
                 Mode::TowardZero => Rounding::TowardZero,
             };
-            // What is coarser already stays, and is shown with all its digits.
+            // If the result would need more than 34 digits, keep the value and pad it to full
+            // precision.
             decimal(d.quantize(-places, rounding).unwrap_or_else(|| d.padded()))
         }
     }))
@@ -111,7 +113,7 @@ fn of_integer(n: i64, places: i32, mode: Mode, name: &str) -> Result<i64> {
     })
 }
 
-/// Digits after the point that suffice to write any double exactly.
+/// Number of fractional digits that represent any double exactly.
 const EXACT_DIGITS: usize = 1074;
 
 fn of_double(x: f64, places: i32, mode: Mode) -> f64 {
@@ -121,7 +123,7 @@ fn of_double(x: f64, places: i32, mode: Mode) -> f64 {
     match (usize::try_from(places), mode) {
         (Ok(0), Mode::HalfToEven) => x.round_ties_even(),
         (Ok(0), Mode::TowardZero) => x.trunc(),
-        // Written exactly and cut, because scaling a double would round it before.
+        // Round via the exact decimal text, because scaling the double would add rounding error.
         (Ok(places), Mode::HalfToEven) => format!("{x:.places$}").parse().unwrap_or(x),
         (Ok(places), Mode::TowardZero) => {
             let exact = format!("{x:.EXACT_DIGITS$}");

@@ -1,4 +1,4 @@
-//! `$function`: a value that a script computes.
+//! `$function`: computes a value with server-side JavaScript.
 
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use super::parser::Parser;
@@ -66,11 +66,11 @@ fn parse(
             "Currently the only supported language specifier is 'js'.",
         ));
     }
-    // Never folded: a script may give another value each time.
+    // Never constant-fold: a script may return a different value each time.
     Ok(ExpressionNode::operator(Call { script: scripts.compile(body)?, arguments }))
 }
 
-/// The scripts of the operation, unless the expression stands where there may be none.
+/// Returns the operation's JavaScript engine, or fails if scripts are disabled or not allowed here.
 pub(crate) fn scripts(name: &str, constants: &Constants) -> Result<Arc<dyn Scripts>> {
     match &constants.scripting {
         Scripting::On(scripts) => Ok(scripts.clone()),

@@ -1,4 +1,5 @@
-//! Arrays as sets: `$setUnion`, `$setDifference` and the like, `$allElementsTrue`, `$anyElementTrue`.
+//! Set operators on arrays, such as `$setUnion` and `$setDifference`, plus `$allElementsTrue` and
+//! `$anyElementTrue`.
 
 use super::node::ExpressionNode;
 use super::parser::Parser;
@@ -42,14 +43,14 @@ fn elements(value: Value, number: i32, name: &str) -> Result<Vec<Bson>> {
     }
 }
 
-/// The distinct elements in order.
+/// Returns the distinct elements, sorted.
 fn distinct(order: &ValueOrder, items: Vec<Bson>) -> Result<Vec<Bson>> {
     let mut items = sorted(items, |a, b| order.compare_bson(a, b))?;
     items.dedup_by(|a, b| order.compare_bson(a, b).is_eq());
     Ok(items)
 }
 
-/// The distinct elements where they stand first.
+/// Returns the distinct elements, in order of first occurrence.
 fn distinct_in_place(order: &ValueOrder, items: Vec<Bson>) -> Result<Vec<Bson>> {
     let numbered: Vec<(usize, Bson)> = items.into_iter().enumerate().collect();
     let mut numbered = sorted(numbered, |(_, a), (_, b)| order.compare_bson(a, b))?;
@@ -138,7 +139,7 @@ fn intersection(order: &ValueOrder, operands: Vec<Value>) -> Result<Value> {
             common = Some(set);
             continue;
         };
-        // Of equal numbers of different types the one stays that the smaller set has, as in MongoDB.
+        // As in MongoDB, for equal numbers of different types keep the one from the smaller set.
         let (fewer, more) = if before.len() > set.len() { (set, before) } else { (before, set) };
         for item in fewer {
             checkpoint()?;

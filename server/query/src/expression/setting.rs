@@ -1,4 +1,4 @@
-//! Operands that say how to compute: a unit of time, a time zone, a size, the type to convert to.
+//! Operator options such as a time unit, time zone, bin size or target type.
 
 use super::node::{EvaluationScope, ExpressionNode};
 use super::parser::Parser;
@@ -6,11 +6,11 @@ use super::value::present;
 use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// Reads a value that is not null, for the operator of this name.
+/// Parses a non-null option value. The second argument is the operator name, for errors.
 pub(crate) type ReadOperand<T> = fn(&Bson, &str) -> Result<T>;
 
-/// Such an operand. A constant one is read once, so a bad one is refused before there is any document;
-/// where all operands are constant, a null one comes before it.
+/// An operator option. A constant option is validated once at parse time. If all operands are
+/// constant, a null operand takes precedence over an invalid option.
 #[derive(Debug)]
 pub(crate) struct OperandSetting<T> {
     operator: &'static str,
@@ -20,7 +20,7 @@ pub(crate) struct OperandSetting<T> {
 
 #[derive(Debug)]
 enum Source<T> {
-    /// `None` is null.
+    /// A constant option. `None` is null.
     Fixed(Option<T>),
     Refused(CommandError),
     Computed(ExpressionNode),
@@ -49,13 +49,13 @@ impl<T: Clone> OperandSetting<T> {
         Ok(OperandSetting { operator, read, source })
     }
 
-    /// One that nobody gave.
+    /// Creates an option with a fixed value, such as a default.
     pub(crate) fn fixed(operator: &'static str, value: T) -> OperandSetting<T> {
-        let read = |_: &Bson, _: &str| Err(CommandError::internal("a fixed setting is not read"));
+        let read = |_: &Bson, _: &str| Err(CommandError::internal("a fixed option must not be parsed"));
         OperandSetting { operator, read, source: Source::Fixed(Some(value)) }
     }
 
-    /// One that may be left out.
+    /// Parses an option, using `default` if it is omitted.
     pub(crate) fn parse_or(
         parser: &mut Parser<'_>,
         operator: &'static str,
@@ -73,7 +73,7 @@ impl<T: Clone> OperandSetting<T> {
         !matches!(self.source, Source::Computed(_))
     }
 
-    /// The setting for a document; `None` when it is null.
+    /// Evaluates the option for a document. Returns `None` if it is null.
     pub(crate) fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Option<T>> {
         match &self.source {
             Source::Fixed(fixed) => Ok(fixed.clone()),

@@ -1,4 +1,5 @@
-//! `$sum`, `$avg`, `$min`, `$max`, `$stdDevPop`, `$stdDevSamp` over the operands of one document.
+//! `$sum`, `$avg`, `$min`, `$max`, `$stdDevPop` and `$stdDevSamp` as expressions, aggregating their
+//! operands within one document.
 
 use super::accumulator::{Accumulator, Average, Deviation, Extreme, Sum};
 use super::evaluated::Evaluated;
@@ -17,7 +18,7 @@ pub(super) const TABLE: Family = &[
 ];
 
 pub(super) fn gather(mut accumulator: impl Accumulator, operands: Vec<Value>) -> Result<Value> {
-    // A single operand that is an array stands for its elements.
+    // A single array operand is treated as the list of operands.
     match <[Value; 1]>::try_from(operands) {
         Ok([Some(Bson::Array(items))]) => {
             for item in items {

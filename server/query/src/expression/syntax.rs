@@ -1,32 +1,33 @@
-//! How operators take their operands.
+//! Operator signatures: how each operator takes its operands.
 
 use super::node::{Binary, BinaryBy, ExpressionNode, Ternary, Unary, Variadic, VariadicBy};
 use super::parser::Parser;
 use quire_bson::RawValue;
 use quire_errors::Result;
 
-/// Parses the operands of an operator that has a form of its own.
+/// A custom parser for an operator's operands.
 pub(crate) type ParseOperands =
     fn(&mut Parser<'_>, &'static str, RawValue<'_>) -> Result<ExpressionNode>;
 
-/// How an operator takes its operands. All but `Own` are pure functions of evaluated operands.
+/// An operator's signature. All variants except `Custom` are pure functions of the evaluated
+/// operands.
 pub(crate) enum Syntax {
     Unary(Unary),
     Binary(Binary),
     Ternary(Ternary),
-    /// At least and at most so many operands.
+    /// A minimum and maximum number of operands.
     Between(usize, usize, Variadic),
     Variadic(Variadic),
-    /// Two operands that are compared in the order of the query.
+    /// Two operands, compared using the query's collation.
     BinaryBy(BinaryBy),
-    /// At least and at most so many that are.
+    /// A minimum and maximum number of operands, compared using the query's collation.
     BetweenBy(usize, usize, VariadicBy),
     VariadicBy(VariadicBy),
     Own(ParseOperands),
 }
 
-/// An operator's name, and how it takes its operands.
+/// An operator's name and signature.
 pub(crate) type OperatorEntry = (&'static str, Syntax);
 
-/// The table of a family of operators.
+/// The table of one family of operators.
 pub(crate) type Family = &'static [OperatorEntry];

@@ -1,4 +1,4 @@
-//! The table of all operators: the families' tables, searched by name.
+//! Registry of all expression operators, indexed by name.
 
 use super::syntax::{Family, OperatorEntry};
 use crate::context::vocabulary::Vocabulary;
@@ -44,7 +44,7 @@ const FAMILIES: &[Family] = &[
     super::trigonometry::TABLE,
 ];
 
-/// What came after MongoDB 8.0, with the release that brought it.
+/// Operators added after MongoDB 8.0, with the release that introduced them.
 const LATER: &[(Vocabulary, Family)] = &[
     (Vocabulary::Of8_1, super::power::SINCE_8_1),
     (Vocabulary::Of8_2, super::current_date::TABLE),
@@ -54,7 +54,7 @@ const LATER: &[(Vocabulary, Family)] = &[
     (Vocabulary::Of8_3, super::object_id::TABLE),
 ];
 
-/// Every operator with the release that has it.
+/// Returns every operator with the release that introduced it.
 fn all() -> impl Iterator<Item = (Vocabulary, &'static OperatorEntry)> {
     let first = FAMILIES.iter().copied().flatten().map(|entry| (Vocabulary::Of8_0, entry));
     let later = LATER.iter().flat_map(|(since, family)| family.iter().map(|entry| (*since, entry)));
@@ -64,7 +64,7 @@ fn all() -> impl Iterator<Item = (Vocabulary, &'static OperatorEntry)> {
 static OPERATORS: LazyLock<HashMap<&'static str, (Vocabulary, &'static OperatorEntry)>> =
     LazyLock::new(|| all().map(|(since, entry)| (entry.0, (since, entry))).collect());
 
-/// Every operator by its name, for those who make expressions up.
+/// Returns the names of all operators, for fuzzers and test generators.
 pub fn operator_names() -> impl Iterator<Item = &'static str> {
     all().map(|(_, (name, _))| *name)
 }
@@ -80,12 +80,12 @@ mod tests {
     use crate::context::vocabulary::Vocabulary;
 
     #[test]
-    fn no_operator_stands_in_two_tables() {
+    fn operator_names_are_unique() {
         assert_eq!(all().count(), OPERATORS.len());
     }
 
     #[test]
-    fn an_operator_is_known_from_its_release_on() {
+    fn operators_exist_from_their_release() {
         for (name, since) in [
             ("$abs", Vocabulary::Of8_0),
             ("$sigmoid", Vocabulary::Of8_1),

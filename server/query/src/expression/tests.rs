@@ -1,4 +1,5 @@
-//! Operators by table: an expression, the document it sees, and its value or error number.
+//! Table-driven expression tests. Each case has an expression, an input document, and the expected
+//! value or error code.
 
 mod array;
 mod conversion;
@@ -51,8 +52,8 @@ fn evaluate_as(
     expression.evaluate(Env::of(DocBuf::from(&document).as_raw()))
 }
 
-/// Each expression gives its value, for a document that all share. `Bson::MaxKey` stands for a
-/// missing value, which no expression of the tables gives otherwise.
+/// Asserts that each expression evaluates to its expected value on `document`. `Bson::MaxKey`
+/// stands for a missing value.
 #[track_caller]
 pub(super) fn gives(document: Document, cases: impl IntoIterator<Item = (Bson, Bson)>) {
     for (expression, expected) in cases {
@@ -67,7 +68,7 @@ pub(super) fn gives(document: Document, cases: impl IntoIterator<Item = (Bson, B
 
 pub(super) const MISSING: Bson = Bson::MaxKey;
 
-/// Each expression fails with its error number, for a document that all share.
+/// Asserts that each expression fails on `document` with the expected error code and message.
 #[track_caller]
 pub(super) fn fails(
     document: Document,
@@ -83,7 +84,7 @@ pub(super) fn fails(
 #[track_caller]
 pub(super) fn failure(expression: Bson, document: Document) -> CommandError {
     match evaluate(expression.clone(), document) {
-        Ok(value) => panic!("{expression} gave {value:?}"),
+        Ok(value) => panic!("{expression} unexpectedly returned {value:?}"),
         Err(error) => error,
     }
 }

@@ -1,4 +1,5 @@
-//! Trigonometry: of a decimal a decimal with all its digits, of any other number a double.
+//! Trigonometric operators. Decimal operands give full-precision decimals; other numbers give
+//! doubles.
 
 use super::numeric::{decimal, of_number};
 use super::syntax::{Family, Syntax};
@@ -37,7 +38,7 @@ pub(super) const TABLE: Family = &[
 type OfDouble = fn(f64) -> f64;
 type OfDecimal = fn(Decimal) -> Decimal;
 
-/// The least and the most that a function takes, both included.
+/// The inclusive domain of a function.
 #[derive(Clone, Copy)]
 struct Bounds(f64, f64);
 

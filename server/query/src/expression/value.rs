@@ -1,14 +1,13 @@
-//! Values while they are computed: what is true, what is null, how they compare and how they read in
-//! a message.
+//! Semantics of computed values: truthiness, null handling, comparison and formatting for messages.
 
 use quire_bson::{Bson, DateTime, compare_bson};
 use quire_collation::ValueOrder;
 use std::cmp::Ordering;
 
-/// A computed value; `None` is a missing one.
+/// A computed value. `None` means missing.
 pub type Value = Option<Bson>;
 
-/// MongoDB's truth: everything but false, null, undefined, missing and zero.
+/// MongoDB's truthiness: everything is true except false, null, undefined, missing and zero.
 pub fn is_true(value: Option<&Bson>) -> bool {
     match value {
         None | Some(Bson::Boolean(false) | Bson::Null | Bson::Undefined | Bson::Int32(0)) => false,
@@ -21,17 +20,17 @@ pub fn is_true(value: Option<&Bson>) -> bool {
     }
 }
 
-/// Compares as `$cmp` does. A missing value stands where undefined does, below null.
+/// Compares values as `$cmp` does. Missing sorts like undefined, below null.
 pub fn compare_values(order: &ValueOrder, a: Option<&Bson>, b: Option<&Bson>) -> Ordering {
     order.compare_bson(a.unwrap_or(&Bson::Undefined), b.unwrap_or(&Bson::Undefined))
 }
 
-/// A value that is there and not null.
+/// Returns the value unless it is null, undefined or missing.
 pub(crate) fn present(value: Value) -> Value {
     value.filter(|value| !matches!(value, Bson::Null | Bson::Undefined))
 }
 
-/// Null, undefined or missing: what most operators answer with null.
+/// Returns true for null, undefined or missing, for which most operators return null.
 pub(crate) fn is_nullish(value: &Value) -> bool {
     matches!(value, None | Some(Bson::Null | Bson::Undefined))
 }
@@ -42,7 +41,7 @@ pub(crate) fn is_number(value: &Bson) -> bool {
 
 pub(crate) const NULL: Value = Some(Bson::Null);
 
-/// MongoDB's name of the value's type.
+/// Returns MongoDB's name for the value's type.
 pub fn type_name(value: Option<&Bson>) -> &'static str {
     match value {
         None => "missing",
@@ -70,7 +69,7 @@ pub fn type_name(value: Option<&Bson>) -> &'static str {
     }
 }
 
-/// The value as error messages show it.
+/// Formats a value for an error message.
 pub fn show(value: Option<&Bson>) -> String {
     let mut out = String::new();
     write(&mut out, value);
@@ -120,8 +119,7 @@ fn write_list<T>(
     out.push(close);
 }
 
-/// A double as MongoDB prints it: like C's `%.15g`, or with the 17 digits that it takes when 15
-/// would name another number.
+/// Formats a double as MongoDB does: `%.15g`, or `%.17g` if 15 digits do not round-trip.
 pub(crate) fn double_text(x: f64) -> String {
     if x.is_nan() {
         return "NaN".to_owned();
@@ -130,7 +128,8 @@ pub(crate) fn double_text(x: f64) -> String {
     if short.parse() == Ok(x) { short } else { general(x, 17) }
 }
 
-/// A double in the fewest digits that name it, with an exponent where it would be long.
+/// Formats a double with the fewest digits that round-trip, using an exponent for very large or
+/// small values.
 pub(crate) fn shortest_text(x: f64) -> String {
     if !x.is_finite() {
         return double_text(x);
@@ -146,7 +145,7 @@ pub(crate) fn shortest_text(x: f64) -> String {
     }
 }
 
-/// C's `%.<digits>g`.
+/// Formats a double like C's `%.<digits>g`.
 pub(crate) fn general(x: f64, digits: usize) -> String {
     if x.is_nan() {
         return "nan".to_owned();
@@ -170,7 +169,7 @@ fn without_zeros(number: &str) -> &str {
     if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { number }
 }
 
-/// A date value of `millis` since the epoch.
+/// Returns a date value for milliseconds since the epoch.
 pub(crate) fn date(millis: i64) -> Value {
     Some(Bson::DateTime(DateTime::from_millis(millis)))
 }

@@ -1,11 +1,11 @@
-//! Variables: which names they may have, and the values of those that are fixed for the command.
+//! Variable name validation, and the values of system and command variables.
 
 use super::value::Value;
 use crate::{Constants, Vocabulary};
 use quire_bson::{Bson, DateTime, RawValue, Timestamp};
 use quire_errors::{CommandError, Result};
 
-/// Refuses a name that a reference `$$name` cannot have.
+/// Rejects an invalid name in a `$$name` reference.
 pub(crate) fn validate_for_read(name: &str) -> Result<()> {
     let first = first_char(name)?;
     let fits = first.is_ascii_alphabetic() || !first.is_ascii();
@@ -17,8 +17,8 @@ pub(crate) fn validate_for_read(name: &str) -> Result<()> {
     validate_rest(name)
 }
 
-/// Refuses a name that `$let`, `$map` and the like cannot give to a variable. Names in capitals are
-/// the system's; only CURRENT may be rebound.
+/// Rejects a name that `$let`, `$map` and similar operators cannot bind. Capitalised names are
+/// reserved, except that `CURRENT` may be rebound.
 pub fn validate_for_write(name: &str) -> Result<()> {
     if name == "CURRENT" {
         return Ok(());
@@ -33,11 +33,11 @@ pub fn validate_for_write(name: &str) -> Result<()> {
     validate_rest(name)
 }
 
-/// What the system alone gives a value to, for a whole command.
+/// System variables that a command's `let` may not set.
 const FIXED: [&str; 5] = ["NOW", "CLUSTER_TIME", "USER_ROLES", "JS_SCOPE", "IS_MR"];
 
-/// Refuses a command's own variable (`let`) for its name, or for a value that asks for a document:
-/// there is none yet.
+/// Rejects a command `let` variable with an invalid name, or whose value refers to a document
+/// field.
 pub(super) fn check_command_variable(name: &str, value: RawValue<'_>) -> Result<()> {
     if FIXED.contains(&name) {
         return Err(CommandError::location(
@@ -90,7 +90,7 @@ fn validate_rest(name: &str) -> Result<()> {
     }
 }
 
-/// The value of a variable that is fixed for the whole command.
+/// Returns the value of a system or command variable, which is constant for the whole command.
 pub(crate) fn constant(name: &str, constants: &Constants) -> Result<Value> {
     Ok(Some(match name {
         "REMOVE" => return Ok(None),
@@ -113,7 +113,7 @@ pub(crate) fn constant(name: &str, constants: &Constants) -> Result<Value> {
                 return Err(CommandError::location(51144, message));
             }
         },
-        // What $$DESCEND, $$PRUNE and $$KEEP stand for is known to $redact only.
+        // `$$DESCEND`, `$$PRUNE` and `$$KEEP` are interpreted only by `$redact`.
         "DESCEND" => Bson::String("descend".to_owned()),
         "PRUNE" => Bson::String("prune".to_owned()),
         "KEEP" => Bson::String("keep".to_owned()),

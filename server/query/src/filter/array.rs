@@ -13,17 +13,18 @@ use crate::regex_pattern::RegexPattern;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// What one item of an array must satisfy.
+/// The condition that `$elemMatch` places on a single array element.
 #[derive(Clone, Debug)]
 pub(crate) enum ElemMatch {
-    /// `{$elemMatch: {a: 1}}`: an item that is a document matching the filter.
+    /// `{$elemMatch: {a: 1}}`: the element is a document that matches the filter.
     Document(Box<FilterNode>),
-    /// `{$elemMatch: {$gt: 1}}`: an item matching every predicate.
+    /// `{$elemMatch: {$gt: 1}}`: the element matches every predicate.
     Value(Vec<Predicate>),
 }
 
 impl ElemMatch {
-    /// The first item that satisfies the test; none when the value is no array.
+    /// Returns the index of the first matching element, or `None` if there is none or the value is
+    /// not an array.
     pub(crate) fn position(&self, value: Option<RawValue<'_>>) -> Result<Option<usize>> {
         let Some(RawValue::Array(items)) = value else {
             return Ok(None);
@@ -40,7 +41,7 @@ impl ElemMatch {
     fn matches_item(&self, item: RawElement<'_>) -> Result<bool> {
         match self {
             ElemMatch::Document(node) => match item.value() {
-                // An array is a document whose fields are its positions.
+                // A nested array is treated as a document keyed by index.
                 RawValue::Document(doc) | RawValue::Array(doc) => node.matches(&Env::of(doc)),
                 _ => Ok(false),
             },
@@ -60,7 +61,7 @@ impl ElemMatch {
 pub(super) fn size(operator: &FieldOperator<'_>) -> Parsed {
     let size = non_negative(operator.element)
         .map_err(|why| CommandError::bad_value(format!("Failed to parse $size. {why}")))?;
-    // No array is longer than a u64 counts, but a usize may be smaller.
+    // Saturate on platforms where `usize` is narrower than `u64`.
     Ok(Some(Predicate::Size(usize::try_from(size).unwrap_or(usize::MAX))))
 }
 
@@ -77,7 +78,8 @@ pub(super) fn elem_match(operator: &FieldOperator<'_>) -> Parsed {
     Ok(Some(Predicate::ElemMatch(test)))
 }
 
-/// `{$gt: 1}` asks for values; `{a: 1}` and `{$or: [...]}` ask for documents.
+/// Returns true for the value form (`{$gt: 1}`), and false for the document form (`{a: 1}`, `{$or:
+/// [...]}`).
 fn is_value_form(inner: RawDoc<'_>) -> bool {
     is_operators(inner)
         && !names_db_ref(inner)
@@ -121,7 +123,8 @@ fn all_value(item: RawElement<'_>, context: &FilterContext<'_>) -> Result<Predic
         RawValue::Regex { pattern, options } => {
             Ok(Predicate::Regex(RegexPattern::new(pattern, options)?))
         }
-        // Other names with a dollar make a value: that of a view's pipeline, say.
+        // A document with other `$`-prefixed names, such as a view's pipeline stage, is a literal
+        // value.
         RawValue::Document(doc)
             if doc.nth(0).is_some_and(|first| parse::is_field_operator(first.key())) =>
         {
@@ -132,7 +135,7 @@ fn all_value(item: RawElement<'_>, context: &FilterContext<'_>) -> Result<Predic
 }
 
 impl FilterContext<'_> {
-    /// The context of what stands inside `$elemMatch`.
+    /// Returns the parsing context for the contents of `$elemMatch`.
     fn inside_elem_match(&self) -> Result<Self> {
         let mut inner = self.deeper()?;
         inner.in_elem_match = true;

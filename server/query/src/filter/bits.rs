@@ -1,7 +1,6 @@
-//! `$bitsAllSet`, `$bitsAllClear`, `$bitsAnySet`, `$bitsAnyClear`.
+//! Bitwise query operators: `$bitsAllSet`, `$bitsAllClear`, `$bitsAnySet` and `$bitsAnyClear`.
 //!
-//! Numbers are seen as endless two's complement (the sign fills every higher bit), binary data as
-//! little-endian bits with zeros above its end.
+//! Numbers are sign-extended two's complement. Binary data is little-endian and zero-extended.
 
 use super::context::FieldOperator;
 use super::whole::{exact, non_negative};
@@ -9,7 +8,7 @@ use crate::document::render;
 use quire_bson::{ArrayBuilder, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// What must hold for the bits at the positions.
+/// The condition on the selected bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BitOp {
     AllSet,

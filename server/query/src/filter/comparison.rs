@@ -1,7 +1,7 @@
-//! `$eq`, `$gt`, `$gte`, `$lt`, `$lte`, `$ne`, `$in`, `$nin`.
+//! Comparison query operators: `$eq`, `$gt`, `$gte`, `$lt`, `$lte`, `$ne`, `$in` and `$nin`.
 //!
-//! Owns type bracketing: a comparison only holds between values of one canonical type, except that
-//! a missing field equals null and everything lies between the min key and the max key.
+//! Type bracketing: only values of the same canonical type compare, except that a missing field
+//! equals null and every value lies between MinKey and MaxKey.
 
 use super::context::FieldOperator;
 use super::db_ref::is_operators;
@@ -15,7 +15,7 @@ use quire_collation::{Collation, ValueOrder};
 use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
 
-/// How a value must lie to the operand.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Op {
     Eq,
@@ -48,7 +48,7 @@ impl Op {
     }
 }
 
-/// A comparison with one value.
+/// A comparison with a constant operand.
 #[derive(Clone, Debug)]
 pub(crate) struct Compare {
     op: Op,
@@ -74,7 +74,7 @@ impl Compare {
         &self.operand
     }
 
-    /// The order in which it compares; that of bytes where no other could differ.
+    /// Returns the collation used, which is binary if the operand contains no strings.
     pub(crate) fn order(&self) -> &ValueOrder {
         &self.order
     }
@@ -86,14 +86,14 @@ impl Compare {
         if canonical_type(value) != self.class {
             return self.beyond_class();
         }
-        // NaN equals itself, so `$gte` and `$lte` hold for it, and it compares with nothing else.
+        // NaN equals itself, so `$gte` and `$lte` match it, but it compares with no other number.
         if self.class == NUMBER && is_nan(value) != self.nan {
             return false;
         }
         self.op.holds(self.order.compare(value, self.operand.value()))
     }
 
-    /// [`Compare::matches`] on an element, without decoding it where its bytes tell enough.
+    /// Like [`Compare::matches`], but compares encoded bytes where possible to avoid decoding.
     #[inline]
     pub(crate) fn matches_element(&self, element: RawElement<'_>) -> bool {
         if element.tag() != self.operand.tag() || self.order.collation().is_some() {
@@ -107,11 +107,11 @@ impl Compare {
                     _ => false,
                 }
             }
-            // One type, one encoding per value: equal bytes are equal values.
+            // These types have one encoding per value, so equality is byte equality.
             STRING | OBJECT_ID | BOOLEAN | DATE | INT64 | TIMESTAMP if self.op == Op::Eq => {
                 element.value_bytes() == self.operand.bytes()
             }
-            // Strings and object ids order as their bytes do.
+            // Strings and ObjectIds sort bytewise.
             STRING => self.op.holds(text(element.value_bytes()).cmp(text(self.operand.bytes()))),
             OBJECT_ID => self.op.holds(element.value_bytes().cmp(self.operand.bytes())),
             _ => self.matches(Some(element.value())),
@@ -125,7 +125,7 @@ impl Compare {
         }
     }
 
-    /// Whether values of all other types match: only where the operand ends the whole order.
+    /// Returns true if values of other types match, which requires a MinKey or MaxKey operand.
     fn beyond_class(&self) -> bool {
         match self.op {
             Op::Eq => false,
@@ -150,7 +150,7 @@ const MIN_KEY: u8 = 0xFF;
 /// The canonical type of all numbers.
 const NUMBER: u8 = 10;
 
-/// A string's bytes without length and final NUL.
+/// Returns a BSON string's bytes without the length prefix and trailing NUL.
 fn text(bytes: &[u8]) -> &[u8] {
     bytes.get(4..bytes.len().saturating_sub(1)).unwrap_or_default()
 }
@@ -165,14 +165,14 @@ pub(crate) fn is_nan(value: RawValue<'_>) -> bool {
     }
 }
 
-/// Membership in a list.
+/// The list of an `$in` or `$nin` predicate.
 #[derive(Clone, Debug)]
 pub(crate) struct In {
-    /// Sorted, each value once.
+    /// Sorted and deduplicated.
     values: Vec<Operand>,
     patterns: Vec<RegexPattern>,
     has_null: bool,
-    /// All values are strings, or all are object ids: they order as their bytes do.
+    /// The common type tag if all values are strings or all are ObjectIds, which compare bytewise.
     bytewise: Option<u8>,
     order: ValueOrder,
 }
@@ -201,7 +201,7 @@ impl In {
         &self.values
     }
 
-    /// The order in which it compares; that of bytes where no other could differ.
+    /// Returns the collation used, which is binary if no value contains strings.
     pub(crate) fn order(&self) -> &ValueOrder {
         &self.order
     }
@@ -225,7 +225,7 @@ impl In {
         Ok(false)
     }
 
-    /// [`In::matches`] on an element, without decoding it where its bytes tell enough.
+    /// Like [`In::matches`], but compares encoded bytes where possible to avoid decoding.
     #[inline]
     pub(crate) fn matches_element(&self, element: RawElement<'_>) -> Result<bool> {
         if self.bytewise != Some(element.tag()) || !self.patterns.is_empty() {
@@ -246,7 +246,7 @@ impl In {
     }
 }
 
-/// The operand of a comparison; undefined is a type of the past that nothing may be compared with.
+/// Returns a comparison's operand. Rejects the deprecated undefined type.
 pub(crate) fn operand(element: RawElement<'_>) -> Result<Operand> {
     if element.tag() == UNDEFINED {
         return Err(CommandError::bad_value("cannot compare to undefined"));
@@ -285,7 +285,7 @@ pub(super) fn lte(operator: &FieldOperator<'_>) -> Result<Compare> {
     comparison(Op::Lte, operator)
 }
 
-/// What `$ne` wants not to hold.
+/// Parses `$ne` into the equality that it negates.
 pub(super) fn ne(operator: &FieldOperator<'_>) -> Result<Compare> {
     if operator.element.tag() == REGEX {
         return Err(CommandError::bad_value("Can't have regex as arg to $ne."));
@@ -293,7 +293,7 @@ pub(super) fn ne(operator: &FieldOperator<'_>) -> Result<Compare> {
     comparison(Op::Eq, operator)
 }
 
-/// Also the list of `$nin`.
+/// Parses the list of `$in` or `$nin`.
 pub(super) fn is_in(operator: &FieldOperator<'_>) -> Result<In> {
     let RawValue::Array(items) = operator.element.value() else {
         return Err(CommandError::bad_value(format!("{} needs an array", operator.element.key())));

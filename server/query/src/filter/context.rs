@@ -1,27 +1,27 @@
-//! Where the parser of filters stands.
+//! Parsing context for filters: nesting depth and the operators allowed.
 
 use crate::Constants;
 use quire_bson::{RawDoc, RawElement};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// How deep filters may nest.
+/// Maximum nesting depth of a filter.
 const DEPTH_MAX: usize = 100;
 
-/// Where the parser stands.
+/// The filter parser's context, which determines the operators allowed.
 #[derive(Clone, Copy)]
 pub(crate) struct FilterContext<'c> {
     pub(crate) constants: &'c Arc<Constants>,
     pub(crate) in_elem_match: bool,
-    /// Whether `$where` may stand here.
+    /// Whether `$where` is allowed.
     pub(crate) scripts_allowed: bool,
-    /// Whether `$text` may, which only the documents of a collection can be asked.
+    /// Whether `$text` is allowed, which requires a collection to search.
     pub(crate) text_allowed: bool,
-    /// Whether `$near` may, which brings an order with it.
+    /// Whether `$near` is allowed, which implies a sort order.
     pub(crate) near_allowed: bool,
-    /// Whether an element of an array is asked: `$expr` and `$jsonSchema` are for whole documents.
+    /// True when filtering array elements, where `$expr` and `$jsonSchema` are not allowed.
     pub(crate) of_element: bool,
-    /// Whether a collection has it already, perhaps from a time when less was refused.
+    /// True for a filter stored in the catalog, which may predate stricter validation.
     pub(crate) is_stored: bool,
     depth: usize,
 }
@@ -40,28 +40,28 @@ impl<'c> FilterContext<'c> {
         }
     }
 
-    /// The context of what a collection has already.
+    /// Returns the context for a filter stored in the catalog.
     pub(crate) fn of_stored(constants: &'c Arc<Constants>) -> FilterContext<'c> {
         FilterContext { is_stored: true, ..FilterContext::new(constants) }
     }
 
-    /// The context of a condition on the elements of an array.
+    /// Returns the context for a filter on array elements.
     pub(crate) fn of_element(constants: &'c Arc<Constants>) -> FilterContext<'c> {
         FilterContext { of_element: true, ..FilterContext::new(constants) }
     }
 
-    /// The context of a question that a client asks.
+    /// Returns the context for a client's query filter.
     pub(crate) fn of_query(constants: &'c Arc<Constants>) -> FilterContext<'c> {
         let of_match = FilterContext::of_match(constants);
         FilterContext { scripts_allowed: true, near_allowed: true, ..of_match }
     }
 
-    /// The context of a filter in a pipeline.
+    /// Returns the context for a `$match` stage.
     pub(crate) fn of_match(constants: &'c Arc<Constants>) -> FilterContext<'c> {
         FilterContext { text_allowed: true, ..FilterContext::new(constants) }
     }
 
-    /// Refuses an operator that looks at a whole document where there is none.
+    /// Rejects a whole-document operator in a filter on array elements.
     pub(crate) fn check_whole(&self, operator: &str) -> Result<()> {
         match self.of_element {
             true => Err(CommandError::new(
@@ -82,12 +82,12 @@ impl<'c> FilterContext<'c> {
     }
 }
 
-/// One operator of a field: `$gt: 3` in `{a: {$gt: 3, $lt: 5}}`.
+/// One operator on a field, such as `$gt: 3` in `{a: {$gt: 3, $lt: 5}}`.
 #[derive(Clone, Copy)]
 pub(crate) struct FieldOperator<'a> {
     pub(crate) path: &'a str,
     pub(crate) element: RawElement<'a>,
-    /// The operator document that the element stands in.
+    /// The enclosing operator document.
     pub(crate) siblings: RawDoc<'a>,
     pub(crate) context: &'a FilterContext<'a>,
 }

@@ -1,7 +1,7 @@
-//! Why a document does not match, for the `errInfo` of a failed validation.
+//! Explains why a document fails validation, for `errInfo`.
 //!
-//! Owns the shape that MongoDB gives such an explanation: an operator name, what was specified, the
-//! reason, and the values that were considered, nested as the filter is.
+//! Follows MongoDB's format: the operator name, its specification, the reason and the values
+//! considered, nested like the filter.
 
 use super::array::ElemMatch;
 use super::detail_budget::DetailBudget;
@@ -13,10 +13,10 @@ use crate::expression::Env;
 use quire_bson::{Bson, DocBuilder, Document, RawDoc, RawValue, doc};
 use quire_errors::Result;
 
-/// The values of an array that are shown, at most.
+/// Maximum number of array values reported.
 const VALUES_MAX: usize = 10;
 
-/// The explanation of a document that `node` does not match.
+/// Explains why `doc` does not match `node`.
 pub(super) fn of_node(
     node: &FilterNode,
     doc: RawDoc<'_>,
@@ -50,10 +50,10 @@ pub(super) fn of_node(
             "specifiedAs": { "$sampleRate": sample.rate },
             "reason": "document was not sampled",
         },
-        // No validator has one.
+        // These three operators cannot occur in a validator.
         FilterNode::Where(_) => doc! { "operatorName": "$where", "reason": "script did not match" },
         FilterNode::Near(_) => {
-            doc! { "operatorName": "$near", "reason": "no place was near enough" }
+            doc! { "operatorName": "$near", "reason": "no geometry was within the distance range" }
         }
         FilterNode::Text(_) => doc! { "operatorName": "$text", "reason": "text did not match" },
         FilterNode::Constant(_) => doc! {
@@ -107,7 +107,7 @@ fn clause(index: usize, details: Document) -> Document {
     doc! { "index": i32::try_from(index).unwrap_or(i32::MAX), "details": details }
 }
 
-/// The explanation of a condition that holds and should not.
+/// Explains a negated condition that matched.
 fn inverted(node: &FilterNode) -> Document {
     doc! {
         "specifiedAs": specified(|b| show::node(node, b)),
@@ -152,7 +152,7 @@ fn of_field(field: &FieldPredicate, doc: RawDoc<'_>) -> Result<Document> {
     Ok(details)
 }
 
-/// The values that a path leads to, and whether it leads to a missing one.
+/// Returns the values at the field's path, and whether any branch of the path is missing.
 fn considered(field: &FieldPredicate, doc: RawDoc<'_>) -> Result<(Vec<Bson>, bool)> {
     let mut values = Vec::new();
     let mut missing = false;

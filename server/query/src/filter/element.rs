@@ -8,11 +8,11 @@ use quire_errors::{CommandError, Result};
 /// A set of BSON types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(crate) struct TypeSet {
-    /// One bit per type tag; see [`bit`].
+    /// One bit per type tag, as assigned by [`bit`].
     bits: u32,
 }
 
-/// Every type: its tag as `$type` numbers it, its name, and whether "number" means it.
+/// Every BSON type: its tag, `$type` code, name, and whether the alias `"number"` includes it.
 const TYPES: &[(u8, i32, &str, bool)] = &[
     (0x01, 1, "double", true),
     (0x02, 2, "string", false),
@@ -37,7 +37,7 @@ const TYPES: &[(u8, i32, &str, bool)] = &[
     (0x7F, 127, "maxKey", false),
 ];
 
-/// The bit of a type: its tag, with the two far-away keys moved next to the others.
+/// Returns a type's bit: its tag, with MinKey and MaxKey mapped to adjacent free bits.
 #[inline]
 fn bit(tag: u8) -> u32 {
     match tag {
@@ -81,7 +81,7 @@ impl TypeSet {
         self.bits == 0
     }
 
-    /// The type tags of the set.
+    /// Returns the type tags in the set.
     pub(crate) fn tags(self) -> impl Iterator<Item = u8> {
         TYPES.iter().map(|t| t.0).filter(move |tag| self.has_tag(*tag))
     }
@@ -95,7 +95,7 @@ impl TypeSet {
     }
 }
 
-/// Whether the field is wanted to be there.
+/// Parses the argument of `$exists` as a boolean.
 pub(super) fn exists(operator: &FieldOperator<'_>) -> Result<bool> {
     Ok(match operator.element.value() {
         RawValue::Boolean(flag) => flag,

@@ -1,4 +1,4 @@
-//! `$expr`, `$jsonSchema`, `$sampleRate`, `$comment` and the two constants.
+//! `$expr`, `$jsonSchema`, `$sampleRate`, `$comment`, `$alwaysTrue` and `$alwaysFalse`.
 
 use super::context::FilterContext;
 use super::node::{ExprNode, FilterNode, SampleRate};

@@ -1,4 +1,4 @@
-//! `$geoWithin` and `$geoIntersects`: places in an area.
+//! The geospatial query operators `$geoWithin` and `$geoIntersects`.
 
 use super::context::FieldOperator;
 use super::operand::Operand;
@@ -8,7 +8,7 @@ use quire_errors::{CommandError, Result};
 use quire_geometry::{GeoQuestion, GeoRelation, GeometryError};
 use std::sync::Arc;
 
-/// What is asked of a place, and how it was written.
+/// A parsed geospatial predicate, with its original operand.
 #[derive(Clone, Debug)]
 pub(crate) struct GeoCondition {
     question: Arc<GeoQuestion>,
@@ -42,7 +42,7 @@ impl GeoCondition {
         self.operand.value()
     }
 
-    /// Why a document does not match.
+    /// Returns the reason reported when a document fails validation.
     pub(crate) fn reason(&self) -> &'static str {
         match self.relation {
             GeoRelation::Within => {
@@ -67,19 +67,19 @@ fn condition(operator: &FieldOperator<'_>, relation: GeoRelation) -> Result<GeoC
     let name = operator.element.key();
     if operator.siblings.count() > 1 {
         return Err(CommandError::bad_value(format!(
-            "{name} must be the only operator of its field; join others by $and"
+            "{name} must be the only operator on its field; use $and to add other conditions"
         )));
     }
     let asked: RawDoc<'_> = match operator.element.value() {
         RawValue::Document(asked) => asked,
         other => {
             return Err(CommandError::bad_value(format!(
-                "{name} needs an object with a geometry, not {}",
+                "{name} requires an object with a geometry, found: {}",
                 other.type_name()
             )));
         }
     };
-    // `$within`, its old name, takes the last of many.
+    // The legacy name `$within` accepts several shapes and uses the last.
     let takes_one = name == "$geoWithin" && !operator.context.is_stored;
     if takes_one && asked.iter().skip_while(|it| it.key() == "$uniqueDocs").count() > 1 {
         return Err(CommandError::bad_value("$geoWithin doesn't accept multiple shapes"));
@@ -89,7 +89,7 @@ fn condition(operator: &FieldOperator<'_>, relation: GeoRelation) -> Result<GeoC
     Ok(GeoCondition { question: Arc::new(question), relation, operand })
 }
 
-/// The error of a geometry that a client asks by.
+/// Converts an invalid query geometry into a `BadValue` error.
 pub(crate) fn refusal(error: &GeometryError) -> CommandError {
     CommandError::bad_value(error.to_string())
 }

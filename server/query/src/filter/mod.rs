@@ -1,9 +1,8 @@
-//! Filters: which documents a query means.
+//! Query filters (MongoDB's match expressions).
 //!
-//! Owns the match language: a filter is parsed once into a tree ([`node`], [`predicate`]) and then
-//! asked about raw documents without decoding them. Operators live in their families' files and are
-//! named in the tables of [`parse`]. Never looks at a collection or an index; the planner reads the
-//! tree through the accessors at the end of this file.
+//! A filter is parsed once into a tree and evaluated against raw BSON without decoding it.
+//! Operators are registered in the parser's tables. This module does not access collections or
+//! indexes; the planner inspects the tree through accessors.
 
 mod array;
 mod bits;
@@ -70,14 +69,14 @@ impl Filter {
         Ok(Filter { root, order: constants.order.clone() })
     }
 
-    /// Parses what a collection has already, as its validator. It is taken as it was when it was given, or nobody could
-    /// write there any more.
+    /// Parses a filter stored in the catalog, such as a validator. Accepts syntax that earlier
+    /// releases allowed, so that the collection stays writable.
     pub fn parse_stored(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Filter> {
         let root = parse_root(filter, &FilterContext::of_stored(constants))?;
         Ok(Filter { root, order: constants.order.clone() })
     }
 
-    /// Parses a condition on the elements of an array.
+    /// Parses a filter on array elements.
     pub(crate) fn parse_of_element(
         filter: RawDoc<'_>,
         constants: &Arc<Constants>,
@@ -86,12 +85,12 @@ impl Filter {
         Ok(Filter { root, order: constants.order.clone() })
     }
 
-    /// Parses what a client asks a collection, which alone may have `$where`.
+    /// Parses a client's query filter, the only kind that may contain `$where`.
     pub fn parse_query(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Filter> {
         Filter::parse_search(filter, &FilterContext::of_query(constants))
     }
 
-    /// Parses the filter of a pipeline, which may have `$text`.
+    /// Parses a `$match` filter, which may contain `$text`.
     pub(crate) fn parse_match(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Filter> {
         Filter::parse_search(filter, &FilterContext::of_match(constants))
     }
@@ -102,12 +101,12 @@ impl Filter {
         Ok(Filter { root, order: context.constants.order.clone() })
     }
 
-    /// The filter that every document matches.
+    /// Returns the filter that matches every document.
     pub fn everything() -> Filter {
         Filter { root: FilterNode::And(Conjunction::default()), order: ValueOrder::BYTES }
     }
 
-    /// Whether every document matches, seen without looking at any.
+    /// Returns true if the filter trivially matches every document.
     pub fn is_everything(&self) -> bool {
         match &self.root {
             FilterNode::And(conjunction) => conjunction.len() == 0,
@@ -116,23 +115,23 @@ impl Filter {
         }
     }
 
-    /// Whether a document matches, by a filter whose variables were all known to the parser.
+    /// Returns true if the document matches. The filter must have no late-bound variables.
     pub fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
         self.root.matches(&Env::of(doc))
     }
 
-    /// Whether the document of an environment matches.
+    /// Returns true if the environment's document matches.
     pub fn matches_in(&self, env: &Env<'_>) -> Result<bool> {
         self.root.matches(env)
     }
 
-    /// The element of an array by which `doc`, which matches, did so: what `$` in an update or
-    /// projection stands for.
+    /// Returns the index of the array element through which `doc` matched, for the positional `$`
+    /// operator.
     pub fn matched_position(&self, doc: RawDoc<'_>) -> Result<Option<usize>> {
         self.root.position(doc)
     }
 
-    /// The `path: value` pairs that a matching document must equal, from which an upsert starts.
+    /// Returns the filter's `path: value` equalities, from which an upsert builds its document.
     pub fn equalities(&self) -> Vec<(String, Bson)> {
         let mut found = Vec::new();
         collect_equalities(&self.root, &mut found);
@@ -140,15 +139,15 @@ impl Filter {
         found
     }
 
-    /// The filter spelled out, as explain shows it in `parsedQuery`.
+    /// Returns the normalised filter, as `explain` shows it in `parsedQuery`.
     pub fn to_bson(&self) -> DocBuf {
         let mut builder = DocBuilder::new();
         show::node(&self.root, &mut builder);
         builder.finish()
     }
 
-    /// Why a document does not match: the `errInfo` of a document that fails validation, with
-    /// `failingDocumentId` and `details`.
+    /// Builds the `errInfo` for a document that fails validation, with `failingDocumentId` and
+    /// `details`.
     pub fn failed_details(&self, doc: RawDoc<'_>) -> Result<DocBuf> {
         let id = doc.get("_id").map_or(Bson::Null, RawValue::to_bson);
         let budget = detail_budget::DetailBudget::default();
@@ -159,12 +158,12 @@ impl Filter {
         Ok(DocBuf::from(&doc! { "failingDocumentId": id, "details": details }))
     }
 
-    /// Whether a `$jsonSchema` in it has encryption keywords.
+    /// Returns true if the filter has a `$jsonSchema` with encryption keywords.
     pub fn has_encryption_schema(&self) -> bool {
         has_encryption_schema(&self.root)
     }
 
-    /// The order by which it compares.
+    /// Returns the filter's collation.
     pub fn order(&self) -> &ValueOrder {
         &self.order
     }
@@ -177,7 +176,7 @@ impl Filter {
         &mut self.root
     }
 
-    /// The documents that meet this condition too.
+    /// Returns the conjunction of this filter and `condition`.
     fn and_also(self, condition: FilterNode) -> Result<Filter> {
         let root = FilterNode::And(Conjunction::new(vec![self.root, condition])?);
         Ok(Filter { root, ..self })
@@ -231,7 +230,7 @@ fn field_equality(field: &FieldPredicate, found: &mut Vec<(String, Bson)>) {
     found.push((field.path.as_str().to_owned(), operand.value().to_bson()));
 }
 
-/// A filter on one value instead of a document: `{$gt: 3}` as in `$pull`.
+/// A filter on a single value rather than a document, such as `{$gt: 3}` in `$pull`.
 #[derive(Clone, Debug)]
 pub struct ValueFilter {
     predicates: Vec<Predicate>,
@@ -245,8 +244,8 @@ impl ValueFilter {
         })
     }
 
-    /// Whether the value matches, as a field with this value would: an array also through its
-    /// items.
+    /// Returns true if the value matches. As for a field, an array also matches through its
+    /// elements.
     pub fn matches(&self, value: RawValue<'_>) -> Result<bool> {
         for predicate in &self.predicates {
             if !predicate.matches(PredicatePlace::Value(value))? {
@@ -257,15 +256,15 @@ impl ValueFilter {
     }
 }
 
-/// Whether a document is made of operators (`{$gt: 3}`) rather than being a value to compare with.
+/// Returns true if a document consists of operators (`{$gt: 3}`) rather than being a literal value.
 pub fn is_operator_document(doc: RawDoc<'_>) -> bool {
     db_ref::is_operators(doc)
 }
 
-/// Whether a filter, as the client wrote it, contains `$expr`.
+/// Returns true if an unparsed filter contains `$expr`.
 pub(crate) fn has_expr(filter: RawDoc<'_>) -> bool {
     filter.iter().any(|element| match (element.key(), element.value()) {
-        // Validation of the message has bounded the nesting.
+        // Recursion is bounded by the nesting limit of message validation.
         ("$and" | "$or" | "$nor", RawValue::Array(branches)) => {
             branches.iter().filter_map(|branch| branch.value().as_document()).any(has_expr)
         }

@@ -5,7 +5,7 @@ use super::whole::{NotWhole, truncated};
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
-/// `value % divisor == remainder`, fractions cut off.
+/// Tests `value % divisor == remainder`, after truncating to integers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Modulo {
     divisor: i64,
@@ -38,7 +38,7 @@ pub(super) fn modulo(operator: &FieldOperator<'_>) -> Result<Modulo> {
         truncated(item.value())
             .ok_or_else(|| CommandError::bad_value(format!("malformed mod, {role} not a number")))
     };
-    // The shape is judged before the values.
+    // Structural errors take precedence over invalid values.
     let divisor = number("divisor")?;
     let remainder = number("remainder")?;
     if items.next().is_some() {

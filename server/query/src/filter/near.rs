@@ -1,7 +1,7 @@
-//! `$near` and `$nearSphere`: the places around a point, which a query gives nearest first.
+//! The geospatial proximity operators `$near` and `$nearSphere`.
 //!
-//! Owns the two forms of their operands and what may stand beside them. Such a condition is more than a
-//! filter: it brings an order with it, and MongoDB answers it by an index alone.
+//! Parses the GeoJSON and legacy coordinate forms and their distance options. These operators also
+//! sort results by distance, and MongoDB requires a geospatial index for them.
 
 use super::context::{FieldOperator, FilterContext};
 use super::geo::refusal;
@@ -14,19 +14,19 @@ use quire_errors::{Code, CommandError, Result};
 use quire_geometry::NearQuestion;
 use std::sync::Arc;
 
-/// Places to be near to a point.
+/// A geospatial proximity predicate.
 #[derive(Clone, Debug)]
 pub(crate) struct NearCondition {
-    /// The field that has the places; `$geoNear` may leave it to the index that there is.
+    /// The geospatial field. `$geoNear` may omit it and use the index's field.
     path: Option<FieldPath>,
     question: NearQuestion,
-    /// What the question is made of once variables have their values; until then it is about any point.
+    /// A centre point that depends on variables. Until they are bound, `query` is a placeholder.
     later: Option<Arc<PointInVariables>>,
-    /// The operators as they were written.
+    /// The operators as the client wrote them.
     shown: DocBuf,
 }
 
-/// A point that an outer pipeline tells with each of its documents.
+/// A `$geoNear` centre point computed from an outer pipeline's variables.
 #[derive(Debug)]
 pub(crate) struct PointInVariables {
     pub(crate) point: Expression,
@@ -42,7 +42,8 @@ impl PointInVariables {
     }
 }
 
-/// What is as far from a point as these two distances say, which is GeoJSON or a pair of numbers.
+/// Builds a proximity query from a point (GeoJSON or a coordinate pair) and minimum and maximum
+/// distances.
 pub(crate) fn question_about(
     point: Option<&Bson>,
     on_sphere: bool,
@@ -56,7 +57,8 @@ pub(crate) fn question_about(
     question.between(least, most).map_err(|error| refusal(&error))
 }
 
-/// The question about a point, which is a pair of numbers, whatever they are called, or GeoJSON.
+/// Builds a proximity query around a GeoJSON point or a coordinate pair, whose field names are
+/// ignored.
 fn around(point: RawValue<'_>, on_sphere: bool) -> Result<Option<NearQuestion>> {
     let is_pair = |point: RawDoc<'_>| point.nth(0).is_none_or(|first| first.value().is_number());
     let question = match point {
@@ -77,12 +79,12 @@ impl NearCondition {
         NearCondition { path, question, later: None, shown: shown.into() }
     }
 
-    /// The same about a point that is not known yet.
+    /// Sets a centre point that is computed once variables are bound.
     pub(crate) fn about(self, point: PointInVariables) -> Self {
         NearCondition { later: Some(Arc::new(point)), ..self }
     }
 
-    /// Makes the question, if it waits for variables.
+    /// Resolves a centre point that depends on variables.
     pub(super) fn tell(&mut self, variables: &Variables) -> Result<()> {
         if let Some(point) = self.later.take() {
             self.question = point.question(variables)?;
@@ -102,18 +104,19 @@ impl NearCondition {
         &self.question
     }
 
-    /// Looks for the places in this field.
+    /// Sets the geospatial field to search.
     pub(super) fn look_in(&mut self, path: &str) {
         self.path = Some(FieldPath::new(path));
     }
 
-    /// Asks for other places around the point.
+    /// Replaces the proximity query, for example with one ring of the search.
     pub(super) fn ask(&mut self, question: NearQuestion) {
         self.question = question;
     }
 
-    /// How far away the nearest place of a document is, and that place; `None` if there is none, or if it is too near
-    /// or too far. Those behind it do not count, so that a document is in one ring of a search alone.
+    /// Returns the distance to a document's nearest geometry and that geometry, or `None` if there
+    /// is none or it is out of range. Only the nearest counts, so each document falls into exactly
+    /// one search ring.
     pub(crate) fn nearest<'a>(&self, doc: RawDoc<'a>) -> Result<Option<(f64, RawValue<'a>)>> {
         let Some(path) = &self.path else {
             return Err(CommandError::new(
@@ -144,15 +147,15 @@ pub(super) fn misplaced() -> CommandError {
     CommandError::bad_value("geo $near must be top-level expr")
 }
 
-/// Why there is no such operator where documents have no order, or more than one value to be near.
+/// Returns the error for a proximity operator in a position where it is not allowed.
 pub(super) fn refused(operator: &FieldOperator<'_>) -> CommandError {
     if operator.context.near_allowed { misplaced() } else { not_here() }
 }
 
-/// A distance is about a point, and only counts beside one.
+/// Returns the error for `$minDistance` or `$maxDistance` without a proximity operator.
 pub(super) fn refused_distance(operator: &FieldOperator<'_>) -> CommandError {
     let name = operator.element.key();
-    CommandError::bad_value(format!("{name} needs a $near or $nearSphere beside it"))
+    CommandError::bad_value(format!("{name} requires a $near or $nearSphere operator on the same field"))
 }
 
 fn not_first(operators: RawDoc<'_>) -> CommandError {
@@ -167,7 +170,8 @@ fn not_here() -> CommandError {
     )
 }
 
-/// Reads the operators of a field, if they are about what is near.
+/// Parses a field's operators as a proximity predicate, or returns `None` if there is no proximity
+/// operator.
 pub(super) fn parse(
     path: &str,
     operators: RawDoc<'_>,
@@ -181,7 +185,7 @@ pub(super) fn parse(
     if context.in_elem_match {
         return Err(misplaced());
     }
-    // Only with such an operator in front the others are read with it.
+    // The proximity operator must come first.
     let is_first = operators.nth(0).is_some_and(|first| first.key() == operator.key());
     let options = match operator.value() {
         RawValue::Array(options) | RawValue::Document(options) if is_first => options,
@@ -200,7 +204,7 @@ pub(super) fn parse(
     Ok(Some(NearCondition::new(Some(path), question, operators)))
 }
 
-/// `{$geometry: …, $minDistance: …, $maxDistance: …}`.
+/// Parses `{$geometry: …, $minDistance: …, $maxDistance: …}`.
 fn around_geojson(options: RawDoc<'_>) -> Result<NearQuestion> {
     let (mut point, mut least, mut most) = (None, 0.0, f64::INFINITY);
     for option in options {
@@ -225,14 +229,15 @@ fn distance(option: RawElement<'_>) -> Result<f64> {
     let name = option.key();
     let given = Number::from_raw(option.value()).map(Number::to_f64);
     let given = given.ok_or_else(|| CommandError::bad_value(format!("{name} must be a number")))?;
-    // This refuses NaN too.
+    // This also rejects NaN.
     match given >= 0.0 && given.is_finite() {
         true => Ok(given),
         false => Err(CommandError::bad_value(format!("{name} must be non-negative"))),
     }
 }
 
-/// `{$near: [x, y], $minDistance: …, $maxDistance: …}`; `None` if the place is not written so.
+/// Parses the legacy form `{$near: [x, y], $minDistance: …, $maxDistance: …}`. Returns `None` for
+/// other forms.
 fn beside_distances(operators: RawDoc<'_>) -> Result<Option<NearQuestion>> {
     let (mut place, mut least, mut most) = (None, 0.0, f64::INFINITY);
     for option in operators {
@@ -254,8 +259,7 @@ fn beside_distances(operators: RawDoc<'_>) -> Result<Option<NearQuestion>> {
     question.transpose().map_err(|error| refusal(&error))
 }
 
-/// The place that an operator has as a pair of numbers, with the greatest distance behind them perhaps,
-/// or as bare GeoJSON.
+/// Parses a legacy point: a coordinate pair with an optional maximum distance, or bare GeoJSON.
 fn old_place(operator: RawElement<'_>) -> Result<Option<(NearQuestion, f64)>> {
     let (RawValue::Array(parts) | RawValue::Document(parts)) = operator.value() else {
         return Ok(None);
@@ -263,7 +267,7 @@ fn old_place(operator: RawElement<'_>) -> Result<Option<(NearQuestion, f64)>> {
     let number = |part: RawElement<'_>| Number::from_raw(part.value()).map(Number::to_f64);
     let most = match parts.iter().map(number).collect::<Option<Vec<f64>>>().as_deref() {
         Some([_, _]) => f64::INFINITY,
-        // This refuses NaN too.
+        // This also rejects NaN.
         Some([_, _, most]) if *most >= 0.0 => *most,
         Some([_, _, _]) => {
             return Err(CommandError::location(18522, "max distance must be non-negative"));
@@ -278,7 +282,8 @@ fn old_place(operator: RawElement<'_>) -> Result<Option<(NearQuestion, f64)>> {
     around.map(|around| Some((around, most))).map_err(|error| refusal(&error))
 }
 
-/// A distance beside a pair of numbers. What is none has `code`, what is negative the one behind it.
+/// Parses a legacy distance. Fails with `code` for a non-number and `code + 1` for a negative
+/// number.
 fn old_distance(option: RawElement<'_>, code: i32) -> Result<f64> {
     let name = option.key();
     match Number::from_raw(option.value()).map(Number::to_f64) {

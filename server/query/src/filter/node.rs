@@ -1,8 +1,7 @@
-//! The tree of a parsed filter, and how it is evaluated.
+//! The filter tree and its evaluation.
 //!
-//! Owns the logical connectives and the one-pass conjunction: the fields that a conjunction asks
-//! about are gathered by their top-level name when the filter is parsed, and one forward walk over
-//! a document answers all of them, ending at the first that fails or the last that was found.
+//! A conjunction groups its predicates by top-level field at parse time. One pass over a document
+//! then evaluates them all, stopping at the first failure or once every field is found.
 
 use super::near::NearCondition;
 use super::operand::Operand;
@@ -33,7 +32,7 @@ pub(crate) enum FilterNode {
     Constant(bool),
 }
 
-/// A predicate on one path.
+/// A predicate on one field path.
 #[derive(Clone, Debug)]
 pub(crate) struct FieldPredicate {
     pub(crate) path: FieldPath,
@@ -47,7 +46,7 @@ pub(crate) struct ExprNode {
     pub(crate) source: Operand,
 }
 
-/// `$sampleRate`: a fixed share of the documents.
+/// `$sampleRate`: matches a random fraction of documents.
 #[derive(Clone, Debug)]
 pub(crate) struct SampleRate {
     pub(crate) rate: f64,
@@ -55,7 +54,7 @@ pub(crate) struct SampleRate {
 }
 
 impl FilterNode {
-    /// Whether the document of `env` matches.
+    /// Returns true if the environment's document matches.
     pub(crate) fn matches(&self, env: &Env<'_>) -> Result<bool> {
         match self {
             FilterNode::And(conjunction) => conjunction.matches(env),
@@ -91,27 +90,27 @@ impl FilterNode {
     }
 }
 
-/// All of several conditions.
+/// A logical AND of conditions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Conjunction {
-    /// Sorted by first path component, so that each group is a run.
+    /// Sorted by first path component, so that each group is contiguous.
     fields: Vec<FieldPredicate>,
     groups: Vec<Group>,
     others: Vec<FilterNode>,
 }
 
-/// The fields of a conjunction that start from one top-level name.
+/// The predicates of a conjunction that share a top-level field.
 #[derive(Clone, Debug)]
 struct Group {
     key: Box<[u8]>,
     key_word: u64,
     start: usize,
     end: usize,
-    /// Whether all of them hold for a document without that name.
+    /// True if all the group's predicates match a document that lacks the field.
     matches_missing: bool,
 }
 
-/// The names found are marked in one word.
+/// Limited by the 64-bit mask that tracks which fields were found.
 const GROUPS_MAX: usize = 64;
 
 impl Conjunction {
@@ -191,7 +190,7 @@ impl Conjunction {
         let mut found = 0_u64;
         for element in doc {
             let Some((n, group)) = self.group_of(element) else { continue };
-            // Of a name that stands twice in a document, the first counts.
+            // For a duplicate field name, only the first occurrence counts.
             let mark = 1_u64.wrapping_shl(n);
             if found & mark != 0 {
                 continue;
@@ -208,7 +207,7 @@ impl Conjunction {
         Ok(missing.map(|(_, group)| group).all(|group| group.matches_missing))
     }
 
-    /// The group that wants this name, and its number.
+    /// Returns the group for this element's name, with its index.
     #[inline]
     fn group_of(&self, element: RawElement<'_>) -> Option<(u32, &Group)> {
         let word = element.key_word();

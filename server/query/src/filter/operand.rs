@@ -1,12 +1,9 @@
-//! A value that a filter compares with, owned as bytes.
-//!
-//! Owns nothing but the copy: reading it back costs a look at the tag, so evaluating a filter never
-//! decodes an operand into an owned value.
+//! Filter operands, stored as encoded BSON so that evaluation never allocates a decoded value.
 
 use quire_bson::{DocBuf, DocBuilder, RawElement, RawValue, compare};
 use std::cmp::Ordering;
 
-/// One BSON value.
+/// An owned, encoded BSON value.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Operand {
     tag: u8,
@@ -22,7 +19,7 @@ impl Operand {
         self.tag
     }
 
-    /// The value's bytes as they would stand in a document.
+    /// Returns the value's BSON encoding, without type tag or name.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
@@ -41,7 +38,7 @@ impl From<RawElement<'_>> for Operand {
 impl From<RawValue<'_>> for Operand {
     fn from(value: RawValue<'_>) -> Operand {
         if let RawValue::MinKey | RawValue::MaxKey | RawValue::Null | RawValue::Undefined = value {
-            // The ends of most bounds: nothing to allocate.
+            // These common index bounds have no payload, so skip the allocation.
             return Operand { tag: value.tag(), bytes: Box::default() };
         }
         let mut builder = DocBuilder::new();

@@ -1,8 +1,7 @@
-//! From a filter document to its tree.
+//! The filter parser and its operator tables.
 //!
-//! Owns the two tables that name every operator: those that stand where a field name could
-//! (`$and`, `$expr`, ...) and those that stand inside a field's operator document (`$gt`, ...). An
-//! operator is a line here and a function in its family's file.
+//! One table lists top-level operators (`$and`, `$expr`, ...) and the other field operators (`$gt`,
+//! ...). To add an operator, add a line here and a function in its family's file.
 
 use super::comparison::{Compare, Op};
 use super::context::{FieldOperator, FilterContext};
@@ -22,7 +21,7 @@ use crate::regex_pattern::RegexPattern;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
-/// A field operator's predicate; none when another operator covers it (`$options`).
+/// A parsed field operator, or `None` if another operator consumes it (`$options`).
 pub(super) type Parsed = Result<Option<Predicate>>;
 
 type FieldParser = for<'a> fn(&FieldOperator<'a>) -> Parsed;
@@ -74,7 +73,7 @@ const TREE_OPERATORS: &[(&str, TreeParser)] = &[
     ("$where", script::parse),
 ];
 
-/// What a family's function has read, as the predicate that asks for it.
+/// Wraps a parsed operand in its predicate.
 fn test<T>(read: Result<T>, predicate: impl FnOnce(T) -> Predicate) -> Parsed {
     Ok(Some(predicate(read?)))
 }
@@ -91,12 +90,12 @@ fn existence(wanted: bool) -> Option<Predicate> {
     Some(if wanted { Predicate::Exists } else { Predicate::Exists.negated() })
 }
 
-/// The operators of a field by their names, for those who make filters up.
+/// Returns the names of all field operators, for fuzzers and test generators.
 pub fn field_operator_names() -> impl Iterator<Item = &'static str> {
     FIELD_OPERATORS.iter().map(|(name, _)| *name)
 }
 
-/// The operators that stand where a field could.
+/// Returns the names of all top-level operators.
 pub fn tree_operator_names() -> impl Iterator<Item = &'static str> {
     TREE_OPERATORS.iter().map(|(name, _)| *name)
 }
@@ -105,7 +104,7 @@ pub(crate) fn is_tree_operator(name: &str) -> bool {
     TREE_OPERATORS.iter().any(|(known, _)| *known == name)
 }
 
-/// Whether an operator of this name may stand in a field's operator document.
+/// Returns true if `name` is a field operator such as `$gt`.
 pub(super) fn is_field_operator(name: &str) -> bool {
     FIELD_OPERATORS.iter().any(|(known, _)| *known == name)
 }
@@ -128,7 +127,8 @@ pub(crate) fn document(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Resul
         };
         nodes.extend(parser(element, context)?);
     }
-    // A filter with one condition that is no field is that condition: planning looks for `$or`.
+    // Do not wrap a single non-field condition in a conjunction, since the planner looks for a root
+    // `$or`.
     match nodes.as_slice() {
         [FilterNode::Field(_)] | [] => Ok(FilterNode::And(Conjunction::new(nodes)?)),
         [_] => Ok(nodes.remove(0)),
@@ -136,13 +136,14 @@ pub(crate) fn document(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Resul
     }
 }
 
-/// Parses what a filter says of one field: operators, a pattern, or a value to equal.
+/// Parses the condition on one field: operators, a regular expression, or an equality.
 fn field(
     element: RawElement<'_>,
     context: &FilterContext<'_>,
     nodes: &mut Vec<FilterNode>,
 ) -> Result<()> {
-    // MongoDB allows one component less in filters than elsewhere. The length test avoids the count.
+    // MongoDB allows one path component fewer in filters than elsewhere. The length check avoids
+    // counting for short paths.
     if element.key_bytes().len() >= COMPONENTS_MAX - 1 && depth_below(1, element.key()).is_err() {
         return Err(CommandError::location(5_729_100, "FieldPath is too long"));
     }
@@ -207,7 +208,7 @@ pub(crate) fn operators(
         };
         let operator = FieldOperator { path, element, siblings: operators, context: &context };
         match parser(&operator)? {
-            // All of several is what the list means already.
+            // Flatten `All`, since the list is already a conjunction.
             Some(Predicate::All(all)) => predicates.extend(all),
             Some(predicate) => predicates.push(predicate),
             None => {}

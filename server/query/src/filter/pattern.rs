@@ -27,7 +27,7 @@ pub(super) fn regex(operator: &FieldOperator<'_>) -> Result<RegexPattern> {
     RegexPattern::new(source, options)
 }
 
-/// `$options` is read by `$regex`; alone it is an error.
+/// Rejects `$options` without `$regex`, which is the operator that parses it.
 pub(super) fn options(operator: &FieldOperator<'_>) -> Result<()> {
     if operator.siblings.get("$regex").is_none() {
         return Err(CommandError::bad_value("$options needs a $regex"));

@@ -1,15 +1,14 @@
-//! Which element of an array made a document match: what `$` means.
+//! The positional `$` operator: finds the array element through which a document matched.
 //!
-//! Owns MongoDB's choice where several conditions found an element each: the last one counts, in the
-//! order in which MongoDB asks them, by kind of condition and then by path. Conditions under `$or`,
-//! `$nor` and `$not` find none. Asked only by updates and projections with a `$`, about documents
-//! that are known to match.
+//! If several conditions each match an element, MongoDB uses the last one in its evaluation order:
+//! by kind of condition, then by path. Conditions under `$or`, `$nor` and `$not` yield no position.
+//! Used only by updates and projections with `$`, on documents known to match.
 //!
-//! | filter | document | element |
+//! | filter | document | index |
 //! |---|---|---|
 //! | `{a: 2}` | `{a: [1, 2]}` | 1 |
-//! | `{a: {$gt: 1, $lt: 5}}` | `{a: [1, 2]}` | 1: `$gt` is asked after `$lt` |
-//! | `{a: 2, "b.0": 7}` | `{a: [1, 2], b: [7]}` | 1: the path of `b` names its element |
+//! | `{a: {$gt: 1, $lt: 5}}` | `{a: [1, 2]}` | 1: `$gt` is evaluated after `$lt` |
+//! | `{a: 2, "b.0": 7}` | `{a: [1, 2], b: [7]}` | 1: `b.0` has an explicit index |
 //! | `{"a.b": 2}` | `{a: [{b: 1}, {b: [0, 2]}]}` | 1: the outermost array counts |
 
 use super::array::ElemMatch;
@@ -20,7 +19,7 @@ use quire_bson::RawDoc;
 use quire_errors::Result;
 
 impl FilterNode {
-    /// The element by which a matching document matched.
+    /// Returns the index of the array element through which `doc` matched.
     pub(super) fn position(&self, doc: RawDoc<'_>) -> Result<Option<usize>> {
         match self {
             FilterNode::And(conjunction) => {
@@ -48,7 +47,7 @@ impl FilterNode {
         }
     }
 
-    /// The field that this is a condition on, when it is one on a single field.
+    /// Returns the predicate if this node is a single field predicate.
     fn only_field(&self) -> Option<&FieldPredicate> {
         match self {
             FilterNode::Field(field) => Some(field),
@@ -58,7 +57,8 @@ impl FilterNode {
     }
 }
 
-/// `$or` between values of one path is an `$in` to MongoDB, and finds an element as that does.
+/// MongoDB rewrites an `$or` of equalities on one path to `$in`, so such an `$or` does yield a
+/// position.
 fn equal_to_any(branches: &[FilterNode], doc: RawDoc<'_>) -> Result<Option<usize>> {
     let fields: Option<Vec<&FieldPredicate>> =
         branches.iter().map(FilterNode::only_field).collect();
@@ -111,7 +111,7 @@ impl Predicate {
                         _ if self.matches_single(value)? => None,
                         _ => return Ok(false),
                     };
-                    // The outermost array on the path is the one that a position means.
+                    // The position refers to the outermost array on the path.
                     found = position.or(inner);
                     Ok(true)
                 })?;
@@ -121,7 +121,7 @@ impl Predicate {
     }
 }
 
-/// The place of a kind of condition among those of a conjunction.
+/// Returns a predicate's rank in MongoDB's evaluation order for conjunctions.
 fn rank(predicate: &Predicate) -> u8 {
     match predicate {
         Predicate::ElemMatch(ElemMatch::Document(_)) => 0,

@@ -1,9 +1,7 @@
-//! What is asked of one field.
+//! Field predicates and their array semantics.
 //!
-//! Owns the closed set of predicates and how each looks at arrays: most hold for an array when they
-//! hold for one of its items or for the whole, `$size` and `$elemMatch` only look at whole arrays,
-//! and a negation holds when nothing on the path matches. What the predicates test lives in their
-//! families' files.
+//! Most predicates match an array if they match the whole array or any element. `$size` and
+//! `$elemMatch` examine only whole arrays. A negation matches if no value on the path matches.
 
 use super::array::ElemMatch;
 use super::bits::BitTest;
@@ -31,19 +29,19 @@ pub(crate) enum Predicate {
     ElemMatch(ElemMatch),
     Not(Box<Predicate>),
     All(Vec<Predicate>),
-    /// What holds for null, and holds as well where a path leads to nothing, not even to a missing value.
+    /// A predicate that matches null, and also matches if the path yields no values at all.
     OrNothing(Box<Predicate>),
     Never,
 }
 
-/// Where a predicate looks.
+/// The location that a predicate is evaluated against.
 #[derive(Clone, Copy)]
 pub(crate) enum PredicatePlace<'a, 'p> {
     /// A path into a document.
     Document(RawDoc<'a>, &'p FieldPath),
-    /// A path whose first field was found already.
+    /// A path whose top-level field has already been found.
     Field(RawElement<'a>, &'p FieldPath),
-    /// A value as if it stood at the end of a path.
+    /// A single value, treated as the end of a path.
     Value(RawValue<'a>),
 }
 
@@ -68,7 +66,8 @@ impl Predicate {
         Predicate::Not(Box::new(self))
     }
 
-    /// The same where a path that leads to nothing leads to null: with an array of scalars on it, or an empty one.
+    /// Makes null comparisons also match a path that yields no values, such as one through an empty
+    /// array or an array of scalars.
     pub(super) fn taking_nothing_for_null(self) -> Predicate {
         match self {
             Predicate::Not(inner) => inner.taking_nothing_for_null().negated(),
@@ -82,12 +81,12 @@ impl Predicate {
         }
     }
 
-    /// The test itself, whatever nothing counts for.
+    /// Returns the predicate without its `OrNoValues` wrapper.
     pub(super) fn tested(&self) -> &Predicate {
         if let Predicate::OrNothing(inner) = self { inner } else { self }
     }
 
-    /// Whether the predicate holds at a place.
+    /// Returns true if the predicate matches at `target`.
     pub(crate) fn matches(&self, place: PredicatePlace<'_, '_>) -> Result<bool> {
         match self {
             Predicate::Not(inner) => Ok(!inner.matches(place)?),
@@ -115,7 +114,7 @@ impl Predicate {
         }
     }
 
-    /// [`Predicate::matches`] at a field that the path ends with or goes on from.
+    /// Like [`Predicate::matches`], starting from the path's top-level field.
     #[inline]
     pub(crate) fn matches_field(&self, field: RawElement<'_>, path: &FieldPath) -> Result<bool> {
         if field.tag() == ARRAY || path.is_dotted() {
@@ -130,7 +129,7 @@ impl Predicate {
         }
     }
 
-    /// Whether the predicate holds for exactly this value: its items are not looked at.
+    /// Returns true if the predicate matches this exact value, without traversing arrays.
     pub(crate) fn matches_single(&self, value: Option<RawValue<'_>>) -> Result<bool> {
         Ok(match self {
             Predicate::Compare(compare) => compare.matches(value),
@@ -160,9 +159,9 @@ impl Predicate {
         })
     }
 
-    /// Whether the predicate holds when the path leads to a missing value.
+    /// Returns true if the predicate matches a missing value.
     pub(crate) fn matches_missing(&self) -> bool {
-        // Nothing that can fail looks at a missing value.
+        // Evaluation cannot fail on a missing value.
         self.matches_single(None).unwrap_or(false)
     }
 
@@ -174,7 +173,7 @@ impl Predicate {
     }
 }
 
-/// Counts no further than one above the wanted number.
+/// Returns true if the array has `wanted` elements, counting at most one more.
 fn has_count(items: RawDoc<'_>, wanted: usize) -> bool {
     items.iter().take(wanted.saturating_add(1)).count() == wanted
 }

@@ -1,4 +1,4 @@
-//! Which fields a filter looks at.
+//! Dependency analysis: the document fields that a filter reads.
 
 use super::Filter;
 use super::node::FilterNode;
@@ -12,21 +12,21 @@ impl Filter {
         fields
     }
 
-    /// The fields that it looks at of documents in a field.
+    /// Returns the subfields of `field` that the filter reads.
     pub(crate) fn reads_below(&self, field: &str) -> FieldSet {
         let mut fields = FieldSet::NONE;
         add_below(&self.root, field, &mut fields);
         fields
     }
 
-    /// Whether it may ask for what a scan tells of a document once it has found it. Whoever asks for that reads
-    /// all fields too, as the parser has it.
+    /// Returns true if the filter may use the record id or index key metadata. The parser marks any
+    /// `$meta` as reading all fields.
     pub fn may_ask_for_place(&self, asked: &AskedDetails) -> bool {
         let is_told = asked.has(RowDetail::RecordId) || asked.has(RowDetail::IndexKey);
         is_told && self.reads() == FieldSet::ALL
     }
 
-    /// Whether it looks at nothing but this field, and what is below it.
+    /// Returns true if the filter reads only this field and its subfields.
     pub fn asks_only(&self, field: &str) -> bool {
         self.reads().without(&FieldSet::of([field])) == FieldSet::NONE
     }

@@ -1,7 +1,6 @@
-//! Filters made of others: taken apart into conditions, put together, and asked under other names.
+//! Filter rewrites for the pipeline optimiser: splitting, combining and renaming fields.
 //!
-//! Owns what a pipeline's optimiser needs to ask the same at another place. What comes out of here means
-//! what went in, document by document.
+//! Every rewrite preserves the set of matching documents.
 
 use super::Filter;
 use super::node::{Conjunction, FieldPredicate, FilterNode};
@@ -11,7 +10,7 @@ use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
 impl Filter {
-    /// Its conditions: a document has to fulfil each of them.
+    /// Splits the filter into its conjuncts.
     pub(crate) fn conditions(&self) -> Vec<Filter> {
         let alone = |root: FilterNode| Filter { root, order: self.order.clone() };
         match &self.root {
@@ -23,7 +22,7 @@ impl Filter {
         }
     }
 
-    /// All of several filters as one, or the only one there is.
+    /// Combines filters into a conjunction.
     pub(crate) fn all_of(filters: Vec<Filter>) -> Result<Filter> {
         let mut filters = filters.into_iter();
         let Some(first) = filters.next() else { return Ok(Filter::everything()) };
@@ -38,8 +37,8 @@ impl Filter {
         Ok(Filter { root, order })
     }
 
-    /// The same about documents in which the fields have other names, which `rename` knows; nothing when
-    /// that cannot be asked of them.
+    /// Returns the filter with its paths mapped by `rename`, or `None` if a path or operator cannot
+    /// be renamed.
     pub(crate) fn renamed(
         &self,
         rename: &dyn Fn(&str) -> Option<String>,
@@ -48,8 +47,8 @@ impl Filter {
         Ok(root.map(|root| Filter { root, order: self.order.clone() }))
     }
 
-    /// Whether it only asks how values lie to others. Then documents whose values are equal, such as those
-    /// of one group, all match or none does.
+    /// Returns true if the filter uses only comparisons, so that values that compare equal (such as
+    /// one group's keys) all match or all fail.
     pub(crate) fn only_compares(&self) -> bool {
         only_compares(&self.root)
     }
@@ -135,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_is_taken_apart_and_put_together_again() {
+    fn split_and_combine_round_trip() {
         for (filter, count) in [
             (doc! {}, 0),
             (doc! { "a": 1 }, 1),
@@ -153,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_of_fields_alone_can_be_asked_under_other_names() {
+    fn field_predicates_can_be_renamed() {
         let rename = |path: &str| path.strip_prefix("x.").map(str::to_owned);
         for (filter, expected) in [
             (doc! { "x.a": 1 }, Some(doc! { "a": 1 })),
@@ -172,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_values_are_told_apart_by_type_pattern_and_existence() {
+    fn only_compares_excludes_type_regex_and_exists() {
         for (filter, expected) in [
             (doc! { "a": { "$gt": 1, "$ne": 5 }, "$or": [{ "b": { "$in": [1] } }, {}] }, true),
             (doc! { "a": { "$exists": true } }, false),

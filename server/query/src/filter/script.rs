@@ -1,8 +1,7 @@
-//! `$where`: a function that says whether a document matches.
+//! `$where`: filters documents with server-side JavaScript.
 //!
-//! Owns where it may stand, and the form of its operand. It is a part of the questions that clients
-//! ask; what a collection keeps, what a pipeline filters, and what looks at a part of a document is
-//! refused.
+//! Allowed only in client queries, on the top-level document. It is rejected in stored filters,
+//! `$match` stages and `$elemMatch`.
 
 use super::context::FilterContext;
 use super::node::FilterNode;
@@ -11,7 +10,7 @@ use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// A compiled condition.
+/// A compiled `$where` function.
 #[derive(Clone, Debug)]
 pub(crate) struct WhereClause {
     script: Arc<dyn Script>,
@@ -23,7 +22,7 @@ impl WhereClause {
         self.script.holds(doc)
     }
 
-    /// The function as it was written.
+    /// Returns the function's source code.
     pub(super) fn source(&self) -> &str {
         &self.source
     }

@@ -1,7 +1,7 @@
-//! `$text` and `$near` in the tree of a filter.
+//! Full-text (`$text`) and geospatial (`$near`) conditions in a filter tree.
 //!
-//! Owns where in it they may stand, since an index has to answer them, and what a filter is told for them
-//! when it is known which collection it is about. What they find comes with more than its fields.
+//! Checks that they appear only where an index can answer them, binds them to a collection's
+//! indexes, and computes their metadata (text score and distance).
 
 use super::Filter;
 use super::near::{self, NearCondition};
@@ -17,12 +17,12 @@ use quire_text::{TextRules, TextSearch};
 use std::sync::Arc;
 
 impl Filter {
-    /// Whether it has a `$text`, for which it has to be told the index: see [`Filter::searching`].
+    /// Returns true if the filter has a `$text`, which must be bound to a text index before use.
     pub fn searches_text(&self) -> bool {
         text_in(self.root()).is_some()
     }
 
-    /// The same filter, searching by the rules of an index.
+    /// Returns a copy whose `$text` uses a text index's rules.
     #[must_use]
     pub fn searching(&self, rules: &Arc<TextRules>) -> Filter {
         let mut bound = self.clone();
@@ -32,11 +32,12 @@ impl Filter {
         bound
     }
 
-    /// The same for documents to which the text index leads, whose words are not looked at again.
+    /// Returns a copy for documents found through the text index, whose terms need not be checked
+    /// again.
     #[must_use]
     pub fn behind_text_index(&self) -> Filter {
         let mut behind = self.clone();
-        // Other branches of an `$or` are found by other indexes.
+        // Skip `$text` under `$or`, since other indexes find the other branches' documents.
         let nodes = match behind.root_mut() {
             FilterNode::And(conjunction) => conjunction.others_mut(),
             node => std::slice::from_mut(node),
@@ -49,12 +50,12 @@ impl Filter {
         behind
     }
 
-    /// What its `$text` searches for, once it was told the index.
+    /// Returns the parsed `$text` search, once the filter is bound to a text index.
     pub fn text_search(&self) -> Option<&TextSearch> {
         text_in(self.root())?.found_search()
     }
 
-    /// What is asked and, of that, only what is near.
+    /// Parses `query` and adds a proximity condition, for `$geoNear`.
     pub(crate) fn nearest(
         asked: RawDoc<'_>,
         near: NearCondition,
@@ -63,17 +64,17 @@ impl Filter {
         Filter::parse(asked, constants)?.and_also(FilterNode::Near(Box::new(near)))
     }
 
-    /// Whether it asks for places near a point.
+    /// Returns true if the filter has a geospatial proximity condition.
     pub fn is_near(&self) -> bool {
         near_in(self.root()).is_some()
     }
 
-    /// Whether it does so without saying in which field: see [`Filter::near_in`].
+    /// Returns true if the proximity condition has no field yet. [`Filter::near_in`] sets it.
     pub fn leaves_place_open(&self) -> bool {
         near_in(self.root()).is_some_and(|near| near.path().is_none())
     }
 
-    /// The same filter, with this field for the places.
+    /// Returns a copy whose proximity condition uses this field.
     #[must_use]
     pub fn near_in(&self, path: &str) -> Filter {
         let mut bound = self.clone();
@@ -83,7 +84,8 @@ impl Filter {
         bound
     }
 
-    /// The same filter about the point that variables tell, if it waits for them.
+    /// Returns a copy with the proximity centre point resolved from variables, or `None` if it
+    /// needs none.
     pub(crate) fn told(&self, variables: &Variables) -> Result<Option<Filter>> {
         if !near_in(self.root()).is_some_and(NearCondition::waits) {
             return Ok(None);
@@ -95,7 +97,7 @@ impl Filter {
         Ok(Some(told))
     }
 
-    /// Appends what is known of a document that it found.
+    /// Appends a matching document's metadata: its text score, or its distance and nearest point.
     pub fn append_metadata(&self, doc: RawDoc<'_>, meta: &mut DocBuilder) -> Result<()> {
         if let Some(search) = self.text_search() {
             meta.append_f64(TEXT_SCORE, search.score(doc));
@@ -109,7 +111,8 @@ impl Filter {
     }
 }
 
-/// The rings around a point in which a query looks one after the other, to find the nearest first.
+/// The expanding rings that a proximity search scans in turn, to return the nearest documents
+/// first.
 #[derive(Debug)]
 pub struct NearRings {
     filter: Arc<Filter>,
@@ -121,7 +124,7 @@ impl NearRings {
         NearRings { filter: filter.clone(), latest: None }
     }
 
-    /// The filter for the next ring; `None` behind the last.
+    /// Returns the filter for the next ring, or `None` after the last.
     pub fn next(&mut self, had_places: bool) -> Option<Filter> {
         let whole = *near_in(self.filter.root())?.question();
         let ring = match &self.latest {
@@ -137,7 +140,7 @@ impl NearRings {
     }
 }
 
-/// Refuses a filter that no index could answer whole.
+/// Rejects combinations and positions of `$text` and `$near` that no index can answer.
 pub(super) fn check(root: &FilterNode) -> Result<()> {
     let has_text = match texts(root) {
         0 => false,
@@ -158,7 +161,7 @@ pub(super) fn check(root: &FilterNode) -> Result<()> {
     }
 }
 
-/// The `$text` in a part of a filter. There is one at the most.
+/// Returns the `$text` in a subtree. A filter has at most one.
 pub(crate) fn text_in(node: &FilterNode) -> Option<&TextCondition> {
     match node {
         FilterNode::Text(text) => Some(text),
@@ -197,7 +200,7 @@ fn is_text_negated(node: &FilterNode) -> bool {
     }
 }
 
-/// The `$near` that stands at the top of a filter.
+/// Returns the filter's top-level `$near`.
 fn near_in(node: &FilterNode) -> Option<&NearCondition> {
     match node {
         FilterNode::Near(near) => Some(near),
@@ -214,7 +217,7 @@ fn near_in_mut(node: &mut FilterNode) -> Option<&mut NearCondition> {
     }
 }
 
-/// How many there are, and how many of them at the top.
+/// Counts the `$near` conditions: all of them, and those at the top level.
 fn nears(node: &FilterNode) -> (usize, usize) {
     type Count = (usize, usize);
     let sum = |(all, top): Count, (more, more_top): Count| (all + more, top + more_top);

@@ -1,10 +1,10 @@
-//! What filters have in common that differ in their values alone.
+//! Filter shapes: a filter's structure with its values removed.
 
 use super::{Filter, is_operator_document};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 
 impl Filter {
-    /// The fields and operators that it has, without the values that it compares with.
+    /// Returns the filter's fields and operators, without its values.
     pub fn shape(&self) -> DocBuf {
         let mut shape = DocBuilder::new();
         append(&mut shape, self.to_bson().as_raw());
@@ -34,7 +34,7 @@ fn append(shape: &mut DocBuilder, conditions: RawDoc<'_>) {
     }
 }
 
-/// Whether a document is no value but conditions: the operators on a field, or what these say of its items.
+/// Returns true if a document holds nested conditions rather than a literal value.
 fn has_conditions(name: &str, inner: RawDoc<'_>) -> bool {
     matches!(name, "$not" | "$elemMatch") || !name.starts_with('$') && is_operator_document(inner)
 }
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn values_make_no_difference_and_all_else_does() {
+    fn shape_ignores_only_values() {
         let one = doc! {"a": 1, "b": {"$gt": 2}, "$or": [{"c": 1}, {"d": {"$not": {"$lt": 1}}}]};
         let same =
             doc! {"b": {"$gt": "x"}, "a": {"x": 1}, "$or": [{"c": 5}, {"d": {"$not": {"$lt": 9}}}]};

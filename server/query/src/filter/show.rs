@@ -1,14 +1,15 @@
-//! A parsed filter as BSON again: explain's `parsedQuery`, and `specifiedAs` in validation errors.
+//! Serialises a parsed filter to BSON, for `parsedQuery` in `explain` and `specifiedAs` in
+//! validation errors.
 //!
-//! The document parses back to an equal filter, but spells it out: `{a: 1}` is `{a: {$eq: 1}}`, and
-//! several conditions stand under `$and`.
+//! The output parses back to an equal filter, but is normalised: `{a: 1}` becomes `{a: {$eq: 1}}`,
+//! and multiple conditions go under `$and`.
 
 use super::array::ElemMatch;
 use super::node::{FieldPredicate, FilterNode};
 use super::predicate::Predicate;
 use quire_bson::{DocBuilder, RawValue};
 
-/// Writes the tree's fields into an open document.
+/// Appends a filter tree to an open document.
 pub(super) fn node(node: &FilterNode, out: &mut DocBuilder) {
     match node {
         FilterNode::And(conjunction) => {
@@ -72,7 +73,7 @@ pub(super) fn field(field: &FieldPredicate, out: &mut DocBuilder) {
     }
 }
 
-/// Writes a predicate's operators into the operator document of its field.
+/// Appends a predicate's operators to its field's operator document.
 fn operator(predicate: &Predicate, out: &mut DocBuilder) {
     match predicate {
         Predicate::Compare(compare) => {

@@ -1,4 +1,4 @@
-//! Tables of filters against documents, and of malformed filters against their errors.
+//! Table-driven tests of filter matching and of the errors for malformed filters.
 
 use super::*;
 use crate::Vocabulary;
@@ -16,7 +16,7 @@ fn parse(filter: &Document) -> Result<Filter> {
 }
 
 fn matches(filter: &Document, doc: &Document) -> bool {
-    let parsed = parse(filter).unwrap_or_else(|e| panic!("{filter} is refused: {e:?}"));
+    let parsed = parse(filter).unwrap_or_else(|e| panic!("{filter} was rejected: {e:?}"));
     parsed.matches(DocBuf::from(doc).as_raw()).unwrap()
 }
 
@@ -27,7 +27,7 @@ fn refusal(filter: &Document) -> CommandError {
     }
 }
 
-/// Checks a filter against documents that match and documents that do not.
+/// Asserts that `filter` matches every document in `yes` and none in `no`.
 fn check(filter: Document, yes: &[Document], no: &[Document]) {
     for doc in yes {
         assert!(matches(&filter, doc), "{filter} should match {doc}");
@@ -49,14 +49,14 @@ fn binary(bytes: &[u8]) -> Bson {
 }
 
 #[test]
-fn the_empty_filter_matches_everything() {
+fn empty_filter_matches_everything() {
     check(doc! {}, &[doc! {}, doc! {"a": 1}], &[]);
     assert!(parse(&doc! {}).unwrap().is_everything());
     assert!(!parse(&doc! {"a": 1}).unwrap().is_everything());
 }
 
 #[test]
-fn equality_compares_values_across_numeric_types_and_looks_into_arrays() {
+fn equality_spans_numeric_types_and_array_elements() {
     check(
         doc! {"a": 1},
         &[doc! {"a": 1}, doc! {"a": 1.0}, doc! {"a": 1_i64}, doc! {"a": [3, 1]}],
@@ -96,7 +96,7 @@ fn null_equals_missing_but_not_undefined() {
 }
 
 #[test]
-fn a_path_through_scalars_leads_to_null_from_9_0_on() {
+fn path_through_scalars_matches_null_since_9_0() {
     let constants = |vocabulary| Arc::new(Constants { vocabulary, ..Constants::default() });
     let matching = |filter: &Document, vocabulary| -> Vec<i32> {
         let filter = Filter::parse(DocBuf::from(filter).as_raw(), &constants(vocabulary)).unwrap();
@@ -127,12 +127,12 @@ fn a_path_through_scalars_leads_to_null_from_9_0_on() {
     }
     let filter = DocBuf::from(&doc! {"a.b": null});
     let filter = Filter::parse(filter.as_raw(), &constants(Vocabulary::Of9_0)).unwrap();
-    assert_eq!(filter.equalities(), [("a.b".to_owned(), Bson::Null)], "an upsert begins with it");
+    assert_eq!(filter.equalities(), [("a.b".to_owned(), Bson::Null)], "an upsert is seeded with this equality");
     assert_eq!(filter.to_bson().as_raw().to_document(), doc! {"a.b": {"$eq": null}});
 }
 
 #[test]
-fn ranges_stay_within_the_type_of_their_operand() {
+fn ranges_use_type_bracketing() {
     check(
         doc! {"a": {"$gt": 5}},
         &[doc! {"a": 6}, doc! {"a": 5.5}, doc! {"a": [1, 9]}],
@@ -162,7 +162,7 @@ fn nan_only_compares_with_itself() {
 }
 
 #[test]
-fn membership_takes_values_and_patterns() {
+fn in_accepts_values_and_regexes() {
     check(
         doc! {"a": {"$in": [1, "x", [7], regex("^ab", "i")]}},
         &[
@@ -215,7 +215,7 @@ fn logical_operators_combine() {
 }
 
 #[test]
-fn presence_and_type_are_tested() {
+fn exists_and_type_operators() {
     check(
         doc! {"a": {"$exists": true}},
         &[doc! {"a": Bson::Null}, doc! {"a": []}],
@@ -247,7 +247,7 @@ fn presence_and_type_are_tested() {
 }
 
 #[test]
-fn arrays_are_tested_whole_or_by_item() {
+fn size_all_and_elem_match_operators() {
     check(
         doc! {"a": {"$size": 2}},
         &[doc! {"a": [1, 2]}],
@@ -302,7 +302,7 @@ fn arrays_are_tested_whole_or_by_item() {
 }
 
 #[test]
-fn paths_reach_into_documents_and_arrays() {
+fn dotted_paths_traverse_documents_and_arrays() {
     check(
         doc! {"a.b": 1},
         &[doc! {"a": {"b": 1}}, doc! {"a": [{"b": 2}, {"b": 1}]}, doc! {"a": {"b": [1]}}],
@@ -328,7 +328,7 @@ fn paths_reach_into_documents_and_arrays() {
 }
 
 #[test]
-fn numbers_are_tested_by_remainder_and_bits() {
+fn mod_and_bitwise_operators() {
     check(
         doc! {"a": {"$mod": [4, 1]}},
         &[doc! {"a": 5}, doc! {"a": 5.9}, doc! {"a": 9_i64}],
@@ -356,7 +356,7 @@ fn numbers_are_tested_by_remainder_and_bits() {
 }
 
 #[test]
-fn sampling_takes_none_or_all_at_its_ends_and_about_half_between() {
+fn sample_rate_selects_expected_fraction() {
     let docs: Vec<Document> = (0..1000).map(|n| doc! {"_id": n}).collect();
     check(doc! {"$sampleRate": 0.0}, &[], &docs);
     check(doc! {"$sampleRate": 1}, &docs, &[]);
@@ -366,7 +366,7 @@ fn sampling_takes_none_or_all_at_its_ends_and_about_half_between() {
 }
 
 #[test]
-fn the_position_is_that_of_the_outermost_array_of_the_last_condition() {
+fn matched_position_uses_last_condition_outermost_array() {
     let cases: Vec<(Document, Document, Option<usize>)> = vec![
         (doc! {"a": 2}, doc! {"a": [1, 2]}, Some(1)),
         (doc! {"a": 2}, doc! {"a": 2}, None),
@@ -382,11 +382,12 @@ fn the_position_is_that_of_the_outermost_array_of_the_last_condition() {
         (doc! {"a": {"$ne": 7}}, doc! {"a": [1, 2]}, None),
         (doc! {"a": {"$in": [2, 3]}}, doc! {"a": [1, 3]}, Some(1)),
         (doc! {"a": {"$size": 2}}, doc! {"a": [1, 2]}, None),
-        // An element that the path names was not looked for.
+        // An explicit array index in the path does not set the matched position.
         (doc! {"a.1": 2}, doc! {"a": [1, 2]}, None),
         (doc! {"a": 1, "b.0": 0}, doc! {"a": [0, 1], "b": [0]}, Some(1)),
         (doc! {"b.0": 0, "a": 1}, doc! {"a": [0, 1], "b": [0]}, Some(1)),
-        // Kinds of conditions have an order, whatever that of the filter or the document.
+        // Predicates are evaluated in a canonical order, regardless of their order in the filter or
+        // document.
         (doc! {"a": {"$gt": 1, "$lt": 5}}, doc! {"a": [1, 2, 3]}, Some(1)),
         (doc! {"a": {"$lt": 5, "$gt": 1}}, doc! {"a": [1, 2, 3]}, Some(1)),
         (doc! {"b": 2, "a": 1}, doc! {"b": [1, 2], "a": [1, 2]}, Some(1)),
@@ -401,7 +402,7 @@ fn the_position_is_that_of_the_outermost_array_of_the_last_condition() {
 }
 
 #[test]
-fn equalities_are_what_an_upsert_starts_from() {
+fn equalities_seed_upsert_document() {
     let filter = doc! {
         "b": 1, "a": {"$eq": "x"}, "c": {"$gt": 1}, "d": {"$in": [5]}, "e": {"$in": [5, 6]},
         "$and": [{"f.g": 2}], "$or": [{"h": 1}], "i": regex("x", ""), "j": {"$all": [9]},
@@ -420,7 +421,7 @@ fn equalities_are_what_an_upsert_starts_from() {
 }
 
 #[test]
-fn malformed_filters_are_refused_with_mongodbs_codes_and_words() {
+fn malformed_filters_return_mongodb_errors() {
     let cases: Vec<(Document, i32, &str)> = vec![
         (doc! {"a": {"$foo": 1}}, 2, "unknown operator: $foo"),
         (doc! {"a": {"$gt": 1, "b": 2}}, 2, "unknown operator: b"),
@@ -537,7 +538,7 @@ fn nesting_is_bounded() {
 }
 
 #[test]
-fn a_shown_filter_means_the_same() {
+fn serialised_filter_round_trips() {
     let filters = vec![
         doc! {"a": 1},
         doc! {"a": {"$gt": 1, "$lte": 5}, "b": {"$in": [1, "x"]}},
@@ -560,7 +561,7 @@ fn a_shown_filter_means_the_same() {
 }
 
 #[test]
-fn a_value_filter_looks_at_a_value_as_at_a_field() {
+fn value_filter_treats_value_as_field() {
     let cases: Vec<(Document, Bson, bool)> = vec![
         (doc! {"$gt": 3}, bson!(4), true),
         (doc! {"$gt": 3}, bson!(3), false),
@@ -580,7 +581,7 @@ fn a_value_filter_looks_at_a_value_as_at_a_field() {
 }
 
 #[test]
-fn failures_are_told_as_validation_errors_tell_them() {
+fn failure_details_match_validation_error_format() {
     let details = |filter: Document, doc: Document| {
         let told = parse(&filter).unwrap().failed_details(DocBuf::from(&doc).as_raw()).unwrap();
         told.as_raw().to_document()

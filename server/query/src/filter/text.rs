@@ -1,7 +1,8 @@
-//! `$text`: a search that an index answers.
+//! The `$text` query operator (full-text search).
 //!
-//! Owns the form of its operand and where it may stand. What words mean depends on the text index of the
-//! collection, which nobody knows while a filter is parsed: whoever plans the query tells it.
+//! Parses the operand and checks where the operator may appear. Tokenisation depends on the
+//! collection's text index, which is unknown at parse time, so the planner binds the index's rules
+//! later.
 
 use super::context::FilterContext;
 use crate::RowDetail;
@@ -11,12 +12,12 @@ use quire_errors::{Code, CommandError, Result};
 use quire_text::{TextLanguage, TextQuestion, TextRules, TextSearch, WordForm};
 use std::sync::Arc;
 
-/// A search, and what it comes to in the index of a collection.
+/// A `$text` predicate and, once bound to a text index, its compiled search.
 #[derive(Clone, Debug)]
 pub(crate) struct TextCondition {
     question: TextQuestion,
     search: Option<Arc<TextSearch>>,
-    /// An index has found all documents that are asked about, and nothing is left to look at.
+    /// True if the index scan alone satisfies the predicate, so documents need no recheck.
     is_met: bool,
 }
 
@@ -39,22 +40,22 @@ impl TextCondition {
         })
     }
 
-    /// Searches by the rules of an index.
+    /// Compiles the search with the tokenisation rules of a text index.
     pub(super) fn search_by(&mut self, rules: &Arc<TextRules>) {
         self.search = Some(Arc::new(TextSearch::new(&self.question, rules)));
     }
 
-    /// Trusts the index that finds the documents, if that knows enough.
+    /// Skips rechecking documents if the indexed terms alone decide the search.
     pub(super) fn trust_index(&mut self) {
         self.is_met = self.search.as_ref().is_some_and(|search| search.is_told_by_terms());
     }
 
-    /// What it comes to, once it was told the index.
+    /// Returns the compiled search, or `None` before an index is bound.
     pub(super) fn found_search(&self) -> Option<&TextSearch> {
         self.search.as_deref()
     }
 
-    /// Writes the operand, spelled out.
+    /// Serialises the operand with all defaults filled in.
     pub(super) fn show(&self, out: &mut DocBuilder) {
         let TextQuestion { search, language, form } = &self.question;
         let of_index = self.search.as_ref().map(|search| search.language());

@@ -1,10 +1,10 @@
-//! Comparing documents whose names may stand in any order, as JSON Schema sees them.
+//! Field-order-insensitive document comparison, as JSON Schema requires.
 
 use quire_bson::{RawDoc, RawElement, RawValue, compare};
 use std::cmp::Ordering;
 
-/// The order of two values, where documents with the same fields in another order are equal. Depth is
-/// bounded by that of valid BSON.
+/// Compares two values, ignoring the order of fields in documents. The BSON nesting limit bounds
+/// the recursion.
 pub(super) fn compare_unordered(a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
     match (a, b) {
         (RawValue::Document(a), RawValue::Document(b)) => compare_fields(sorted(a), sorted(b)),

@@ -1,26 +1,26 @@
-//! Whole numbers from BSON numbers of any type.
+//! Conversion of any BSON number to an integer.
 //!
-//! Owns the two readings that operators need: only numbers without a fraction (`$size`, bit
-//! positions), or the fraction cut off (`$mod`).
+//! Operators need either an exact conversion (`$size`, bit positions) or a truncating one (`$mod`).
 
 use crate::document::render;
 use quire_bson::{Number, RawElement, RawValue};
 
-/// Why a number has no whole part as an int64.
+/// The reason why a number cannot be converted to an int64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NotWhole {
     NanOrInfinity,
     OutOfRange,
 }
 
-/// The whole part as an int64, and whether a fraction was cut off; `None` for other types.
+/// Returns the integer part as an int64, and whether a fraction was dropped. Returns `None` for
+/// non-numbers.
 fn split(value: RawValue<'_>) -> Option<Result<(i64, bool), NotWhole>> {
     Some(match Number::from_raw(value)? {
         Number::Int32(n) => Ok((i64::from(n), false)),
         Number::Int64(n) => Ok((n, false)),
         Number::Double(x) if !x.is_finite() => Err(NotWhole::NanOrInfinity),
         Number::Double(x) => {
-            // 2^63 is exact as a double, so this is the range of int64.
+            // 2^63 is exactly representable as a double, so this checks the int64 range precisely.
             let limit = 9_223_372_036_854_775_808.0;
             let whole = x.trunc();
             if (-limit..limit).contains(&whole) {
@@ -41,12 +41,12 @@ fn split(value: RawValue<'_>) -> Option<Result<(i64, bool), NotWhole>> {
     })
 }
 
-/// The number with its fraction cut off; `None` for a value that is no number.
+/// Truncates a number towards zero. Returns `None` for non-numbers.
 pub(crate) fn truncated(value: RawValue<'_>) -> Option<Result<i64, NotWhole>> {
     Some(split(value)?.map(|(whole, _)| whole))
 }
 
-/// The number if it has no fraction and fits an int64.
+/// Returns the number if it is integral and fits in an int64.
 pub(crate) fn exact(value: RawValue<'_>) -> Option<i64> {
     match split(value)? {
         Ok((whole, false)) => Some(whole),
@@ -54,7 +54,7 @@ pub(crate) fn exact(value: RawValue<'_>) -> Option<i64> {
     }
 }
 
-/// A whole number that is not negative, or what is wrong with it in MongoDB's words.
+/// Parses a non-negative integer, or returns MongoDB's error message.
 pub(crate) fn non_negative(element: RawElement<'_>) -> Result<u64, String> {
     let value = element.value();
     if !value.is_number() {

@@ -1,10 +1,11 @@
-//! Computations that take long are asked for: they can be stopped, and others get their turn.
+//! Cooperative interruption and yielding for long computations (epoch interruption).
 //!
-//! Owns the question that every loop over what a client sent or stored asks by [`checkpoint`]. Whom it
-//! is put to is a matter of the thread, not an argument of each function: whoever runs a computation
-//! for a request names its [`Supervisor`] by [`supervised`]. There is no clock here. The process calls
-//! [`time_passes`] every few milliseconds while anything computes, and between two calls a checkpoint
-//! costs two loads and a comparison (elsewhere this is called epoch interruption).
+//! Every loop over client-controlled data calls [`checkpoint`], which consults the request's
+//! [`Supervisor`]. The supervisor is installed in a thread-local by [`supervised`] rather than
+//! passed as an argument.
+//!
+//! This module reads no clock. The process advances a global epoch every few milliseconds while any
+//! computation runs. Within one epoch, a checkpoint costs two loads and a comparison.
 
 use quire_errors::Result;
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
@@ -13,19 +14,20 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Decides about the computations of one request.
+/// Schedules and interrupts the computations of one request.
 pub trait Supervisor: Send + Sync {
-    /// A computation begins on this thread. Until it ends, time passes.
+    /// Called at the first checkpoint of a computation. The epoch must keep advancing until the
+    /// computation ends.
     fn begins(&self) -> Result<()>;
 
-    /// Some time has passed. Fails when the computation has to stop, and may keep the thread until it
-    /// may go on.
+    /// Called at the first checkpoint of each later epoch. Fails if the computation must stop, and
+    /// may block until it is allowed to continue.
     fn goes_on(&self) -> Result<()>;
 
-    /// The thread is given back, be it for good or until the request has more to compute.
+    /// Called when the computation finishes or is suspended and releases the thread.
     fn ends(&self);
 
-    /// The computation has put something into files, as it was too much for the memory.
+    /// Called when the computation spills to disk.
     fn uses_disk(&self) {}
 
     /// The thread is waiting for another process, and uses no CPU until its next checkpoint.
@@ -37,25 +39,25 @@ pub trait Supervisor: Send + Sync {
     }
 }
 
-/// Changes as time passes. Always odd, and so never [`NOTHING_ASKED`].
+/// The global interruption epoch. Always odd, so it never equals `NOT_STARTED`.
 static EPOCH: AtomicU32 = AtomicU32::new(1);
 
-/// The epoch of a thread on which nobody has come by a checkpoint yet.
+/// The thread-local epoch before a computation reaches its first checkpoint.
 const NOTHING_ASKED: u32 = 0;
 
 thread_local! {
-    /// The epoch in which the supervisor was asked last.
+    /// The epoch in which this thread last consulted its supervisor.
     static ASKED: Cell<u32> = const { Cell::new(NOTHING_ASKED) };
     static SUPERVISOR: RefCell<Option<Arc<dyn Supervisor>>> = const { RefCell::new(None) };
 }
 
-/// Lets the next checkpoint on each thread ask its supervisor.
+/// Advances the epoch, so the next checkpoint on each thread consults its supervisor.
 pub fn time_passes() {
     EPOCH.fetch_add(2, Ordering::Relaxed);
 }
 
-/// Fails when the computation has to stop. To be called wherever a client decides how often a loop
-/// turns, and how deep it nests.
+/// Fails if the computation has been interrupted. Call it in every loop or recursion whose extent
+/// the client controls.
 #[inline]
 pub fn checkpoint() -> Result<()> {
     let epoch = EPOCH.load(Ordering::Relaxed);
@@ -79,12 +81,13 @@ fn ask(epoch: u32) -> Result<()> {
         NOTHING_ASKED => supervisor.begins(),
         _ => supervisor.goes_on(),
     };
-    // Whoever was told to stop is told so again, should somebody have taken the failure for his own.
+    // After a failure, record a stale epoch so the next checkpoint fails too, in case a caller
+    // swallowed the error.
     ASKED.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
     answer
 }
 
-/// Tells the supervisor that files are used.
+/// Reports a spill to disk to the current supervisor.
 pub(crate) fn note_disk_use() {
     SUPERVISOR.with_borrow(|supervisor| supervisor.iter().for_each(|it| it.uses_disk()));
 }
@@ -104,7 +107,8 @@ pub(crate) fn request_charge() -> Option<MemoryCharge> {
     })
 }
 
-/// Runs a part of a request's computations under its supervisor, which is there again afterwards.
+/// Runs `compute` with `supervisor` installed on this thread, and returns the supervisor to the
+/// caller afterwards.
 pub fn supervised<T>(
     supervisor: &mut Option<Arc<dyn Supervisor>>,
     compute: impl FnOnce() -> T,
@@ -113,9 +117,9 @@ pub fn supervised<T>(
     compute()
 }
 
-/// Gives the thread back to whom it belonged, even if the computation panics.
+/// Guard that restores the thread's previous supervisor, even on panic.
 struct Supervision<'s> {
-    /// The supervisor before this one, for as long as this one is asked.
+    /// Holds the previous supervisor while the new one is installed.
     before: &'s mut Option<Arc<dyn Supervisor>>,
     asked_before: u32,
 }
@@ -146,7 +150,7 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-    /// Counts what it is told, and lets computations go on until it says no.
+    /// A supervisor that counts its callbacks and interrupts on demand.
     #[derive(Default)]
     struct Counting {
         begun: AtomicU32,
@@ -179,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_supervisor_hears_of_computations_and_not_of_what_asks_nothing() {
+    fn supervisor_is_notified_only_after_checkpoint() {
         let counting = Arc::new(Counting::default());
         let mut supervisor: Option<Arc<dyn Supervisor>> = Some(counting.clone());
         supervised(&mut supervisor, || {});
@@ -187,12 +191,12 @@ mod tests {
         supervised(&mut supervisor, || (0..1000).try_for_each(|_| checkpoint())).unwrap();
         assert_eq!(counts(&counting), (1, 1));
         checkpoint().unwrap();
-        assert_eq!(counts(&counting), (1, 1), "the thread is nobody's again");
+        assert_eq!(counts(&counting), (1, 1), "the supervisor is no longer installed");
         assert!(supervisor.is_some());
     }
 
     #[test]
-    fn who_has_to_stop_is_told_so_as_time_passes_and_at_each_checkpoint_from_then_on() {
+    fn interruption_persists_across_checkpoints() {
         let counting = Arc::new(Counting::default());
         let mut supervisor: Option<Arc<dyn Supervisor>> = Some(counting.clone());
         supervised(&mut supervisor, || {
@@ -207,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn one_computation_within_another_leaves_it_its_supervisor() {
+    fn nested_supervision_restores_outer_supervisor() {
         let (outer, inner) = (Arc::new(Counting::default()), Arc::new(Counting::default()));
         let mut of_outer: Option<Arc<dyn Supervisor>> = Some(outer.clone());
         let mut of_inner: Option<Arc<dyn Supervisor>> = Some(inner.clone());

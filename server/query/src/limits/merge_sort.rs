@@ -1,17 +1,17 @@
-//! Sorting what may be much.
+//! Interruptible in-memory merge sort.
 //!
-//! Owns that a sort can be stopped: short runs are sorted by the standard library and then merged,
-//! with checkpoints in between.
+//! Short runs are sorted by the standard library and then merged, with interruption checkpoints in
+//! between.
 
 use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 use std::cmp::Ordering;
 use std::mem;
 
-/// Elements that are sorted, or merged, without being asked whether it goes on.
+/// Number of elements sorted or merged between two checkpoints.
 const RUN: usize = 4096;
 
-/// Sorts as [`slice::sort_by`] does: equal elements keep their order.
+/// Sorts stably, like [`slice::sort_by`].
 pub(crate) fn sorted<T>(mut items: Vec<T>, compare: impl Fn(&T, &T) -> Ordering) -> Result<Vec<T>> {
     if items.len() <= RUN {
         items.sort_by(compare);
@@ -60,9 +60,9 @@ mod tests {
     use super::{RUN, sorted};
 
     #[test]
-    fn it_sorts_as_the_standard_library_does() {
+    fn matches_standard_stable_sort() {
         for len in [0, 1, RUN, RUN + 1, 5 * RUN + 17] {
-            // Few keys, so that many elements are equal by them.
+            // Few distinct keys, so that ties exercise stability.
             let items: Vec<(usize, usize)> =
                 (0..len).map(|n| (n.wrapping_mul(2_654_435_761) % 97, n)).collect();
             let mut expected = items.clone();

@@ -21,7 +21,7 @@ const ITEM_BYTES: usize = 48;
 const FIELD_BYTES: usize = 192;
 const COMPONENT_BYTES: usize = 384;
 
-/// The peak for one condition of a filter while its conjunction is sorted, as measured.
+/// Measured peak memory per filter predicate while its conjunction is sorted.
 const CONDITION_BYTES: usize = 768;
 
 /// A charge on the budget of the current request, released when the last clone is dropped.

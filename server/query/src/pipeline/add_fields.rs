@@ -1,4 +1,5 @@
-//! `$addFields` and `$set`: fields computed from the document and laid over it, also below arrays.
+//! The `$addFields` and `$set` stages, which merge computed fields into each document, including
+//! through arrays.
 
 use super::flow::{Stage, StageStep};
 use super::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
@@ -83,7 +84,7 @@ impl Stage for AddFields {
 }
 
 impl AssignedFields {
-    /// Reads expressions by the paths of their fields.
+    /// Parses a document that maps field paths to expressions.
     pub(super) fn parse(spec: RawDoc<'_>, constants: &Arc<Constants>) -> Result<AssignedFields> {
         read(spec, constants, 0)
     }
@@ -92,20 +93,21 @@ impl AssignedFields {
         FieldSet::of(self.entries.iter().map(|(name, _)| name.as_str()))
     }
 
-    /// Those that get another value, or none, whatever they had.
+    /// Returns the top-level fields that are overwritten or removed regardless of their old value.
     pub(super) fn replaces(&self) -> FieldSet {
         let replaced = self.entries.iter().filter(|(_, node)| matches!(node, Node::Value(_)));
         FieldSet::of(replaced.map(|(name, _)| name.as_str()))
     }
 
-    /// The fields that it looks at, and those that it writes in their places.
+    /// Returns the fields that the expressions read, plus the assigned fields, which keep their
+    /// position in the document.
     fn reads(&self) -> FieldSet {
         let mut reads = self.writes();
         self.entries.iter().for_each(|(_, node)| node.add_reads(&mut reads));
         reads
     }
 
-    /// Writes `doc` with the assignments, which are computed in `env`.
+    /// Writes `doc` to `out` with the assignments applied, evaluating them in `env`.
     pub(super) fn write(&self, env: &Env<'_>, doc: RawDoc<'_>, out: &mut DocBuilder) -> Result<()> {
         let mut present: SmallVec<[bool; 16]> = smallvec![false; self.entries.len()];
         for element in doc {
@@ -136,8 +138,8 @@ impl AssignedFields {
         Ok(())
     }
 
-    /// Writes the assignments over a value: into a document, into each element of an array, and in
-    /// place of anything else.
+    /// Applies nested assignments to a value: merges into a document, recurses into array elements,
+    /// and replaces any other value.
     fn write_over(
         &self,
         env: &Env<'_>,
@@ -205,7 +207,7 @@ impl AssignedFields {
 }
 
 fn append(name: &str, expression: &Expression, env: &Env<'_>, out: &mut DocBuilder) -> Result<()> {
-    // A missing value takes the field away.
+    // An expression that evaluates to missing removes the field.
     if let Some(value) = expression.evaluate(*env)? {
         out.append_bson(name, &value);
     }
@@ -234,7 +236,7 @@ fn read(spec: RawDoc<'_>, constants: &Arc<Constants>, depth: usize) -> Result<As
     Ok(fields)
 }
 
-/// An object that names fields, neither an operator nor empty.
+/// Returns whether `doc` is a non-empty object of field names rather than an operator.
 fn is_literal_object(doc: RawDoc<'_>) -> bool {
     doc.iter().next().is_some_and(|first| !first.key().starts_with('$'))
 }

@@ -1,8 +1,8 @@
-//! What may follow `$changeStream`: stages that give one event for each, or none.
+//! Validation of change stream pipelines.
 //!
-//! Owns that list, where `$changeStreamSplitLargeEvent` may stand, and that every event comes out with the
-//! `_id` it had: a stream goes on behind it. The source tells that `_id` a second time, as what is known of
-//! the row besides its fields.
+//! Defines which stages may follow `$changeStream` and where `$changeStreamSplitLargeEvent` may
+//! appear, and checks that no stage modifies an event's `_id` (the resume token). For that check,
+//! the source passes a copy of the `_id` as row metadata.
 
 use super::endpoint::Endpoint;
 use super::flow::{Stage, StageStep};
@@ -25,7 +25,7 @@ const ALLOWED: [&str; 8] = [
 ];
 
 impl Pipeline {
-    /// Refuses stages that change events cannot go through.
+    /// Rejects stages that are not allowed in a change stream pipeline.
     pub fn check_for_changes(&self) -> Result<()> {
         let stages = self.stages.iter().map(StageSpec::name);
         let mut all = stages.chain(self.sink.as_ref().map(Endpoint::name));
@@ -38,12 +38,13 @@ impl Pipeline {
         }
     }
 
-    /// Whether its client takes events in parts that are too large for a document.
+    /// Returns whether the pipeline ends with `$changeStreamSplitLargeEvent`.
     pub fn splits_events(&self) -> bool {
         self.splits_events
     }
 
-    /// Starts the stages over change events. `last` takes what comes out of them.
+    /// Instantiates the stages for a change stream, followed by the resume token check and then
+    /// `last`.
     pub fn start_over_changes(&self, last: Option<Box<dyn Stage>>) -> Chain {
         let stages = self.stages.iter().map(|stage| stage.start(&self.variables));
         let kept: Box<dyn Stage> = Box::new(KeptToken);
@@ -51,7 +52,7 @@ impl Pipeline {
     }
 }
 
-/// Refuses `$changeStreamSplitLargeEvent` behind these stages, unless it ends a pipeline of changes.
+/// Rejects `$changeStreamSplitLargeEvent` unless it is the last stage of a change stream pipeline.
 pub(super) fn check_splitter(before: &Pipeline, spec: RawValue<'_>, is_last: bool) -> Result<()> {
     const NAME: &str = "$changeStreamSplitLargeEvent";
     if !matches!(spec, RawValue::Document(spec) if spec.is_empty()) {
@@ -75,7 +76,7 @@ pub(super) fn check_splitter(before: &Pipeline, spec: RawValue<'_>, is_last: boo
     Ok(())
 }
 
-/// Ends a stream whose stages have changed the `_id` of an event.
+/// A stage that fails the change stream if an event's `_id` (its resume token) was modified.
 struct KeptToken;
 
 impl Stage for KeptToken {

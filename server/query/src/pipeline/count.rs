@@ -1,4 +1,4 @@
-//! `$count`.
+//! The `$count` stage.
 
 use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
@@ -48,7 +48,7 @@ impl Stage for Count {
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
-        // Nothing counted is no document, not a zero.
+        // `$count` outputs no document for empty input, rather than a zero.
         if self.done || self.seen == 0 {
             return Ok(Flow::More);
         }

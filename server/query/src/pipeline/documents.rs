@@ -1,4 +1,4 @@
-//! `$documents`: documents that stand in the pipeline itself.
+//! The `$documents` source stage, which supplies literal documents.
 
 use crate::Constants;
 use crate::expression::{Env, Expression, Variables, type_name};
@@ -6,8 +6,8 @@ use quire_bson::{Bson, DocBuf, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// The documents of a `$documents` source, which is an expression that gives an array of objects. `variables`
-/// are those of its pipeline.
+/// Evaluates the operand of `$documents`, which must yield an array of objects, with the pipeline's
+/// `variables`.
 pub fn documents(
     options: RawValue<'_>,
     constants: &Arc<Constants>,
@@ -29,7 +29,7 @@ pub fn documents(
         other => Err(CommandError::location(
             40228,
             format!(
-                "'$documents' must give objects, but one of them was of type '{}'",
+                "'$documents' must evaluate to an array of objects, but an element has type '{}'",
                 type_name(Some(other))
             ),
         )),

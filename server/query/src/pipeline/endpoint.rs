@@ -1,9 +1,9 @@
-//! A stage that is no stage: where documents come from (`$collStats`, `$documents`, `$changeStream`,
-//! ...), or where they go (`$out`, `$merge`).
+//! Pipeline sources (`$collStats`, `$documents`, `$changeStream`, ...) and sinks (`$out`,
+//! `$merge`), which the command layer implements.
 
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 
-/// Which source a pipeline reads or which sink it fills, and with which options.
+/// The name and options of a pipeline's source or sink stage.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
     name: &'static str,
@@ -17,17 +17,17 @@ impl Endpoint {
         Endpoint { name, spec: builder.finish() }
     }
 
-    /// The name with its dollar.
+    /// Returns the stage name, including the `$`.
     pub fn name(&self) -> &'static str {
         self.name
     }
 
-    /// The stage as explain shows it: `{$collStats: {…}}`.
+    /// Returns the stage as `explain` reports it: `{$collStats: {…}}`.
     pub fn to_bson(&self) -> &DocBuf {
         &self.spec
     }
 
-    /// What the client gave as the stage's value.
+    /// Returns the stage's operand as the client sent it.
     pub fn options(&self) -> RawValue<'_> {
         self.spec.as_raw().nth(0).map_or(RawValue::Null, |element| element.value())
     }

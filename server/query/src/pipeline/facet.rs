@@ -1,7 +1,8 @@
-//! `$facet`: several pipelines over the same documents, and one document of what comes out of them.
+//! The `$facet` stage, which runs several sub-pipelines over the same input and outputs one
+//! document with their results.
 //!
-//! Each document goes through all of them before the next one comes. A stage that reads other collections
-//! pauses the whole until it has read them:
+//! Each input document is pushed through every sub-pipeline before the next arrives. A stage that
+//! reads another collection pauses the whole `$facet` until that read is done:
 //!
 //! ```text
 //!              ┌─► $match ─► $count ────────────► [{n: 3}] ─┐
@@ -65,14 +66,14 @@ impl Definition for Facet {
 }
 
 struct Running {
-    /// None are left when the document is given.
+    /// The sub-pipelines. Empty once the result document has been emitted.
     branches: Vec<Branch>,
-    /// How many of them, from the first, have come to their end.
+    /// Number of leading branches that have finished.
     finished: usize,
     memory: StageMemory,
 }
 
-/// One of the pipelines, with what came out of it so far.
+/// One sub-pipeline and its results so far.
 struct Branch {
     name: String,
     chain: Chain,
@@ -86,7 +87,7 @@ impl Stage for Running {
             let taken = branch.run(&mut self.memory, |chain, keep| chain.take(row, keep))?;
             flow = match (flow, taken) {
                 (Flow::Pause, _) | (_, Flow::Pause) => Flow::Pause,
-                // The others may want more.
+                // The other branches may still need input.
                 (flow, Flow::End) => flow,
                 _ => Flow::More,
             };
@@ -140,7 +141,7 @@ impl Stage for Running {
 }
 
 impl Branch {
-    /// Runs the stages, and keeps what comes out of them.
+    /// Drives the sub-pipeline with `run` and collects its output.
     fn run<T>(
         &mut self,
         memory: &mut StageMemory,
@@ -188,10 +189,11 @@ pub(super) fn parse(
             );
         }
     };
-    // What is wrong with the form of one comes before what is wrong within another.
+    // Check the structure of all sub-pipelines first, so those errors take precedence over errors
+    // in their stages.
     let written = pipelines.iter().map(|pipeline| Ok((pipeline.key(), stages_of(pipeline)?)));
     let written: Vec<(&str, RawDoc<'_>)> = written.collect::<Result<_>>()?;
-    // One that has no stages takes its place too.
+    // An empty sub-pipeline counts as one stage towards the limit.
     let stages = written.iter().map(|(_, stages)| stages.count().max(1)).sum();
     let inner = Arc::new(within(constants, stages)?);
     let parsed = written.into_iter().map(|(name, stages)| {
@@ -238,8 +240,8 @@ fn stages_of(pipeline: RawElement<'_>) -> Result<RawDoc<'_>> {
     }
 }
 
-/// Refuses what has a place of its own in a pipeline, and a `$facet` in another one. `outer` is the stage whose
-/// pipeline they are, if it is not the `$facet` itself.
+/// Rejects stages with a position requirement, and nested `$facet`s. `outer` names the enclosing
+/// stage if it is not the `$facet` itself.
 fn check_stages(stages: RawDoc<'_>, vocabulary: Vocabulary, outer: Option<&str>) -> Result<()> {
     for stage in stages.iter().filter_map(|stage| stage.value().as_document()?.nth(0)) {
         let name = stage.key();

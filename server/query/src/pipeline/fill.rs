@@ -1,5 +1,7 @@
-//! `$fill`: values for fields that are null or missing. What comes from the documents around is a
-//! `$setWindowFields`, and what the client gives an `$addFields` behind it.
+//! The `$fill` stage, which populates null or missing fields.
+//!
+//! It desugars to a `$setWindowFields` for the `locf` and `linear` methods, followed by an
+//! `$addFields` for constant values.
 
 use super::stage::StageSpec;
 use super::{add_fields, set_window_fields};
@@ -54,7 +56,8 @@ pub(super) fn parse(
     Ok(stages)
 }
 
-/// What partitions and sorts has no effect on given values. It has to make sense nevertheless.
+/// Validates the partition and sort options, even though they have no effect when only `value`
+/// fills are used.
 fn check_unused(
     partition_by: Option<RawValue<'_>>,
     sort: Option<RawDoc<'_>>,
@@ -72,7 +75,7 @@ fn check_unused(
     }
 }
 
-/// The fields that functions fill, and those that get a value.
+/// Splits `output` into window functions (for `method`) and `$ifNull` expressions (for `value`).
 fn read_output(name: &'static str, output: RawDoc<'_>) -> Result<(DocBuilder, DocBuilder)> {
     let (mut functions, mut values) = (DocBuilder::new(), DocBuilder::new());
     for field in output {
@@ -100,7 +103,7 @@ fn read_output(name: &'static str, output: RawDoc<'_>) -> Result<(DocBuilder, Do
                 });
                 continue;
             }
-            // MongoDB lets it stand, and fills nothing.
+            // MongoDB accepts an empty specification and fills nothing.
             (None, None) => continue,
         };
         functions.append_with(path, |filled| {
@@ -110,7 +113,7 @@ fn read_output(name: &'static str, output: RawDoc<'_>) -> Result<(DocBuilder, Do
     Ok((functions, values))
 }
 
-/// `{method: …}` or `{value: …}`. Null is a value too.
+/// Parses `{method: …}` or `{value: …}`. A null `value` counts as present.
 fn read_filling<'a>(
     name: &'static str,
     field: RawElement<'a>,
@@ -152,7 +155,7 @@ fn append_partition(
         (Some(other), None) => wrong_type("partitionBy", other, "[string, object]"),
         (None, None) => Ok(()),
         (None, Some(fields)) => {
-            // An object's own names may not have points, so the fields are numbered.
+            // Field names in an object expression cannot contain dots, so use numbered names.
             let mut partition = DocBuilder::new();
             for field in fields {
                 let Some(path) = field.value().as_str() else {

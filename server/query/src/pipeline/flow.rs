@@ -1,26 +1,27 @@
-//! How documents flow: what gives them, what takes them, and a stage, which does both.
+//! The push-based execution interface of pipelines: row producers, row consumers, and stages, which
+//! are both.
 
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
 use crate::document::row::{Flow, PipelineRow};
 use quire_errors::Result;
 
-/// Why documents stopped coming.
+/// The reason why a producer stopped sending rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stopped {
-    /// Whoever takes them has enough for now.
+    /// The consumer's batch is full.
     Full,
-    /// The time slice is used up; go on later. Nothing is lost.
+    /// The time slice expired. The producer can be resumed later.
     Yield,
-    /// There are no more, or no more are wanted.
+    /// The input is exhausted, or the consumer needs no more rows.
     End,
 }
 
-/// Takes rows, each of which is there only for the call.
+/// A consumer of rows. Each row is borrowed only for the duration of the call.
 pub trait Output {
     fn take(&mut self, row: PipelineRow<'_>) -> Result<Flow>;
 
-    /// Takes a row with another document in a field, where nobody has put that yet.
+    /// Consumes a joined row whose foreign document has not been materialised into it yet.
     fn take_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
         self.take(joined.made())
     }
@@ -32,9 +33,9 @@ impl<F: FnMut(PipelineRow<'_>) -> Result<Flow>> Output for F {
     }
 }
 
-/// Where documents come from.
+/// A producer of rows.
 pub trait Input {
-    /// Gives the documents that follow.
+    /// Pushes the next rows into `output` until it has a reason to stop.
     fn give(&mut self, output: &mut dyn Output) -> Result<Stopped>;
 }
 
@@ -55,7 +56,7 @@ pub trait Stage: Send {
     /// Processes one row. A row that is returned borrows from the input or from a buffer of the stage.
     fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>>;
 
-    /// The same with another document in a field, where nobody has put that yet.
+    /// Processes a joined row whose foreign document has not been materialised into it yet.
     fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
         self.take(joined.made())
     }
@@ -65,8 +66,8 @@ pub trait Stage: Send {
         Ok(StageStep::NoRow(Flow::More))
     }
 
-    /// Called before further documents come: gives what it could not give when the output was full, or
-    /// before it had read something else.
+    /// Called before more input arrives. Emits rows that were held back by a full output or by a
+    /// pending foreign read.
     fn go_on(
         &mut self,
         output: &mut dyn Output,
@@ -83,8 +84,8 @@ pub trait Stage: Send {
         }
     }
 
-    /// No documents follow: gives what it kept until now, until the output is full. Then it is called
-    /// again.
+    /// Signals the end of input and emits buffered rows. If the output fills up, it is called again
+    /// later.
     fn finish(
         &mut self,
         _output: &mut dyn Output,
@@ -93,25 +94,25 @@ pub trait Stage: Send {
         Ok(Flow::More)
     }
 
-    /// Nobody asks for documents for a while: gives back the memory of what it can have again. Gives how
-    /// many bytes it still holds.
+    /// Called when the cursor goes idle. Releases reclaimable memory and returns the number of
+    /// bytes still held.
     fn rest(&mut self) -> usize {
         0
     }
 
-    /// Whether it is there to sort, which an index could have done.
+    /// Returns whether the stage is a blocking sort that an index could have provided.
     fn sorts(&self) -> bool {
         false
     }
 
-    /// How many documents it will take in, at the least, to give so many.
+    /// Returns the minimum number of input rows needed to produce `wanted` output rows.
     fn needs(&self, wanted: u64) -> u64;
 }
 
-/// What a stage needs that gives nothing before it has seen everything.
+/// The input row count that a blocking stage requires.
 pub(super) const EVERYTHING: u64 = u64::MAX;
 
-/// No more documents come.
+/// An empty input.
 pub(super) struct NoMoreRows;
 
 impl Input for NoMoreRows {

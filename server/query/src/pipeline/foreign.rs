@@ -1,7 +1,7 @@
-//! Other collections, as the stages of a pipeline read them.
+//! The interface through which stages such as `$lookup` query foreign collections.
 //!
-//! Owns what a stage may ask for, and nothing of how it is done: whoever runs the pipeline keeps the
-//! queries between two turns, and knows names, views and indexes. A stage holds a number.
+//! The pipeline's driver implements it: it resolves namespaces, views and indexes, and keeps open
+//! queries across time slices. A stage holds only a cursor id.
 
 use super::flow::{Output, Stopped};
 use super::parsed::Pipeline;
@@ -10,35 +10,35 @@ use quire_bson::DocBuf;
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// Where the documents of a foreign query come from.
+/// The source of a foreign query's documents.
 pub enum ForeignSource<'a> {
     /// A collection or view of the same database.
     Collection(&'a str),
-    /// The pipeline begins with a source of its own, such as `$documents`.
+    /// The pipeline starts with its own source stage, such as `$documents`.
     Pipeline,
-    /// Documents that the stage has found already.
+    /// Documents that the stage has already fetched.
     Given(Vec<DocBuf>),
 }
 
-/// A pipeline over another collection.
+/// A pipeline to run on a foreign collection.
 pub struct ForeignQuery<'a> {
     pub source: ForeignSource<'a>,
     pub pipeline: Pipeline,
-    /// Those that the pipeline was parsed with.
+    /// The constants with which the pipeline was parsed.
     pub constants: &'a Arc<Constants>,
 }
 
-/// A query on another collection that a stage has open.
+/// A handle to an open query on a foreign collection.
 #[derive(Debug)]
 pub struct ForeignCursor {
     pub id: usize,
-    /// No index leads to what it asks for: it looks at every document.
+    /// True if the query uses a collection scan because no index applies.
     pub scans_everything: bool,
-    /// It gives documents of a collection as they are, in the order of their `_id`s.
+    /// True if the cursor returns unmodified documents in `_id` order.
     pub is_by_id: bool,
 }
 
-/// How much a collection holds.
+/// The document count and data size of a foreign collection.
 #[derive(Clone, Copy, Debug)]
 pub struct ForeignSize {
     pub documents: u64,
@@ -49,17 +49,17 @@ pub struct ForeignSize {
 pub trait ForeignCollections {
     fn open(&mut self, query: ForeignQuery<'_>) -> Result<ForeignCursor>;
 
-    /// How much there is in the collection that a cursor reads, where that is known. The store is asked for it.
+    /// Reads the size of the cursor's collection from storage. Returns `None` if it is unknown.
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>>;
 
-    /// Gives the documents that follow. A cursor that is at its end is closed.
+    /// Pushes the next documents into `output`. An exhausted cursor is closed automatically.
     fn read(&mut self, cursor: &ForeignCursor, output: &mut dyn Output) -> Result<Stopped>;
 
-    /// Gives up a cursor before its end.
+    /// Closes a cursor before it is exhausted.
     fn close(&mut self, cursor: ForeignCursor);
 }
 
-/// For pipelines that have one document and nothing else, as an update's.
+/// A stub that rejects foreign queries, for single-document pipelines such as those in updates.
 pub struct NoCollections;
 
 impl ForeignCollections for NoCollections {

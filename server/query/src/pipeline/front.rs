@@ -1,4 +1,4 @@
-//! The front of a pipeline: what a scan over an index can take over from it.
+//! Query pushdown: the leading stages of a pipeline that the scan can execute itself.
 
 use super::optimise::{needed_below, needed_for};
 use super::parsed::Pipeline;
@@ -13,21 +13,21 @@ use std::sync::Arc;
 /// The leading `$match`, `$sort`, `$skip` and `$limit` of a pipeline.
 #[derive(Clone, Debug, Default)]
 pub struct Front {
-    /// The filters of all leading `$match`es as one.
+    /// The conjunction of all leading `$match` stages.
     filter: Option<StageSpec>,
     sort: Option<StageSpec>,
     window: Vec<StageSpec>,
 }
 
-/// What a scan does by itself. A later part can only be taken over together with the earlier ones:
-/// to limit, the scan must filter and sort too.
+/// The part of the pipeline prefix that a scan executes itself. Each level includes the earlier
+/// ones: to apply a limit, the scan must also filter and sort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Provided {
     Nothing,
     Filter,
-    /// The filter, and the order.
+    /// Filter and sort.
     Sort,
-    /// The filter, the order, and then the skipping and limiting.
+    /// Filter, sort, skip and limit.
     Window,
 }
 
@@ -46,7 +46,7 @@ impl Front {
         }
     }
 
-    /// How many documents are skipped after filter and sort.
+    /// Returns the number of documents to skip after filtering and sorting.
     pub fn skip(&self) -> u64 {
         match self.window.first().map(|stage| &stage.kind) {
             Some(StageKind::Skip(skip)) => *skip,
@@ -54,7 +54,7 @@ impl Front {
         }
     }
 
-    /// How many documents are wanted after filter, sort and skip.
+    /// Returns the limit that applies after filtering, sorting and skipping.
     pub fn limit(&self) -> Option<u64> {
         match self.window.last().map(|stage| &stage.kind) {
             Some(StageKind::Limit(limit)) => Some(*limit),
@@ -62,14 +62,13 @@ impl Front {
         }
     }
 
-    /// Whether it leaves to the stages behind it which of the documents that are found they see, and in
-    /// what order.
+    /// Returns whether the prefix has no sort, skip or limit.
     pub fn only_filters(&self) -> bool {
         self.sort.is_none() && self.window.is_empty()
     }
 
-    /// What is looked at of the documents that `filter` finds, by itself, by the sort, and by the stages behind
-    /// this front. `None` if that may be all.
+    /// Returns the fields read by `filter`, the sort and the remaining stages, or `None` if whole
+    /// documents may be needed.
     pub fn needed_fields(&self, filter: &Filter, rest: &Pipeline) -> Option<NeededFields> {
         let sort = self.sort();
         let wanted = rest.wanted.clone().unwrap_or(FieldSet::ALL);
@@ -83,7 +82,8 @@ impl Front {
         NeededFields::of(&fields, below, filter)
     }
 
-    /// The stages that have to run over the documents of a scan that does `provided`.
+    /// Returns the prefix stages that must still run on the output of a scan that executes
+    /// `provided`.
     pub fn remaining(&self, provided: Provided) -> Pipeline {
         let mut stages = Vec::new();
         if provided < Provided::Filter {
@@ -100,8 +100,8 @@ impl Front {
 }
 
 impl Pipeline {
-    /// Takes the front off the optimised pipeline: the leading filters, then a sort, then one `$skip`, then
-    /// one `$limit`, as far as they are there in this order.
+    /// Optimises the pipeline and splits off its pushdown prefix: leading `$match` stages, then at
+    /// most one each of `$sort`, `$skip` and `$limit`, in that order.
     pub fn split_front(self) -> Result<(Front, Pipeline)> {
         let mut pipeline = self.optimised()?;
         let mut rest = std::mem::take(&mut pipeline.stages).into_iter().peekable();
@@ -119,8 +119,8 @@ impl Pipeline {
 }
 
 impl Pipeline {
-    /// The order in which the first stage has to have its documents, and the pipeline for those that come
-    /// so: it need not sort them.
+    /// If the first stage sorts its input internally, returns that order and a variant of the
+    /// pipeline for presorted input.
     pub fn for_sorted(&self) -> Option<(SortPattern, Pipeline)> {
         let StageKind::Other(first) = &self.stages.first()?.kind else { return None };
         let (order, sorted) = first.for_sorted()?;
@@ -130,7 +130,7 @@ impl Pipeline {
     }
 }
 
-/// All filters as one.
+/// Merges `$match` stages into one.
 fn merge(mut stages: Vec<StageSpec>) -> Result<Option<StageSpec>> {
     if stages.len() < 2 {
         return Ok(stages.pop());

@@ -1,46 +1,47 @@
-//! Rows that wait until documents of another collection were found for them.
+//! Batching of input rows for `$lookup` and `$graphLookup`.
 //!
-//! Owns how many come together. One search serves all of them; but who wants few should not wait for many, so it is
-//! more each time. They lie one behind the other in one buffer, which is free again when all of them were given.
+//! One foreign query serves a whole batch. Batches start small and double in size, so that a query
+//! with a small limit does not wait for many rows. Rows are stored contiguously in one buffer,
+//! which is reused once all of them have been emitted.
 
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Variables;
 
-/// Rows that are gathered at first, and later.
+/// Row count of the first batch. Later batches grow up to `ROWS_MAX`.
 const ROWS_FIRST: usize = 100;
 pub(super) const ROWS_MAX: usize = 1000;
 
-/// Bytes of rows that are gathered.
+/// Default size limit of a batch in bytes.
 const BYTES_MAX: usize = 4 << 20;
 
-/// So much of the buffer is kept for the next rows.
+/// Buffer capacity retained between batches.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-/// A row that others are looked up for.
+/// An input row awaiting its foreign lookup.
 #[derive(Clone, Copy)]
 pub(super) struct WaitingRow<'a> {
     pub(super) row: PipelineRow<'a>,
-    /// What the pipeline gets that finds the others.
+    /// The variables for the foreign pipeline.
     pub(super) variables: &'a Variables,
 }
 
 pub(super) struct GatheredRows {
-    /// The [parts](PipelineRow::parts) of all rows, and where each row ends.
+    /// The serialised rows; `ends` holds the end offset of each.
     bytes: Vec<u8>,
     ends: Vec<usize>,
-    /// Those of each row, where rows have their own, and else those of all.
+    /// Per-row variables. Empty if all rows use `common_variables`.
     own_variables: Vec<Variables>,
     common_variables: Variables,
-    /// So many of the rows wait no more.
+    /// Number of rows already removed from the front of the batch.
     given: usize,
-    /// What all of them take in memory.
+    /// Memory used by the batch, in bytes.
     held: usize,
-    /// How many come together this time.
+    /// Target row count of the current batch.
     wanted: usize,
-    /// How many may come together, and how much.
+    /// Upper limit on the target row count.
     rows_max: usize,
     bytes_max: usize,
-    /// Enough have come, or no more do.
+    /// True if the batch is full or the input has ended.
     is_due: bool,
 }
 
@@ -60,8 +61,8 @@ impl GatheredRows {
         }
     }
 
-    /// Takes in the row whose parts `write` appends, and its own variables with their size, if rows have such. Gives
-    /// what that takes in memory.
+    /// Appends the row that `write` serialises, with optional per-row variables and their size.
+    /// Returns the bytes added.
     pub(super) fn add(
         &mut self,
         write: impl FnOnce(&mut Vec<u8>),
@@ -80,12 +81,12 @@ impl GatheredRows {
         taken
     }
 
-    /// Behind the last row that is taken in the pipeline pauses: they are to be given then.
+    /// Returns `Pause` once the batch is ready to be processed, and `More` until then.
     pub(super) fn flow(&self) -> Flow {
         if self.is_due { Flow::Pause } else { Flow::More }
     }
 
-    /// No more come.
+    /// Marks the end of input, which makes a partial batch ready.
     pub(super) fn end(&mut self) {
         self.is_due = true;
     }
@@ -119,7 +120,7 @@ impl GatheredRows {
         (self.given..self.ends.len()).filter_map(|number| self.get(number))
     }
 
-    /// The first row, which waits no more.
+    /// Removes and returns the first row.
     #[inline]
     pub(super) fn take_first(&mut self) -> Option<WaitingRow<'_>> {
         let first = self.given;
@@ -127,7 +128,7 @@ impl GatheredRows {
         self.get(first)
     }
 
-    /// All of them were given, and others come. Gives what they took in memory.
+    /// Clears the processed batch and doubles the target size. Returns the bytes released.
     pub(super) fn begin_again(&mut self) -> usize {
         self.bytes.clear();
         self.bytes.shrink_to(KEPT_BYTES_MAX);
@@ -138,13 +139,13 @@ impl GatheredRows {
         std::mem::take(&mut self.held)
     }
 
-    /// From now on so many times as many may come together: what is looked for costs much each time.
+    /// Multiplies the row and byte limits by `factor`, to amortise an expensive foreign query.
     pub(super) fn widen(&mut self, factor: usize) {
         self.gather_longer(factor);
         self.bytes_max = BYTES_MAX * factor;
     }
 
-    /// The same of rows that take no more memory than usual.
+    /// Raises the row limit to `factor` times the default, leaving the byte limit unchanged.
     pub(super) fn gather_longer(&mut self, factor: usize) {
         self.rows_max = self.rows_max.max(ROWS_MAX * factor);
     }

@@ -1,7 +1,7 @@
-//! `$geoNear`: the documents whose places are near a point, the nearest first, with their distance.
+//! The `$geoNear` stage, which returns documents in order of geospatial distance from a point.
 //!
-//! It stands for three stages, of which a plan takes over the first: the filter, the sort by the distance
-//! that is known of each document, and the fields that show it.
+//! It desugars to three stages: a filter that the planner pushes down, a sort on the distance
+//! metadata, and a stage that writes `distanceField` and `includeLocs`.
 
 use super::flow::{Stage, StageStep};
 use super::nested_field::set;
@@ -19,7 +19,7 @@ use quire_bson::{Bson, DocBuf, DocBuilder, Number, RawDoc, RawValue, ScratchBuff
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// Options of the command that there was before the stage, with the codes that they are refused by.
+/// Options of the removed `geoNear` command, with the error codes that reject them.
 const FORMER: &[(&str, i32, &str)] = &[
     ("collation", 40227, "$geoNear takes the collation of the whole aggregation"),
     ("limit", 50858, "$geoNear no longer supports the 'limit' parameter. Use a $limit stage"),
@@ -27,10 +27,10 @@ const FORMER: &[(&str, i32, &str)] = &[
     ("start", 50856, "$geoNear no longer supports the 'start' argument"),
 ];
 
-/// Deeper no document may be nested that comes out.
+/// Maximum number of components in a path option, to bound the nesting of output documents.
 const PATH_DEPTH_MAX: usize = 180;
 
-/// The options as they were given.
+/// The parsed options of `$geoNear`.
 struct GeoNearOptions<'a> {
     near: RawValue<'a>,
     spherical: bool,
@@ -41,12 +41,12 @@ struct GeoNearOptions<'a> {
     shown: ShownDistance,
 }
 
-/// What a document shows of how near it is.
+/// The output fields that `$geoNear` adds to each document.
 #[derive(Clone, Debug)]
 struct ShownDistance {
     distance: Option<Vec<String>>,
     multiplier: f64,
-    /// The place that is so near.
+    /// The `includeLocs` path, which receives the nearest geometry.
     place: Option<Vec<String>>,
 }
 
@@ -75,7 +75,7 @@ impl Definition for ShownDistance {
     }
 
     fn reads(&self) -> FieldSet {
-        // What is put into a field leaves the others beside it there.
+        // Setting a nested field preserves its siblings, so the top-level field is also read.
         self.writes()
     }
 }
@@ -127,7 +127,7 @@ pub(super) fn parse(
     ])
 }
 
-/// The stage that sorts what is near, of which `limit` are wanted.
+/// Returns the stage that sorts by distance, keeping at most `limit` documents.
 pub(super) fn by_distance(limit: Option<u64>, constants: &Constants) -> StageSpec {
     let spec = DocBuf::from(&quire_bson::doc! { "distance": { "$meta": DISTANCE } });
     let pattern = SortPattern::by_distance(&constants.order);
@@ -185,7 +185,8 @@ impl<'a> GeoNearOptions<'a> {
         Ok(read)
     }
 
-    /// What is to be near, which may be computed, but not from a document that is looked for.
+    /// Builds the proximity predicate. `near` may be an expression over variables, but cannot
+    /// depend on the input document.
     fn condition(&self, shown: RawDoc<'_>, constants: &Arc<Constants>) -> Result<NearCondition> {
         let (on_sphere, distances) = (self.spherical, (self.least, self.most));
         let about = |point: Option<&Bson>| {
@@ -206,7 +207,7 @@ impl<'a> GeoNearOptions<'a> {
     }
 }
 
-/// The value of an expression that looks at no document; `None` for others.
+/// Returns the value of a constant expression, or `None` if it is not constant.
 fn constant(value: RawValue<'_>, constants: &Arc<Constants>) -> Result<Option<Option<Bson>>> {
     Ok(Expression::parse_in_pipeline(value, constants)?.as_constant().cloned())
 }
@@ -218,7 +219,7 @@ fn distance(name: &str, value: RawValue<'_>, code: i32, constants: &Arc<Constant
     let number = given.as_ref().and_then(Number::from_bson).map(Number::to_f64);
     let number =
         number.ok_or_else(|| CommandError::type_mismatch(format!("{name} must be a number")))?;
-    // This refuses NaN too.
+    // This comparison also rejects NaN.
     match number >= 0.0 {
         true => Ok(number),
         false => Err(CommandError::bad_value(format!("{name} must be non-negative"))),
@@ -235,7 +236,7 @@ fn multiplier(value: RawValue<'_>) -> Result<f64> {
     }
 }
 
-/// The path of a field that comes out. What is no string has its own code for each.
+/// Parses the path of an output field. `code` is the error code for a non-string value.
 fn shown_path(name: &str, value: RawValue<'_>, code: i32) -> Result<Vec<String>> {
     let path = value.as_str().ok_or_else(|| {
         CommandError::location(code, format!("$geoNear requires '{name}' to be a string"))
@@ -247,7 +248,7 @@ fn shown_path(name: &str, value: RawValue<'_>, code: i32) -> Result<Vec<String>>
     }
 }
 
-/// The path of the places.
+/// Parses the `key` option: the path of the geospatial field.
 fn key(value: RawValue<'_>) -> Result<&str> {
     let path = value.as_str().ok_or_else(|| {
         let given = value.type_name();

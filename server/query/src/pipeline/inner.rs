@@ -1,4 +1,5 @@
-//! Pipelines within stages: `$lookup` and `$unionWith` run them over other documents, `$facet` over the same.
+//! Sub-pipelines: `$lookup` and `$unionWith` run them over another collection, `$facet` over its
+//! own input.
 
 use super::parse::STAGES_MAX;
 use super::parsed::Pipeline;
@@ -8,24 +9,24 @@ use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// How deep pipelines may stand in each other.
+/// Maximum nesting depth of sub-pipelines.
 const NESTING_MAX: usize = 20;
 
-/// A pipeline within a stage.
+/// A parsed sub-pipeline.
 #[derive(Debug)]
 pub(super) struct Inner {
-    /// The source with which it begins, if it has one of its own.
+    /// The sub-pipeline's own source stage, if any.
     pub(super) source: Pipeline,
-    /// What comes after that.
+    /// The stages after the source.
     pub(super) stages: Pipeline,
-    /// What it was parsed with.
+    /// The constants with which the sub-pipeline was parsed.
     pub(super) constants: Arc<Constants>,
 }
 
-/// Sources that are about a database, or the whole server.
+/// Source stages that run against a database rather than a collection.
 const OF_DATABASE: &[&str] = &["$currentOp", "$documents", "$listLocalSessions"];
 
-/// Refuses a pipeline over a collection that begins with a source which is about no collection.
+/// Rejects a collection pipeline that starts with a database-level source stage.
 pub(super) fn check_on_collection(pipeline: &Pipeline) -> Result<()> {
     match pipeline.source().filter(|source| OF_DATABASE.contains(&source.name())) {
         Some(source) => Err(not_on_collection(source.name())),
@@ -42,8 +43,8 @@ pub(super) fn not_on_collection(source: &str) -> CommandError {
     )
 }
 
-/// Parses the pipeline of the stage `name`, which gives it values for some variables. `sink` is the code of
-/// the refusal when it writes.
+/// Parses the sub-pipeline of stage `name`, with `variables` in scope. `sink` is the error code
+/// used if it contains a sink or `$changeStream`.
 pub(super) fn parse(
     name: &str,
     sink: i32,
@@ -62,7 +63,7 @@ pub(super) fn parse(
     if name == "$lookup" {
         constants.uses_randomness = Some(Arc::default());
     }
-    // Its documents are others.
+    // The outer filter's metadata does not apply to the sub-pipeline's documents.
     constants.details = constants.details.without_filter();
     constants.unbound = constants.unbound.with_slots(variables);
     let constants = Arc::new(constants);
@@ -89,12 +90,13 @@ pub fn within(constants: &Constants, stages: usize) -> Result<Constants> {
     Ok(Constants { inner_stages, ..constants.clone() })
 }
 
-/// Whether stages may ask for a variable. What only looks like it counts.
+/// Returns whether `stages` may reference a variable. The search is textual, so false positives are
+/// possible.
 pub(super) fn mentions(stages: RawDoc<'_>, variable: &str) -> bool {
     memmem::find(stages.as_bytes(), format!("$${variable}").as_bytes()).is_some()
 }
 
-/// The collections that stages read besides their own, by their names in the same database.
+/// Returns the names of the foreign collections that the stages read in the same database.
 pub fn foreign_collections(stages: RawDoc<'_>) -> Vec<&str> {
     let mut names = Vec::new();
     add_names(stages, &mut names);
@@ -115,7 +117,7 @@ fn add_names<'a>(stages: RawDoc<'a>, names: &mut Vec<&'a str>) {
     }
 }
 
-/// The pipelines that stand in a stage, before anybody has looked whether they make sense.
+/// Returns the sub-pipelines of an unvalidated stage.
 pub fn inner_pipelines(stage: RawElement<'_>) -> impl Iterator<Item = RawDoc<'_>> {
     let options = stage.value().as_document().unwrap_or(RawDoc::EMPTY);
     let is_inner = move |name: &str| name == "pipeline" || stage.key() == "$facet";

@@ -1,7 +1,8 @@
-//! A document with another one in one of its fields, where nobody has put that yet.
+//! Late materialisation of `$lookup` + `$unwind` results.
 //!
-//! A `$lookup` that an `$unwind` takes apart gives as many documents as it finds. Whoever only looks values up needs
-//! none of them made: expressions find the other document in its field. For all others they are made on the way.
+//! A joined row pairs an input row with one foreign document. Consumers that only evaluate
+//! expressions read the foreign document directly; for all others the combined document is built on
+//! demand.
 
 use super::nested_field::set_with;
 use crate::document::field_set::FieldPicker;
@@ -9,20 +10,20 @@ use crate::document::row::PipelineRow;
 use crate::expression::FieldBeside;
 use quire_bson::{DocBuilder, RawDoc, ScratchBuffer};
 
-/// There for one call only.
+/// An input row paired with a foreign document, borrowed for one call.
 pub struct JoinedRow<'a> {
     pub(super) row: PipelineRow<'a>,
-    /// Where the other document belongs.
+    /// The `as` path of the foreign document.
     pub(super) path: &'a [String],
     pub(super) document: RawDoc<'a>,
-    /// What is wanted of it, if that is not all.
+    /// Selects the needed fields of the foreign document. `None` keeps all fields.
     pub(super) kept: Option<&'a mut FieldPicker>,
-    /// Where both are made one.
+    /// Scratch buffer for the combined document.
     pub(super) shown: &'a mut ScratchBuffer,
 }
 
 impl<'a> JoinedRow<'a> {
-    /// Both as one document.
+    /// Builds the combined document.
     pub(super) fn made(self) -> PipelineRow<'a> {
         let JoinedRow { row, path, document, mut kept, shown } = self;
         let mut put = |name: &str, out: &mut DocBuilder| match &mut kept {
@@ -32,7 +33,7 @@ impl<'a> JoinedRow<'a> {
         row.with(set_with(shown, row.doc, path, &mut put))
     }
 
-    /// The other document for expressions, if it belongs at the top.
+    /// Exposes the foreign document to expressions, if the `as` path is a top-level field.
     pub(super) fn beside(&self) -> Option<FieldBeside<'a>> {
         let [name] = self.path else { return None };
         Some(FieldBeside { name, document: self.document })

@@ -1,4 +1,4 @@
-//! `$limit` and `$skip`.
+//! The `$limit` and `$skip` stages.
 
 use super::flow::{Stage, StageStep};
 use super::stage::{StageKind, StageSpec};
@@ -93,7 +93,7 @@ fn non_negative(name: &str, number: i32, spec: RawValue<'_>) -> Result<u64> {
         )
     };
     if Number::from_raw(spec).is_none() {
-        return Err(refuse("a number"));
+        return Err(refuse("the value should be a number"));
     }
     let exact = crate::expression::exact_integer(spec).ok_or_else(|| refuse("an integer"))?;
     u64::try_from(exact).map_err(|_| refuse("a non-negative number"))

@@ -1,4 +1,4 @@
-//! `$match`.
+//! The `$match` stage.
 
 use super::flow::{Stage, StageStep};
 use super::stage::{StageKind, StageSpec};

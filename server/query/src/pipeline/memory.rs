@@ -1,30 +1,32 @@
-//! The memory that a blocking stage may hold.
+//! Memory accounting for blocking stages.
 //!
-//! Owns both bounds: that of the stage itself, and what the server has left for all requests. Most
-//! documents are counted without a look at the latter.
+//! Enforces both the per-stage limit and the server-wide budget. Memory is reserved ahead of use,
+//! so most documents are counted without touching the shared budget.
 
 use crate::context::workspace::{DiskUse, Workspace};
 use crate::limits::interruption::note_disk_use;
 use quire_errors::{Code, CommandError};
 use quire_memory::{MemoryCharge, MemoryUser, SpillingStage};
 
-/// What one stage may hold: as MongoDB's `internalQueryMaxBlockingSortMemoryUsageBytes` and its kin.
+/// Per-stage memory limit, like MongoDB's `internalQueryMaxBlockingSortMemoryUsageBytes` and
+/// related parameters.
 pub(super) const STAGE_BYTES_MAX: usize = 100 * 1024 * 1024;
 
-/// What every stage gets, whatever is left: small queries work also where large ones are refused.
+/// Memory that every stage is granted unconditionally, so small queries still work under memory
+/// pressure.
 const SMALL_BYTES: usize = 16 << 10;
 
-/// A stage takes this part of what it holds ahead.
+/// A stage reserves ahead by its current usage divided by this number.
 const AHEAD_PARTS: usize = 8;
 
-/// The bytes a stage holds.
+/// Tracks the memory used by one stage.
 #[derive(Debug)]
 pub(super) struct StageMemory {
     used: usize,
     charge: MemoryCharge,
 }
 
-/// Which bound was met.
+/// The memory limit that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Full {
     Stage,
@@ -36,7 +38,7 @@ impl StageMemory {
         StageMemory { used: 0, charge: MemoryCharge::new(&workspace.memory, MemoryUser::Stages) }
     }
 
-    /// Holds more. What did not fit is counted all the same: it is there already.
+    /// Charges `bytes`. They are counted even on failure, because they are already allocated.
     #[inline]
     pub(super) fn take(&mut self, bytes: usize) -> Result<(), Full> {
         self.used = self.used.saturating_add(bytes);
@@ -67,25 +69,26 @@ impl StageMemory {
         self.used
     }
 
-    /// Holds exactly this much, which is there already, and takes nothing ahead.
+    /// Sets the usage to exactly `bytes`, which are already allocated, and drops any extra
+    /// reservation.
     pub(super) fn settle(&mut self, bytes: usize) {
         self.used = bytes;
         self.charge.hold_anyway(bytes);
     }
 
-    /// Counts what the stage has put into files.
+    /// Records a spill in the server's metrics.
     pub(super) fn note_spill(&self, stage: SpillingStage, records: usize, bytes: u64) {
         self.charge.budget().spilled.add(stage, records as u64, bytes);
         note_disk_use();
     }
 
-    /// The error when the server has no more for this stage.
+    /// Returns the error for an exhausted server-wide memory budget.
     pub(super) fn refused_by_server(&self) -> CommandError {
         self.charge.refuse().into()
     }
 
-    /// The error for a stage that cannot go on. `not_allowed` is what MongoDB says to whoever did not
-    /// allow the use of a disk.
+    /// Returns the error for a stage that is out of memory. `not_allowed` builds MongoDB's message
+    /// for a query without `allowDiskUse`.
     pub(super) fn refusal(
         &self,
         full: Full,
@@ -101,10 +104,10 @@ impl StageMemory {
                 let code = Code::QueryExceededMemoryLimitNoDiskUseAllowed;
                 return CommandError::new(code, not_allowed());
             }
-            DiskUse::NoDisk => "this server keeps nothing on a disk",
-            DiskUse::Allowed(_) => "what belongs together has to be there as a whole",
+            DiskUse::NoDisk => "this server has no disk storage",
+            DiskUse::Allowed(_) => "a single group or partition must fit in memory",
         };
-        // The words by which people look for it who know it of `$push` and `$addToSet`.
+        // Use MongoDB's wording for `$push` and `$addToSet`, which users will search for.
         CommandError::new(
             Code::ExceededMemoryLimit,
             format!(
@@ -121,7 +124,7 @@ mod tests {
     use crate::context::workspace::{DiskUse, Workspace};
 
     #[test]
-    fn whoever_could_not_use_a_disk_hears_something_else_than_whoever_may_not() {
+    fn no_disk_and_disallowed_disk_errors_differ() {
         let memory = StageMemory::new(&Workspace::default());
         for (disk, code, words) in [
             (DiskUse::NotAllowed, 292, "Pass allowDiskUse"),

@@ -1,19 +1,17 @@
-//! Pipelines: stages that documents flow through, each with what is known of it besides its fields.
+//! Aggregation pipelines: parsing, validation, optimisation and push-based execution.
 //!
-//! Every stage is a module with a line in [`table`]; `count` is the shortest to copy. Owns parsing a pipeline
-//! into stages, the rules of which may stand where, the form in which they take the least work ([`optimise`]),
-//! what of its front a scan may take over, and running it. Documents are pushed through the stages where they
-//! lie: whoever keeps one longer than a call makes a copy, and nobody else does. A running stage is plain data between
-//! calls, with no reference to where documents come from or go to. So a cursor can rest for minutes with
-//! a half-run pipeline and no snapshot open.
+//! Each stage is a module registered in [`table`]; `count` is the shortest example. Rows (documents
+//! with their metadata) are pushed through the stages by reference, and only a stage that retains a
+//! row copies it. Between calls a running stage is plain data with no reference to its input or
+//! output, so a cursor can idle with a half-run pipeline and no open snapshot.
 //!
-//! A stage never does I/O: what a special source (`$collStats`, ...) means is the commands' affair, and
-//! so is what becomes of the documents that a pipeline gives to a sink (`$out`, `$merge`). Stages that read
-//! other collections (`$lookup`, ...) ask whoever runs the pipeline, and only between two documents:
+//! Stages do not access storage. The command layer implements special sources (`$collStats`, ...)
+//! and sinks (`$out`, `$merge`). Stages that read other collections (`$lookup`, ...) do so through
+//! the pipeline's driver, and only between two input documents:
 //!
 //! ```text
-//! scan ─take─► $match ─take─► $lookup (gathers) ─► Pause      a turn ends, and the next one begins with
-//!                             $lookup ─go_on─► reads the other collection ─take─► $project ─take─► reply
+//! scan ─push─► $match ─push─► $lookup (buffers) ─► Pause      the call returns; the next one starts with
+//!                             $lookup ─resume─► reads the foreign collection ─push─► $project ─push─► reply
 //! ```
 
 mod add_fields;
@@ -94,14 +92,15 @@ use quire_errors::Result;
 use std::sync::Arc;
 
 impl Pipeline {
-    /// Parses the stages, given as a BSON array.
+    /// Parses a pipeline from a BSON array of stages.
     pub fn parse(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
         parse::pipeline(stages, constants)
     }
 
-    /// Parses a view's `definition`, followed by the client's `stages`. With `hides_source`, the client's stages get
-    /// neither index keys nor the view's sort keys, which may hold fields that the view removes, and they run behind a
-    /// security barrier. The same holds between stacked views, which begin at the positions `starts` of `definition`.
+    /// Parses a view's `definition`, followed by the client's `stages`. With `hides_source`, the
+    /// client's stages run after a security barrier and cannot read index keys or the view's sort
+    /// keys, which may contain fields that the view removes. The same applies between stacked
+    /// views, which start at the positions `starts` in `definition`.
     pub fn parse_behind_view(
         definition: RawDoc<'_>,
         starts: &[usize],
@@ -119,8 +118,7 @@ impl Pipeline {
         parse::behind_view(Some(prefix), stages, constants)
     }
 
-    /// Parses stages that follow a client's question to a collection, which unlike a `$match` may
-    /// have `$where`.
+    /// Parses a pipeline preceded by a query filter, which unlike `$match` may contain `$where`.
     pub fn behind_query(
         filter: RawDoc<'_>,
         stages: RawDoc<'_>,
@@ -132,32 +130,32 @@ impl Pipeline {
         Ok(Pipeline { stages: vec![first], ..Pipeline::default() }.then(rest))
     }
 
-    /// Parses the pipeline of an update, which may hold only stages that keep documents one to one.
+    /// Parses an update pipeline, which allows only one-to-one stages.
     pub fn parse_for_update(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
         parse::update(stages, constants)
     }
 
-    /// Sorts what is near by its distance. `limit` are wanted.
+    /// Returns a pipeline that sorts geospatial results by distance, keeping at most `limit`.
     pub fn nearest_first(limit: Option<u64>, constants: &Constants) -> Pipeline {
         Pipeline { stages: vec![geo_near::by_distance(limit, constants)], ..Pipeline::default() }
     }
 
-    /// Whether all that matters of the documents that come to it is how many they are.
+    /// Returns whether the pipeline depends only on the number of its input documents.
     pub fn only_counts(&self) -> bool {
         optimise::needed(&self.stages) == FieldSet::NONE
     }
 
-    /// Starts the stages; documents are then pulled through the chain.
+    /// Instantiates the stages as a runnable chain.
     pub fn start(&self) -> Chain {
         self.start_with(&self.variables)
     }
 
-    /// Starts the stages with other values for its variables.
+    /// Instantiates the stages with the given variable bindings.
     pub fn start_with(&self, variables: &Variables) -> Chain {
         Chain::new(self.stages.iter().map(|stage| stage.start(variables)).collect())
     }
 
-    /// Runs the pipeline over one document, as an update does. `None` when it gave no document.
+    /// Runs the pipeline on one document, as an update does. Returns `None` if there is no output.
     pub fn apply(&self, doc: RawDoc<'_>, variables: &Variables) -> Result<Option<DocBuf>> {
         run::one(self, doc, variables)
     }

@@ -1,15 +1,15 @@
-//! A field at a path through documents: found, and put into a copy of the document.
+//! Helpers that read a nested field or set it in a copy of a document.
 
 use quire_bson::{DocBuilder, RawDoc, RawValue, ScratchBuffer};
 
-/// The value at a path through documents; an array on the way ends it.
+/// Returns the value at `path`. Arrays are not traversed.
 pub(super) fn find<'d>(doc: RawDoc<'d>, path: &[String]) -> Option<RawValue<'d>> {
     let (first, rest) = path.split_first()?;
     let value = doc.get(first)?;
     if rest.is_empty() { Some(value) } else { find(value.as_document()?, rest) }
 }
 
-/// The document with the value at `path` replaced, made or taken away.
+/// Returns a copy of `doc` with the value at `path` set, or removed if `value` is `None`.
 pub(super) fn set<'s>(
     scratch: &'s mut ScratchBuffer,
     doc: RawDoc<'_>,
@@ -23,10 +23,10 @@ pub(super) fn set<'s>(
     })
 }
 
-/// Writes a field of this name, if there is to be one.
+/// A callback that writes the field with the given name, or omits it.
 pub(super) type PutField<'p> = dyn FnMut(&str, &mut DocBuilder) + 'p;
 
-/// The document with what `put` writes at `path`, in place of what was there.
+/// Returns a copy of `doc` in which `put` writes the field at `path`.
 pub(super) fn set_with<'s>(
     scratch: &'s mut ScratchBuffer,
     doc: RawDoc<'_>,

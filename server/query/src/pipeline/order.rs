@@ -1,13 +1,13 @@
-//! Whether anybody can see in what order documents go into a pipeline.
+//! Analysis of whether a pipeline's result depends on its input order.
 //!
-//! Where nobody can, a scan may take them as they lie, which is quicker than their natural order. What
-//! is not known here counts as showing it.
+//! If it does not, the scan may read documents in storage order, which is faster than natural
+//! (insertion) order. Unknown stages are assumed to be order-sensitive.
 
 use super::Pipeline;
 use super::stage::{Rows, StageKind, StageSpec};
 use quire_bson::RawDoc;
 
-/// Accumulators that give the same of the same documents.
+/// Accumulators whose result is independent of input order.
 const BLIND: &[&str] = &[
     "$avg",
     "$count",
@@ -22,16 +22,16 @@ const BLIND: &[&str] = &[
     "$sum",
 ];
 
-/// What a stage does with the order of the documents that come.
+/// How a stage treats the order of its input.
 enum Order {
     PassesOn,
     Shows,
-    /// It gives others, or the same in an order of its own.
+    /// The stage's output order is independent of its input order.
     Ends,
 }
 
 impl Pipeline {
-    /// Whether what comes out of it depends on the order of what goes in.
+    /// Returns whether the pipeline's output depends on its input order.
     pub fn shows_order(&self) -> bool {
         let mut orders = self.stages.iter().map(order);
         !matches!(orders.find(|order| !matches!(order, Order::PassesOn)), Some(Order::Ends))
@@ -51,13 +51,13 @@ fn order(stage: &StageSpec) -> Order {
     }
 }
 
-/// What a `$bucket` gathers, unless it only counts.
+/// Returns the `output` option of a `$bucket`, or `None` if it only counts.
 fn output(bucket: &StageSpec) -> Option<RawDoc<'_>> {
     bucket.operand().as_document()?.get("output")?.as_document()
 }
 
-/// Whether a `$group` has only accumulators that are blind to the order. The groups themselves come in
-/// none that is promised.
+/// Returns whether all accumulators of a `$group` are order-insensitive. The order of the groups
+/// themselves is unspecified.
 fn is_blind(group: RawDoc<'_>) -> bool {
     group.iter().filter(|field| field.key() != "_id").all(|field| {
         let accumulator = field.value().as_document().and_then(|field| field.nth(0));
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_is_seen_until_a_stage_makes_its_own() {
+    fn input_order_matters_until_stage_discards_it() {
         let blind =
             doc! { "$group": { "_id": "$a", "n": { "$sum": 1 }, "most": { "$max": "$b" } } };
         for first in [

@@ -1,7 +1,7 @@
-//! From the client's array to stages.
+//! Parsing of a pipeline array into stages.
 //!
-//! Owns the rules about the whole: how many stages, which may only come first or last, and how
-//! neighbours act together.
+//! Enforces the pipeline-level rules: the maximum length, stages that must come first or last, and
+//! interactions between adjacent stages.
 
 use super::change_events;
 use super::endpoint::Endpoint;
@@ -17,7 +17,7 @@ use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// How many stages a pipeline may have.
+/// Maximum number of stages in a pipeline.
 pub(super) const STAGES_MAX: usize = 1000;
 
 /// The stages of a view's definition, which run before the client's.
@@ -43,9 +43,10 @@ pub(super) fn behind_view(
     let view_stages = view.map_or(RawDoc::EMPTY, |view| view.stages);
     let view_count = view_stages.count();
     let count = view_count.saturating_add(stages.count());
-    // How many of the parsed stages belong to the view.
+    // Number of parsed stages that belong to the view.
     let mut view_end = 0;
-    // For each stacked view: where its parsed stages end, and the constants with the details that they ask for.
+    // For each stacked view: the end index of its parsed stages, and constants that record the
+    // metadata it needs.
     let mut layers: Vec<(usize, Constants)> = Vec::new();
     if count > STAGES_MAX {
         return Err(CommandError::location(
@@ -56,7 +57,7 @@ pub(super) fn behind_view(
     // The estimate for the outermost pipeline includes its sub-pipelines.
     let levels = if constants.inner_stages == 0 { usize::MAX } else { 0 };
     let _memory = WorkingMemory::for_parsing(stages, levels)?;
-    // Told only where each stage makes sense by itself.
+    // A position error is reported only if every stage parses.
     let mut misplaced: Option<CommandError> = None;
     for (at, element) in view_stages.iter().chain(stages.iter()).enumerate() {
         if let Some(view) = view.filter(|view| view.hides_source)
@@ -81,7 +82,8 @@ pub(super) fn behind_view(
         misplaced = misplaced.or(refusal);
         match entry.parse {
             table::StageParser::Stages(parse) => {
-                // `$sample` has no expressions, and checks at run time which details the whole command asks for.
+                // `$sample` has no expressions, and checks at run time which metadata the whole
+                // command needs.
                 let own = view.filter(|_| at < view_count && entry.name != "$sample");
                 let parsed = parse(entry.name, spec, own.map_or(constants, |view| view.constants))?;
                 if let Some(view) = own {
@@ -120,8 +122,9 @@ pub(super) fn behind_view(
     Ok(pipeline)
 }
 
-/// Keeps each layer from the sort keys and the filtered documents of the layers below it. A view on another view is
-/// trusted no more than the client's stages, because the client may have defined it.
+/// Hides the sort keys and filtered-out documents of each view layer from the layers above it. A
+/// view on another view is trusted no more than the client's stages, because the client may have
+/// defined it.
 fn isolate(stages: Vec<StageSpec>, layers: &[(usize, Constants)]) -> Result<Vec<StageSpec>> {
     let mut remaining = stages.into_iter();
     let mut isolated: Vec<StageSpec> = Vec::new();
@@ -148,12 +151,13 @@ fn is_no_op(pipeline: &Pipeline) -> bool {
     }
 }
 
-/// Only the documents of a collection can be searched, and not what became of them.
+/// Returns the error for a `$text` after the first stage, where no text index can be used.
 fn late_text() -> CommandError {
     CommandError::location(17313, "$match with $text is only allowed as the first pipeline stage")
 }
 
-/// Refuses stages that this MongoDB does not have; what is in the others is not looked at.
+/// Rejects stage names that the emulated MongoDB version does not have, without parsing the
+/// operands.
 pub fn check_stage_names(vocabulary: Vocabulary, stages: RawDoc<'_>) -> Result<()> {
     for element in stages {
         let (name, _) = single_field(element.value())?;
@@ -166,7 +170,7 @@ pub(super) fn unrecognized(name: &str) -> CommandError {
     CommandError::location(40324, format!("Unrecognized pipeline stage name: '{name}'"))
 }
 
-/// The stages that an update's pipeline may have.
+/// The stages allowed in an update pipeline.
 const UPDATE_STAGES: [&str; 6] =
     ["$addFields", "$set", "$project", "$unset", "$replaceRoot", "$replaceWith"];
 

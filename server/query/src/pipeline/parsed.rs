@@ -1,4 +1,4 @@
-//! A parsed pipeline: its stages, where their documents come from, and where they go.
+//! The parsed form of a pipeline: its source, stages and sink.
 
 use super::endpoint::Endpoint;
 use super::stage::{StageKind, StageSpec};
@@ -8,27 +8,27 @@ use crate::filter::Filter;
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// A parsed pipeline. Cheap to clone; running it does not change it.
+/// A parsed pipeline. It is cheap to clone, and is not modified by execution.
 #[derive(Clone, Debug, Default)]
 pub struct Pipeline {
     pub(super) source: Option<Endpoint>,
     pub(super) stages: Vec<StageSpec>,
     pub(super) sink: Option<Endpoint>,
-    /// Change events that are too large come in parts.
+    /// True if oversized change events are split (`$changeStreamSplitLargeEvent`).
     pub(super) splits_events: bool,
-    /// The values of variables of which the parser had only the names.
+    /// Values of the variables that were unbound at parse time.
     pub(super) variables: Variables,
-    /// What is looked at of the documents that come out of it, where that is known.
+    /// The output fields that the consumer needs, if known.
     pub(super) wanted: Option<FieldSet>,
 }
 
 impl Pipeline {
-    /// The special source that the first stage asked for, instead of a collection's documents.
+    /// Returns the source stage that replaces the collection scan, if any.
     pub fn source(&self) -> Option<&Endpoint> {
         self.source.as_ref()
     }
 
-    /// Where the documents go that come out of the last stage, instead of to the client.
+    /// Returns the sink stage (`$out` or `$merge`), if any.
     pub fn sink(&self) -> Option<&Endpoint> {
         self.sink.as_ref()
     }
@@ -37,32 +37,35 @@ impl Pipeline {
         &self.stages
     }
 
-    /// True when documents pass unchanged.
+    /// Returns whether the pipeline has no stages.
     pub fn is_empty(&self) -> bool {
         self.stages.is_empty()
     }
 
-    /// Whether it begins with a question that only an index answers, which a collection must have.
+    /// Returns whether the pipeline starts with a geospatial proximity query, which requires an
+    /// index.
     pub fn needs_index(&self) -> bool {
         self.stages.first().is_some_and(|first| first.is_near())
     }
 
-    /// Whether it begins with a question of which only the index of a collection knows the whole answer.
+    /// Returns whether the pipeline starts with a proximity or `$text` query, which must run on the
+    /// indexed collection.
     pub(super) fn asks_index(&self) -> bool {
         self.needs_index() || self.stages.first().is_some_and(StageSpec::searches_text)
     }
 
-    /// This pipeline with values for the variables of which the parser had only the names.
+    /// Binds the variables that were unbound at parse time.
     #[must_use]
     pub fn with_variables(self, variables: Variables) -> Pipeline {
         Pipeline { variables, ..self }
     }
 
-    /// This pipeline as it can be planned: where it begins with what is near to a point in a variable, that point
-    /// is looked up.
+    /// Prepares the pipeline for planning by resolving a leading proximity query whose point is a
+    /// variable.
     pub fn told(mut self) -> Result<Pipeline> {
         for stage in &mut self.stages {
-            // What belongs to a document of the outer pipeline by its fields is asked for in front.
+            // Check all leading filters, since a `$lookup` join filter may precede the proximity
+            // query.
             let StageKind::Match(filter) = &mut stage.kind else { break };
             if let Some(told) = filter.told(&self.variables)? {
                 *filter = Arc::new(told);
@@ -75,14 +78,14 @@ impl Pipeline {
         &self.variables
     }
 
-    /// This pipeline for those documents alone that a filter lets through.
+    /// Prepends a filter stage.
     #[must_use]
     pub fn behind(mut self, filter: &Arc<Filter>) -> Pipeline {
         self.stages.insert(0, StageSpec::filter(filter.clone()));
         self
     }
 
-    /// This pipeline with the stages of `rest` behind it, and what else is known of `rest`.
+    /// Appends the stages of `rest`, and adopts its sink, variables and needed fields.
     #[must_use]
     pub fn then(mut self, rest: Pipeline) -> Pipeline {
         self.stages.extend(rest.stages);

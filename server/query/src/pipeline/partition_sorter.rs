@@ -1,7 +1,7 @@
-//! Documents in partitions: sorted by what their partitions are told apart by, and in each by a pattern.
+//! Sorts documents by partition key and then by a sort pattern.
 //!
-//! Owns the keys of both, which come out with the documents: whoever goes through a partition sees by them
-//! where the next one begins, and which documents the pattern does not tell apart.
+//! Both keys are returned with each document, so the consumer can detect partition boundaries and
+//! ties.
 
 use super::sorter::Sorter;
 use crate::context::workspace::Workspace;
@@ -13,20 +13,20 @@ use quire_errors::Result;
 
 const LENGTH_BYTES: usize = 4;
 
-/// By what a document was sorted.
+/// The encoded keys by which a document was sorted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PartitionKeys<'a> {
-    /// Equal for the documents of one partition.
+    /// The partition key.
     pub(super) partition: &'a [u8],
-    /// Equal for documents that the pattern does not tell apart.
+    /// The key for the sort pattern; equal for ties.
     pub(super) sort_key: &'a [u8],
 }
 
 pub(super) struct PartitionSorter {
     pattern: SortPattern,
     sorter: Sorter,
-    /// The key of the document at hand: that of its partition, that by the pattern, and the length of the former.
-    /// No value's key is the beginning of another's, so the length never decides about the order.
+    /// Scratch buffer for the combined key: partition key, sort key, and the length of the
+    /// partition key. Key encodings are prefix-free, so the length never affects the order.
     key: Vec<u8>,
 }
 
@@ -39,7 +39,7 @@ impl PartitionSorter {
         PartitionSorter { pattern, sorter: Sorter::new(stage, None, workspace), key: Vec::new() }
     }
 
-    /// Takes in a document of the partition that a value names.
+    /// Adds a document to the partition identified by `partition`.
     pub(super) fn add(&mut self, partition: &Evaluated<'_>, row: PipelineRow<'_>) -> Result<()> {
         self.key.clear();
         append_evaluated_key(&mut self.key, partition, self.pattern.order());
@@ -49,7 +49,7 @@ impl PartitionSorter {
         self.sorter.add(&self.key, row)
     }
 
-    /// No more come. Gives those that follow in order, until whoever takes them has enough.
+    /// Ends the input and passes the sorted rows to `take` until it asks to stop.
     pub(super) fn finish(
         &mut self,
         take: &mut dyn FnMut(PartitionKeys<'_>, PipelineRow<'_>) -> Result<Flow>,
@@ -57,7 +57,7 @@ impl PartitionSorter {
         self.sorter.finish_keyed(&mut |key: &[u8], row: PipelineRow<'_>| take(split(key), row))
     }
 
-    /// Nobody asks for documents for a while. Gives how many bytes stay in memory.
+    /// Releases reclaimable memory while the cursor is idle. Returns the bytes still held.
     pub(super) fn rest(&mut self) -> usize {
         self.sorter.rest()
     }

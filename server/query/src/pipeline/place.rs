@@ -1,4 +1,5 @@
-//! Where a document stands among others by the value of one field: what windows and gaps are measured by.
+//! A numeric or date field value as a point on an axis, used by range windows, `$linearFill` and
+//! `$densify`.
 
 use crate::expression::type_name;
 use quire_bson::{Bson, DateTime, Number};
@@ -9,7 +10,7 @@ pub(super) enum Place {
     Number(Number),
     /// Milliseconds since the epoch.
     Date(i64),
-    /// Nothing can be measured by a value of this type.
+    /// A value that is neither a number nor a date, identified by its type name.
     Other(&'static str),
 }
 
@@ -24,7 +25,7 @@ impl Place {
         }
     }
 
-    /// A number as a decimal of the digits that anybody writes for it, so that 0.7 is a tenth before 0.8.
+    /// Converts a number to a decimal, so that 0.7 and 0.8 are exactly 0.1 apart.
     pub(super) fn as_decimal(self) -> Place {
         match self {
             Place::Number(number) => Place::Number(Number::Decimal(number.to_decimal())),
@@ -32,7 +33,7 @@ impl Place {
         }
     }
 
-    /// The order of two numbers or of two dates.
+    /// Compares two numbers or two dates. Returns `None` for other combinations.
     pub(super) fn compare(self, other: Place) -> Option<Ordering> {
         match (self, other) {
             (Place::Number(a), Place::Number(b)) => Some(a.compare(b)),
@@ -41,7 +42,7 @@ impl Place {
         }
     }
 
-    /// How far it is from another one to here, in milliseconds between dates.
+    /// Returns `self - other`, in milliseconds for dates.
     pub(super) fn distance_from(self, other: Place) -> Option<Number> {
         match (self, other) {
             (Place::Number(a), Place::Number(b)) => Some(a - b),

@@ -1,4 +1,4 @@
-//! `$project` and `$unset`.
+//! The `$project` and `$unset` stages.
 
 use super::flow::{Stage, StageStep};
 use super::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
@@ -89,7 +89,7 @@ pub(super) fn parse_unset(
     let refusal = |number, message: &str| CommandError::location(number, message);
     let mut exclusion = DocBuilder::new();
     let mut exclude = |field: &str| {
-        // It would be cut there, and another field go.
+        // A null byte would truncate the name and remove the wrong field.
         if field.contains('\0') {
             let message = "$unset field names cannot contain an embedded null byte";
             return Err(refusal(9_527_900, message));

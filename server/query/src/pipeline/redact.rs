@@ -1,4 +1,4 @@
-//! `$redact`: keeps, prunes or descends into each level of a document.
+//! The `$redact` stage, which keeps, prunes or descends into each level of a document.
 
 use super::flow::{Stage, StageStep};
 use super::stage::{Definition, Rows, StageKind, StageSpec};
@@ -45,8 +45,8 @@ impl Stage for Redact {
 }
 
 impl Redact {
-    /// Decides about one level, which is `$$CURRENT` for the expression. The recursion goes as deep
-    /// as the document, whose depth is bounded.
+    /// Redacts one level, which the expression sees as `$$CURRENT`. The document's nesting limit
+    /// bounds the recursion.
     fn level(&self, env: Env<'_>, level: Document) -> Result<Option<Document>> {
         let current = [Some(Bson::Document(level))];
         let decision = self.decision.evaluate_with(env, &current)?;

@@ -1,4 +1,4 @@
-//! `$replaceRoot` and `$replaceWith`.
+//! The `$replaceRoot` and `$replaceWith` stages.
 
 use super::flow::{Stage, StageStep};
 use super::stage::{Definition, Rows, StageKind, StageSpec};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 struct Replace {
-    /// What the value is called in the refusal of one that is no object.
+    /// The name of the expression in the error for a non-object result.
     called: &'static str,
     root: Arc<Expression>,
     variables: Variables,

@@ -1,4 +1,4 @@
-//! Rows that wait for their turn, first in first out: in memory, and in a file where there are too many.
+//! A FIFO queue of rows that can spill to disk.
 
 use crate::document::row::{KeptRow, PipelineRow};
 use crate::spill::{SpillStore, SpilledQueue};
@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 pub(super) struct RowQueue {
     rows: VecDeque<KeptRow>,
     bytes: usize,
-    /// All of them, once there were too many.
+    /// Holds all rows once the queue has spilled.
     spilled: Option<SpilledQueue>,
     len: usize,
 }
@@ -40,12 +40,12 @@ impl RowQueue {
         self.len == 0
     }
 
-    /// What they take in memory.
+    /// Returns the memory used by the queued rows.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Puts all into a file, and those that follow too.
+    /// Moves all current and future rows to a spill file.
     pub(super) fn spill(&mut self, store: &dyn SpillStore) -> Result<()> {
         if self.spilled.is_some() {
             return Ok(());
@@ -59,7 +59,7 @@ impl RowQueue {
         Ok(())
     }
 
-    /// Nobody takes any for a while.
+    /// Releases the spill file's buffers while the cursor is idle.
     pub(super) fn rest(&mut self) {
         if let Some(spilled) = &mut self.spilled {
             spilled.rest();
@@ -78,7 +78,7 @@ mod tests {
     use quire_bson::{Bson, DocBuf, doc};
 
     #[test]
-    fn rows_come_out_as_they_went_in_wherever_they_waited() {
+    fn fifo_order_survives_spilling() {
         let store = MemoryStore::default();
         let mut queue = RowQueue::default();
         let (mut pushed, mut popped) = (0, 0);

@@ -14,12 +14,12 @@ use crate::limits::interruption::checkpoint;
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::Result;
 
-/// A running pipeline. It owns all its state, so it can rest between batches.
+/// A running pipeline. It owns all its state, so it can be suspended between batches.
 pub struct Chain {
     stages: Vec<Box<dyn Stage>>,
-    /// No more documents come in.
+    /// True once the input has ended.
     ended: bool,
-    /// How many stages, from the first, have given all that they kept.
+    /// Number of leading stages that have emitted all their rows.
     finished: usize,
 }
 
@@ -28,17 +28,17 @@ impl Chain {
         Chain { stages, ended: false, finished: 0 }
     }
 
-    /// A pipeline that has nothing more to give.
+    /// Returns an exhausted pipeline.
     pub fn ended() -> Chain {
         Chain { stages: Vec::new(), ended: true, finished: 0 }
     }
 
-    /// Whether documents pass it as they are.
+    /// Returns whether the chain has no stages.
     pub fn is_empty(&self) -> bool {
         self.stages.is_empty()
     }
 
-    /// Sends documents through the stages, beginning where the last run stopped.
+    /// Pushes rows from `input` through the stages, resuming where the last run stopped.
     pub fn run(
         &mut self,
         input: &mut dyn Input,
@@ -60,41 +60,43 @@ impl Chain {
         self.finish(output, foreign)
     }
 
-    /// Sends one document through the stages. After a pause they have to go on before the next one.
+    /// Pushes one row through the stages. After a `Pause`, the caller must resume the chain before
+    /// pushing another.
     pub(super) fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
         let flow = Behind { stages: &mut self.stages, output }.take(row)?;
         self.ended = flow == Flow::End;
         Ok(flow)
     }
 
-    /// Lets documents come in again after it came to its end. Only for stages that give them at once.
+    /// Reopens the input after it has ended. Only valid if no stage is blocking.
     pub fn look_again(&mut self) {
         self.ended = false;
         self.finished = 0;
     }
 
-    /// How many documents it takes in, at the least, to give so many.
+    /// Returns the minimum number of input rows needed to produce `wanted` output rows.
     pub fn needs(&self, wanted: u64) -> u64 {
         self.stages.iter().rev().fold(wanted, |wanted, stage| stage.needs(wanted))
     }
 
-    /// Whether one of its stages sorts.
+    /// Returns whether any stage is a blocking sort.
     pub fn sorts(&self) -> bool {
         self.stages.iter().any(|stage| stage.sorts())
     }
 
-    /// Nobody asks for documents for a while. Gives how many bytes the stages still hold.
+    /// Releases reclaimable memory while the cursor is idle. Returns the bytes that the stages
+    /// still hold.
     pub fn rest(&mut self) -> usize {
         self.stages.iter_mut().map(|stage| stage.rest()).fold(0, usize::saturating_add)
     }
 
-    /// Whether all documents have come in: what it still gives is in its stages.
+    /// Returns whether the input has ended, so any remaining output is buffered in the stages.
     pub fn has_all(&self) -> bool {
         self.ended
     }
 
-    /// The last stage goes first: what a stage still has to give may only come to one that has given
-    /// all of its own.
+    /// Resumes the stages from last to first, so that each has drained its pending rows before it
+    /// receives more.
     pub(super) fn go_on(
         &mut self,
         output: &mut dyn Output,
@@ -105,7 +107,7 @@ impl Chain {
                 Flow::More => {}
                 flow @ (Flow::Full | Flow::Pause) => return Ok(flow),
                 Flow::End => {
-                    // Nothing more gets through this stage, so those before it have nothing to do.
+                    // This stage accepts no more rows, so all earlier stages are finished.
                     self.finished = self.finished.max(at + 1);
                     self.ended = true;
                     return Ok(Flow::End);
@@ -132,7 +134,7 @@ impl Chain {
         Ok(Stopped::End)
     }
 
-    /// Calls one stage with those behind it as its output.
+    /// Calls the stage at index `at`, with the following stages as its output.
     fn at(
         &mut self,
         at: usize,
@@ -146,7 +148,7 @@ impl Chain {
     }
 }
 
-/// The stages behind one stage, as its output.
+/// Presents the stages after a given stage as its output.
 struct Behind<'a> {
     stages: &'a mut [Box<dyn Stage>],
     output: &'a mut dyn Output,
@@ -217,7 +219,7 @@ fn forward<'a>(
     }
 }
 
-/// A source of one document.
+/// An input that yields a single document.
 struct Single<'a>(RawDoc<'a>);
 
 impl Input for Single<'_> {

@@ -1,4 +1,4 @@
-//! `$sample`: a random choice of documents, in random order, from the command's seed.
+//! The `$sample` stage, which selects random documents in random order, using the command's seed.
 
 use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 struct Sample {
     size: u64,
-    /// Each run of the stage forks a stream of its own from this one.
+    /// The random stream, which each run of the stage copies.
     random: RandomStream,
     constants: Arc<Constants>,
 }
@@ -45,11 +45,11 @@ impl Definition for Sample {
     }
 }
 
-/// Each document gets a random key, and those with the smallest keys are the sample.
+/// Assigns each document a random key and keeps those with the smallest keys.
 struct Running {
     random: RandomStream,
     sorter: Sorter,
-    /// Whether an expression asks for the keys.
+    /// True if an expression reads the random key as metadata.
     tells_keys: bool,
 }
 

@@ -1,8 +1,10 @@
-//! Keeps a client's expressions from being evaluated on documents that a view filters out.
+//! Security barrier that keeps a client's expressions from being evaluated on documents that a view
+//! filters out.
 //!
-//! The optimiser moves filters towards the scan, possibly past the view's own. An `$expr` can fail with a message that
-//! quotes its input, so it must stay behind the view. Other conditions cannot fail on a document, and may still use
-//! indexes. PostgreSQL's `security_barrier` views and `LEAKPROOF` functions follow the same rule.
+//! The optimiser moves filters towards the scan, possibly past the view's own. An `$expr` can fail
+//! with a message that quotes its input, so it must stay after the view. Other predicates cannot
+//! fail on a document, and may still use indexes. PostgreSQL's `security_barrier` views and
+//! `LEAKPROOF` functions follow the same rule.
 
 use super::flow::{Stage, StageStep};
 use super::parsed::Pipeline;
@@ -39,13 +41,14 @@ impl Stage for SecurityBarrier {
     }
 }
 
-/// A false positive costs only an optimisation.
+/// Returns whether a filter may contain `$expr`. A false positive only prevents an optimisation.
 fn may_leak(filter: &DocBuf) -> bool {
     memmem::find(filter.as_bytes(), b"$expr\0").is_some()
 }
 
 impl Pipeline {
-    /// Inserts a barrier before the first filter that has an `$expr`. Its other conditions stay in front.
+    /// Inserts a barrier before the first filter that has an `$expr`. That filter's other
+    /// predicates stay before the barrier.
     pub fn behind_security_barrier(mut self) -> Result<Pipeline> {
         let first = self.stages.iter().enumerate().find_map(|(at, stage)| match &stage.kind {
             StageKind::Match(filter) if may_leak(stage.to_bson()) => {

@@ -1,5 +1,4 @@
-//! `$sort`: gathers all documents, or the first ones when a `$limit` follows, and gives them in
-//! order. Documents with equal keys keep the order in which they came.
+//! The `$sort` stage: a stable blocking sort, or a top-k sort when a `$limit` follows.
 
 use super::flow::{EVERYTHING, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
@@ -19,15 +18,15 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(super) struct SortSpec {
     pub(super) pattern: SortPattern,
-    /// How many of the first documents are wanted.
+    /// The top-k limit, if any.
     pub(super) limit: Option<u64>,
-    /// The fields that anybody looks at behind it.
+    /// The fields that later stages need.
     pub(super) kept: FieldSet,
     workspace: Workspace,
 }
 
 impl SortSpec {
-    /// A sort that keeps whole documents. `limit` are wanted.
+    /// Creates a sort that keeps all fields and at most `limit` documents.
     pub(super) fn new(
         pattern: SortPattern,
         limit: Option<u64>,
@@ -37,7 +36,7 @@ impl SortSpec {
         Box::new(SortSpec { pattern, limit, kept: FieldSet::ALL, workspace })
     }
 
-    /// The operand as MongoDB explains it.
+    /// Returns the operand in MongoDB's `explain` format.
     pub(super) fn explain(&self, pattern: RawValue<'_>) -> DocBuf {
         let mut shown = DocBuilder::new();
         shown.append("sortKey", pattern);
@@ -52,9 +51,9 @@ pub(super) struct Sort {
     pattern: SortPattern,
     kept: FieldPicker,
     sorter: Sorter,
-    /// Where the last document stands that is wanted, once there are so many.
+    /// The top-k cutoff, set once `limit` documents are held.
     bound: Option<SortBound>,
-    /// The key of the document at hand.
+    /// Scratch buffer for the current document's key.
     key: Vec<u8>,
 }
 
@@ -117,10 +116,10 @@ pub(super) fn parse(
     Ok(vec![StageSpec::new(name, spec, StageKind::Sort(sort))])
 }
 
-/// Reads what a stage sorts by.
+/// Parses the sort pattern of a stage.
 pub(super) fn read_pattern(pattern: RawDoc<'_>, constants: &Arc<Constants>) -> Result<SortPattern> {
     if pattern.get("$natural").is_some() {
-        // There is no order of rows behind the first stage.
+        // `$natural` is not valid in a pipeline sort, so reject it as a field path.
         field_path::components("$natural")?;
     }
     SortPattern::parse_with(pattern, constants)

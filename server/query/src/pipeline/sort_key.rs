@@ -1,4 +1,4 @@
-//! The values that documents were sorted by, for expressions behind a `$sort` that ask for them.
+//! Exposes sort keys as metadata (`{$meta: "sortKey"}`) to expressions after a `$sort`.
 
 use super::flow::{Stage, StageStep};
 use super::parsed::Pipeline;
@@ -56,7 +56,7 @@ fn teller(pattern: &SortPattern) -> StageSpec {
     StageSpec::new("$_internalSortKey", RawValue::Document(shown.as_raw()), kind)
 }
 
-/// Lets every sort be followed by its keys, where an expression asks for them.
+/// Inserts a sort key stage after every `$sort`, if any expression reads the sort key.
 pub(super) fn tell_sort_keys(stages: &mut Vec<StageSpec>, constants: &Constants) {
     if !constants.details.has(RowDetail::SortKey) {
         return;
@@ -72,7 +72,7 @@ pub(super) fn tell_sort_keys(stages: &mut Vec<StageSpec>, constants: &Constants)
 }
 
 impl Pipeline {
-    /// The same over documents that come sorted already.
+    /// Adapts the pipeline to presorted input by prepending a sort key stage, if one is needed.
     #[must_use]
     pub fn over_sorted(mut self, pattern: &SortPattern, constants: &Constants) -> Pipeline {
         if constants.details.has(RowDetail::SortKey) && !pattern.is_empty() {

@@ -1,7 +1,6 @@
-//! Documents put into the order of their keys: in memory, and in a file where there are too many.
+//! A stable external merge sort of keyed rows.
 //!
-//! Owns what is held of them, and the choice between the two. Documents with equal keys keep the order
-//! in which they came.
+//! Rows are sorted in memory, and spilled to disk in sorted runs when they exceed the memory limit.
 
 #[cfg(test)]
 mod tests;
@@ -17,11 +16,11 @@ use quire_errors::{CommandError, Result};
 use quire_memory::SpillingStage;
 use std::collections::BinaryHeap;
 
-/// What is worth a run of its own. Whoever cannot have as much in memory is refused: there would be
-/// more runs than can be merged.
+/// Minimum size of a spilled run. With less memory available the sort fails, since there would be
+/// too many runs to merge.
 const RUN_BYTES_MIN: usize = 1 << 20;
 
-/// A row with its key; ordered by key and arrival only.
+/// A row with its sort key, ordered by key and then by input sequence.
 #[derive(Debug)]
 struct Keyed {
     key: Vec<u8>,
@@ -34,7 +33,7 @@ impl Keyed {
         size_of::<Keyed>() + self.key.len() + self.row.len()
     }
 
-    /// Becomes another one in the same memory.
+    /// Overwrites the entry, reusing its allocations.
     fn replace(&mut self, key: &[u8], arrival: u64, row: PipelineRow<'_>) {
         self.key.clear();
         self.key.extend_from_slice(key);
@@ -63,20 +62,20 @@ impl Ord for Keyed {
     }
 }
 
-/// Gathers documents by key, at most `limit` of them: the largest on top falls out first. Then it gives
-/// them in order.
+/// Collects rows by key and then emits them in order. With a `limit`, a max-heap keeps only the
+/// smallest keys.
 pub(super) struct Sorter {
-    /// By which name errors know the stage.
+    /// The stage name used in error messages.
     stage: &'static str,
     heap: BinaryHeap<Keyed>,
-    /// How many documents are wanted, and later how many still are.
+    /// The top-k limit; while merging runs, the number of rows still to emit.
     limit: Option<u64>,
     arrivals: u64,
     memory: StageMemory,
     disk: DiskUse,
-    /// What did not fit into memory.
+    /// The spilled runs, if any.
     runs: Option<RunWriter>,
-    /// Where they come from once all are there.
+    /// The sorted output, once the input has ended.
     sorted: Option<Sorted>,
 }
 
@@ -99,27 +98,27 @@ impl Sorter {
         }
     }
 
-    /// Whether there are as many as are wanted.
+    /// Returns whether the heap holds `limit` rows.
     fn is_full(&self) -> bool {
         self.limit.is_some_and(|limit| self.heap.len() as u64 >= limit)
     }
 
-    /// Whether a document with this key would be kept, among those that came so far.
+    /// Returns whether a row with this key would be among the top k so far.
     pub(super) fn wants(&self, key: &[u8]) -> bool {
         !self.is_full() || self.heap.peek().is_some_and(|last| key < last.key.as_slice())
     }
 
-    /// The last key that is wanted, once there are so many.
+    /// Returns the largest retained key, once the heap is full.
     pub(super) fn last_wanted(&self) -> Option<&[u8]> {
         self.heap.peek().filter(|_| self.is_full()).map(|last| last.key.as_slice())
     }
 
-    /// Takes in a document by its key. Most are neither kept nor copied when only the first are wanted.
+    /// Adds a row. In a top-k sort, a row that does not qualify is not copied.
     pub(super) fn add(&mut self, key: &[u8], row: PipelineRow<'_>) -> Result<()> {
         let arrival = self.arrivals;
         self.arrivals = self.arrivals.saturating_add(1);
         let bytes = if self.is_full() {
-            // What arrives later loses against an equal key.
+            // On equal keys the earlier row wins, which keeps the sort stable.
             let last = self.heap.peek_mut().filter(|last| key < last.key.as_slice());
             let Some(mut last) = last else { return Ok(()) };
             self.memory.give_back(last.bytes());
@@ -150,7 +149,7 @@ impl Sorter {
         })
     }
 
-    /// Puts all that is in memory into a run.
+    /// Writes all in-memory rows to disk as one sorted run.
     fn spill(&mut self) -> Result<()> {
         let runs = match (&mut self.runs, &self.disk) {
             (Some(runs), _) => runs,
@@ -168,12 +167,12 @@ impl Sorter {
         Ok(())
     }
 
-    /// No more come. Gives those that follow in order, until the output is full.
+    /// Ends the input and emits rows in order until the output is full.
     pub(super) fn finish(&mut self, output: &mut dyn Output) -> Result<Flow> {
         self.finish_keyed(&mut |_: &[u8], row: PipelineRow<'_>| output.take(row))
     }
 
-    /// [`Sorter::finish`] for those who look at the keys too.
+    /// Like [`Sorter::finish`], but also passes each row's key.
     pub(super) fn finish_keyed(&mut self, take: &mut TakeKeyed<'_>) -> Result<Flow> {
         if self.sorted.is_none() {
             self.sorted = Some(self.sort()?);
@@ -217,7 +216,7 @@ impl Sorter {
         })
     }
 
-    /// Nobody asks for documents for a while. Gives how many bytes stay in memory.
+    /// Releases reclaimable memory while the cursor is idle. Returns the bytes still held.
     pub(super) fn rest(&mut self) -> usize {
         let held = match &mut self.sorted {
             Some(Sorted::OnDisk(merge)) => {

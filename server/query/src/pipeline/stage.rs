@@ -1,4 +1,4 @@
-//! A parsed stage.
+//! The parsed form of a pipeline stage, and the properties that the optimiser uses.
 
 use super::flow::Stage;
 use super::limit::{Limit, Skip};
@@ -13,12 +13,13 @@ use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// How a stage is started that a scan cannot take over, and what its neighbours may know of it.
+/// The definition of a stage that cannot be pushed into a scan: how to instantiate it, and its
+/// properties for the optimiser.
 pub(super) trait Definition: std::fmt::Debug + Send + Sync {
-    /// Begins a run, for whose length variables that had only names so far have these values.
+    /// Instantiates the stage with the given variable bindings.
     fn start(&self, variables: &Variables) -> Box<dyn Stage>;
 
-    /// What comes out for the documents that come in.
+    /// Returns how the stage's output rows relate to its input rows.
     fn rows(&self) -> Rows;
 
     /// The fields that may come out other than they came in. By default all, so that no filter moves past the stage.
@@ -26,47 +27,47 @@ pub(super) trait Definition: std::fmt::Debug + Send + Sync {
         FieldSet::ALL
     }
 
-    /// The fields that it looks at, not those that it only passes on. A field that is written in its place
-    /// is looked at, because it has one.
+    /// Returns the top-level fields that the stage reads, excluding those it only passes through. A
+    /// field overwritten in place counts as read, because its position matters.
     fn reads(&self) -> FieldSet {
         FieldSet::ALL
     }
 
-    /// The fields that it looks at of documents in a field.
+    /// Returns the subfields of `field` that the stage reads.
     fn reads_below(&self, field: &str) -> FieldSet {
         if self.reads().has(field) { FieldSet::ALL } else { FieldSet::NONE }
     }
 
-    /// Which fields come out as others came in, and the paths of both. A stage that gathers documents says
-    /// so by which fields it does: documents that are equal there go the same way.
+    /// Returns the input fields that reappear unchanged under an output path. A grouping stage
+    /// reports its key fields, since documents with equal keys stay together.
     fn renames(&self) -> Vec<RenamedField> {
         Vec::new()
     }
 
-    /// The stage that also asks what conditions behind it do, if it can do that for any, and those that are
-    /// left.
+    /// Tries to absorb predicates from a following `$match`. Returns the rewritten stage, if any,
+    /// and the remaining predicates.
     fn with_conditions(&self, conditions: Vec<Filter>) -> Result<AskingStage> {
         Ok((None, conditions))
     }
 
-    /// This stage and the next one as one, if they can be.
+    /// Returns this stage coalesced with the next one, if possible.
     fn joined(&self, _next: &StageSpec) -> Option<Arc<dyn Definition>> {
         None
     }
 
-    /// Whether it holds documents for a while. Then it is told what to keep of them.
+    /// Returns whether the stage buffers documents, and so benefits from field pruning.
     fn holds_documents(&self) -> bool {
         false
     }
 
-    /// Whether nothing of the documents comes out but values that it looks up by the names of their fields. Then
-    /// nobody sees in which order these stood.
+    /// Returns whether the output contains only values looked up by field name, so the input's
+    /// field order is unobservable.
     fn only_looks_up(&self) -> bool {
         false
     }
 
-    /// The stage that keeps of documents no more than itself and those behind it look at, who want this of what
-    /// it gives.
+    /// Returns a variant of the stage that buffers only the fields needed by itself and the
+    /// downstream stages.
     fn keeping(
         &self,
         _wanted: &WantedFields,
@@ -75,57 +76,58 @@ pub(super) trait Definition: std::fmt::Debug + Send + Sync {
         None
     }
 
-    /// The order in which it has to have documents, if there is one, and the stage for those that come so.
+    /// If the stage sorts its input internally, returns that order and a variant for presorted
+    /// input.
     fn for_sorted(&self) -> Option<(&SortPattern, Arc<dyn Definition>)> {
         None
     }
 
-    /// What a client would have written for it, where the optimiser made another stage of it.
+    /// Returns the operand for `explain`, if the optimiser rewrote the stage.
     fn explain(&self, _written: RawValue<'_>) -> Option<DocBuf> {
         None
     }
 }
 
-/// See [`Definition::with_conditions`].
+/// The result of absorbing predicates: the rewritten stage, if any, and the remaining predicates.
 pub(super) type AskingStage = (Option<Arc<dyn Definition>>, Vec<Filter>);
 
 /// Longer names are not tracked, because the optimiser copies the name into every renamed condition.
 const RENAMED_BYTES_MAX: usize = 256;
 
-/// A field that comes out of a stage as one that came in.
+/// An input field that a stage outputs unchanged under another path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RenamedField {
-    /// A field at the top of the document.
+    /// The top-level input field.
     pub(super) from: String,
     pub(super) to: String,
 }
 
 impl RenamedField {
-    /// For what comes out at `to` with the value at the path `from`. Below the top of a document there may
-    /// be arrays on the way, of which a path makes others.
+    /// Creates a rename, or returns `None` if `from` is too long or dotted. A dotted path may
+    /// traverse arrays, which changes the value's shape.
     pub(super) fn of(from: String, to: &str) -> Option<RenamedField> {
         let is_at_top = (1..=RENAMED_BYTES_MAX).contains(&from.len()) && !from.contains('.');
         is_at_top.then(|| RenamedField { from, to: to.to_owned() })
     }
 
-    /// The path by which a value is found before the stage that is at this one behind it.
+    /// Maps a path in the stage's output to the equivalent path in its input.
     pub(super) fn before(&self, path: &str) -> Option<String> {
         let below = path.strip_prefix(&self.to)?;
         (below.is_empty() || below.starts_with('.')).then(|| format!("{}{below}", self.from))
     }
 }
 
-/// What is looked at behind a stage of the documents that it gives.
+/// The output fields of a stage that later stages need.
 #[derive(Clone, Debug)]
 pub(super) struct WantedFields {
     pub(super) fields: FieldSet,
-    /// Whether somebody sees in which order they stand.
+    /// True if the order of the fields is observable.
     pub(super) shows_order: bool,
 }
 
 impl WantedFields {
-    /// What a stage has to keep of documents for them, if it writes some of their fields, and others of those whatever
-    /// they had before: these need their old places only where somebody sees the order.
+    /// Returns the input fields to retain for a stage that modifies `writes` and fully overwrites
+    /// `replaces`. Overwritten fields are retained only if field order is observable.
     pub(super) fn kept_beside(&self, writes: &FieldSet, replaces: &FieldSet) -> FieldSet {
         let mut kept = self.fields.clone();
         kept.extend(writes);
@@ -133,21 +135,21 @@ impl WantedFields {
     }
 }
 
-/// What a stage gives for the documents that come to it.
+/// How a stage's output rows relate to its input rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rows {
-    /// One for each, in the same order.
+    /// One output row per input row, in order.
     OneToOne,
-    /// Any number for each, in the same order, whatever the others are.
+    /// Any number of output rows per input row, in order and independent of other rows.
     OfEach,
-    /// Each as it came, and behind them documents from elsewhere.
+    /// All input rows unchanged, followed by rows from another source.
     AndOthers,
-    /// Something that depends on several of them, or on how many there are.
+    /// The output depends on several input rows or on their count (a blocking stage).
     OfSeveral,
 }
 
-/// What a stage does. Those that a scan can take over, or that act together with their neighbours,
-/// are told apart.
+/// The kind of a stage. Stages that can be pushed into a scan or merged with their neighbours have
+/// their own variants.
 #[derive(Clone, Debug)]
 pub(super) enum StageKind {
     Match(Arc<Filter>),
@@ -167,7 +169,7 @@ impl StageKind {
 #[derive(Clone, Debug)]
 pub struct StageSpec {
     name: &'static str,
-    /// What the client gave as the stage's value, as a document with the stage's name as key.
+    /// The stage as the client sent it: `{name: operand}`.
     spec: DocBuf,
     pub(super) kind: StageKind,
 }
@@ -179,24 +181,24 @@ impl StageSpec {
         StageSpec { name, spec: builder.finish(), kind }
     }
 
-    /// A `$match` that no client wrote.
+    /// Creates a `$match` stage generated by the server.
     pub(super) fn filter(filter: Arc<Filter>) -> StageSpec {
         let spec = filter.to_bson();
         let spec = RawValue::Document(spec.as_raw());
         StageSpec::new("$match", spec, StageKind::Match(filter))
     }
 
-    /// The name with its dollar.
+    /// Returns the stage name, including the `$`.
     pub fn name(&self) -> &'static str {
         self.name
     }
 
-    /// The stage as a client wrote it: `{$match: {…}}`.
+    /// Returns the stage as the client sent it: `{$match: {…}}`.
     pub fn to_bson(&self) -> &DocBuf {
         &self.spec
     }
 
-    /// The stage as it runs: with what the optimiser made of it.
+    /// Returns the optimised stage as `explain` reports it.
     pub fn explained(&self) -> DocBuf {
         let operand = match &self.kind {
             StageKind::Sort(sort) => Some(sort.explain(self.operand())),
@@ -209,7 +211,7 @@ impl StageSpec {
         shown.finish()
     }
 
-    /// What this stage and the next one do together.
+    /// Returns this stage coalesced with the next one, if possible.
     pub(super) fn joined(&self, next: &StageSpec) -> Option<StageKind> {
         match &self.kind {
             StageKind::Other(stage) => stage.joined(next).map(StageKind::Other),
@@ -225,7 +227,7 @@ impl StageSpec {
         matches!(&self.kind, StageKind::Match(filter) if filter.is_near())
     }
 
-    /// What the client gave as the stage's value.
+    /// Returns the stage's operand as the client sent it.
     pub(super) fn operand(&self) -> RawValue<'_> {
         self.spec.as_raw().nth(0).map_or(RawValue::Null, |element| element.value())
     }

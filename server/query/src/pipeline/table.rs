@@ -1,4 +1,4 @@
-//! The table of stages: name, where it may stand, and how it is parsed.
+//! The table of aggregation stages: name, allowed position and parser.
 
 use super::stage::StageSpec;
 use super::{
@@ -12,17 +12,17 @@ use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// Parses a stage. One name may stand for several stages: `$sortByCount`.
+/// Parses a stage, which may desugar to several stages (like `$sortByCount`).
 pub(super) type ParseStages =
     fn(&'static str, RawValue<'_>, &Arc<Constants>) -> Result<Vec<StageSpec>>;
 
 pub(super) enum StageParser {
     Stages(ParseStages),
-    /// A source of documents that the commands know.
+    /// A source stage, implemented by the command layer.
     Source,
-    /// Where documents go; the commands know what becomes of them there.
+    /// A sink stage, implemented by the command layer.
     Sink,
-    /// Whoever tells of changes takes large ones apart.
+    /// `$changeStreamSplitLargeEvent`, implemented by the change stream itself.
     EventSplitter,
 }
 
@@ -37,9 +37,9 @@ pub(super) struct StageEntry {
     pub(super) name: &'static str,
     pub(super) position: StagePosition,
     pub(super) parse: StageParser,
-    /// Whether a strict client of the Stable API may use it.
+    /// True if the stage is part of the Stable API, and so allowed with `apiStrict`.
     pub(super) stable: bool,
-    /// The MongoDB that brought it.
+    /// The MongoDB version that introduced the stage.
     since: Vocabulary,
 }
 
@@ -73,22 +73,22 @@ const fn absent(name: &'static str, position: StagePosition) -> StageEntry {
     StageEntry { position, ..stage(name, unavailable::parse) }
 }
 
-/// Reads what a search service knows. Without one it is refused wherever it stands.
+/// Declares an Atlas Search stage. There is no search service, so it is rejected in any position.
 const fn searching(name: &'static str) -> StageEntry {
     unstable(stage(name, unavailable::parse_search))
 }
 
-/// Not in the Stable API.
+/// Marks a stage as outside the Stable API.
 const fn unstable(entry: StageEntry) -> StageEntry {
     StageEntry { stable: false, ..entry }
 }
 
-/// Also not in the Stable API, and not before this version.
+/// Marks a stage as introduced in version `since` and outside the Stable API.
 const fn later(since: Vocabulary, entry: StageEntry) -> StageEntry {
     StageEntry { stable: false, since, ..entry }
 }
 
-/// Gives documents in its own order, and so stands in front.
+/// Declares a stage that determines its own result order and must come first.
 const fn ranking(name: &'static str, parse: ParseStages) -> StageEntry {
     StageEntry { position: StagePosition::First, ..stage(name, parse) }
 }
@@ -152,17 +152,17 @@ pub(super) fn find(name: &str) -> Option<&'static StageEntry> {
     STAGES.iter().find(|entry| entry.name == name)
 }
 
-/// The stage of this name, if that MongoDB has it.
+/// Returns the named stage, if the emulated MongoDB version has it.
 pub(super) fn find_in(vocabulary: Vocabulary, name: &str) -> Option<&'static StageEntry> {
     find(name).filter(|entry| entry.since <= vocabulary)
 }
 
-/// Every stage by its name, for those who have a word to say about each.
+/// Returns the names of all stages.
 pub fn stage_names() -> impl Iterator<Item = &'static str> {
     STAGES.iter().map(|entry| entry.name)
 }
 
-/// Every stage that may stand anywhere by its name, for those who make pipelines up.
+/// Returns the names of the stages allowed in any position, for query generators.
 pub fn movable_stage_names() -> impl Iterator<Item = &'static str> {
     let anywhere = |entry: &&StageEntry| {
         entry.position == StagePosition::Any && matches!(entry.parse, StageParser::Stages(_))
@@ -170,14 +170,13 @@ pub fn movable_stage_names() -> impl Iterator<Item = &'static str> {
     STAGES.iter().filter(anywhere).map(|entry| entry.name)
 }
 
-/// Whether a strict client of the Stable API may use a stage. Names that no stage of that MongoDB has are
-/// told apart by the parser.
+/// Returns whether a stage is allowed with `apiStrict`. Unknown names return true, since the parser
+/// rejects them.
 pub fn is_in_stable_api(vocabulary: Vocabulary, name: &str) -> bool {
     find_in(vocabulary, name).is_none_or(|entry| entry.stable)
 }
 
-/// Whether a pipeline that a client gave as an array writes what comes out of it, instead of giving
-/// it to the client. Asked before the pipeline is parsed.
+/// Returns whether an unparsed pipeline ends in a sink (`$out` or `$merge`).
 pub fn fills_sink(stages: RawDoc<'_>) -> bool {
     let last = stages.iter().last().and_then(|last| last.value().as_document());
     let name = last.and_then(|last| last.nth(0)).map(|field| field.key());
@@ -189,7 +188,7 @@ mod tests {
     use super::STAGES;
 
     #[test]
-    fn no_stage_stands_in_the_table_twice() {
+    fn stage_names_are_unique() {
         for (at, entry) in STAGES.iter().enumerate() {
             let again = STAGES.iter().skip(at + 1).any(|other| other.name == entry.name);
             assert!(!again, "{}", entry.name);

@@ -1,4 +1,4 @@
-//! Stages by table: a pipeline, the documents it sees, and what comes out of it.
+//! Helpers for table-driven pipeline tests: a pipeline, its input and its expected output.
 
 mod buckets;
 mod change_events;
@@ -49,7 +49,7 @@ pub(super) fn parse_by(
     Pipeline::parse(stages, constants)
 }
 
-/// A source that yields before each document, as one that runs out of its time slice.
+/// An input that yields before each document, as if its time slice had expired.
 struct Yielding {
     docs: std::vec::IntoIter<Document>,
     yielded: bool,
@@ -82,15 +82,15 @@ pub(super) fn run_with(
     run_both(pipeline.start_with(variables), pipeline.start_with(variables), docs)
 }
 
-/// Runs two equal chains with different batch sizes.
+/// Runs two identical chains with different batch sizes and checks that they agree.
 fn run_both(first: Chain, second: Chain, docs: Vec<Document>) -> Result<Vec<Document>> {
     let at_once = run_for(first, docs.clone(), Flow::More)?;
     let one_by_one = run_for(second, docs, Flow::Full)?;
-    assert_eq!(at_once, one_by_one, "a batch that is full loses and adds nothing");
+    assert_eq!(at_once, one_by_one, "output must not depend on batch size");
     Ok(at_once)
 }
 
-/// Runs a pipeline for someone who says `flow` to each document.
+/// Runs a pipeline with a consumer that responds to every row with `flow`.
 fn run_for(mut chain: Chain, docs: Vec<Document>, flow: Flow) -> Result<Vec<Document>> {
     let mut source = Yielding { docs: docs.into_iter(), yielded: false };
     let mut out = Vec::new();
@@ -131,7 +131,7 @@ pub(super) fn refused(stages: impl IntoIterator<Item = Document>) -> CommandErro
     }
 }
 
-/// Each single stage is refused when it is parsed.
+/// Asserts that each stage fails to parse with the given code and message.
 #[track_caller]
 pub(super) fn all_refused(cases: impl IntoIterator<Item = (Document, i32, &'static str)>) {
     for (stage, code, message) in cases {

@@ -1,4 +1,4 @@
-//! Stages of MongoDB that this server does not have: named, so that a client is told which it is.
+//! MongoDB stages that Quire recognises but does not support, so that clients get a specific error.
 
 use super::stage::StageSpec;
 use crate::Constants;
@@ -17,7 +17,7 @@ pub(super) fn parse(
     ))
 }
 
-/// `$shardedDataDistribution` is about the shards of a cluster, which only its routers know.
+/// Rejects `$shardedDataDistribution`, which runs only on the router of a sharded cluster.
 pub(super) fn parse_distribution(
     name: &'static str,
     spec: RawValue<'_>,
@@ -32,7 +32,7 @@ pub(super) fn parse_distribution(
     Err(CommandError::location(code, format!("The {name} stage {why}")))
 }
 
-/// Refuses a stage that asks a search service.
+/// Rejects an Atlas Search stage.
 pub(super) fn parse_search(
     _: &'static str,
     _: RawValue<'_>,
@@ -41,10 +41,12 @@ pub(super) fn parse_search(
     Err(no_search_service())
 }
 
-/// The error for stages and commands that need such a service. Drivers' tests look for the word Atlas.
+/// Returns the error for stages and commands that need a search service. Driver tests look for the
+/// word "Atlas".
 pub fn no_search_service() -> CommandError {
     CommandError::new(
         Code::from_number(31082),
-        "Search indexes need a search service such as Atlas Search, which this server has not",
+        "Search indexes require a search service such as Atlas Search, which this server does not \
+         provide",
     )
 }

@@ -1,4 +1,4 @@
-//! `$unionWith`: behind the documents of a pipeline those of another one.
+//! The `$unionWith` stage, which appends the results of another pipeline to its input.
 
 use super::flow::{Output, Stage, StageStep, Stopped};
 use super::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// A parsed `$unionWith`.
 #[derive(Debug)]
 struct Spec {
-    /// The other collection; nothing where the pipeline has documents of its own.
+    /// The foreign collection, or `None` if the sub-pipeline has its own source.
     from: Option<String>,
     inner: Inner,
 }
@@ -25,7 +25,7 @@ struct Spec {
 #[derive(Debug)]
 struct UnionWith {
     spec: Arc<Spec>,
-    /// What both sides are asked, for the other one.
+    /// A following `$match`, pushed down into the sub-pipeline.
     filter: Option<Arc<Filter>>,
 }
 
@@ -88,7 +88,7 @@ struct Running {
     others: Others,
 }
 
-/// The documents of the other pipeline.
+/// The progress of the sub-pipeline.
 enum Others {
     NotYet,
     Coming(ForeignCursor),

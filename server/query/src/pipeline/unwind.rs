@@ -1,4 +1,4 @@
-//! `$unwind`: one document for each element of an array.
+//! The `$unwind` stage, which outputs one document per array element.
 
 use super::flow::{Stage, StageStep};
 use super::nested_field::{find, set};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub(super) struct Unwind {
     pub(super) path: Vec<String>,
     pub(super) index: Option<Vec<String>>,
-    /// Whether documents without elements pass too.
+    /// The `preserveNullAndEmptyArrays` option.
     pub(super) preserve: bool,
 }
 
@@ -84,7 +84,7 @@ impl Stage for Running {
             None | Some(RawValue::Null | RawValue::Undefined) if !unwind.preserve => {
                 Ok(StageStep::NoRow(Flow::More))
             }
-            // What is no array counts as an array of itself.
+            // A non-array value is treated as a single-element array.
             _ => Ok(StageStep::Row(unwind.indexed(with_index, row, None))),
         }
     }
@@ -147,7 +147,7 @@ pub(super) fn parse(
 }
 
 impl Unwind {
-    /// Reads what a client wrote.
+    /// Parses the operand of `$unwind`.
     pub(super) fn read(spec: RawValue<'_>) -> Result<Unwind> {
         match spec {
             RawValue::String(path) => {

@@ -1,4 +1,5 @@
-//! Values that lead to documents of another collection, and one search for many of them.
+//! Join values for `$lookup` and `$graphLookup`, and the foreign query that matches a batch of
+//! them.
 
 use crate::document::path::{FieldPath, LeafArrays};
 use crate::expression::value_key::append_key;
@@ -8,17 +9,17 @@ use quire_collation::ValueOrder;
 use smallvec::SmallVec;
 use std::convert::Infallible;
 
-/// The bytes of a value by which it is told apart. Most take no memory elsewhere.
+/// An encoded join value. Most fit inline.
 pub(super) type JoinKey = SmallVec<[u8; 24]>;
 
-/// The key of a value; `bytes` is where it is written first.
+/// Encodes a value as a join key, using `bytes` as a scratch buffer.
 pub(super) fn join_key(bytes: &mut Vec<u8>, value: RawValue<'_>, order: &ValueOrder) -> JoinKey {
     bytes.clear();
     append_key(bytes, value, order);
     JoinKey::from_slice(bytes)
 }
 
-/// Shows the values by which a field leads to others. False when there are none.
+/// Visits the join values at `path`, expanding arrays. Returns false if there are none.
 pub(super) fn show_items(
     path: &FieldPath,
     doc: RawDoc<'_>,
@@ -42,7 +43,7 @@ pub(super) fn show_items(
     is_any
 }
 
-/// Shows a value, or of an array its items.
+/// Visits a value, or each element if it is an array.
 pub(super) fn show_each(value: RawValue<'_>, show: &mut dyn FnMut(RawValue<'_>)) {
     match value {
         RawValue::Array(items) => items.iter().for_each(|item| {
@@ -53,12 +54,12 @@ pub(super) fn show_each(value: RawValue<'_>, show: &mut dyn FnMut(RawValue<'_>))
     }
 }
 
-/// What is undefined is as good as missing.
+/// Maps undefined to null.
 fn present(value: RawValue<'_>) -> RawValue<'_> {
     if matches!(value, RawValue::Undefined) { RawValue::Null } else { value }
 }
 
-/// Values of which a field has to have one.
+/// Collects the values that a foreign field must match.
 pub(super) struct ValueSearch {
     plain: ArrayBuilder,
     others: ArrayBuilder,
@@ -69,7 +70,7 @@ impl ValueSearch {
         ValueSearch { plain: ArrayBuilder::detached(), others: ArrayBuilder::detached() }
     }
 
-    /// Adds a value that it does not have yet.
+    /// Adds a value. The caller must ensure that it is not a duplicate.
     pub(super) fn add(&mut self, value: RawValue<'_>) {
         match is_plain(value) {
             true => self.plain.push(value),
@@ -81,7 +82,7 @@ impl ValueSearch {
         self.plain.is_empty() && self.others.is_empty()
     }
 
-    /// The stages that find every document whose field has one of the values.
+    /// Builds a pipeline that matches documents whose `field` equals any of the values.
     pub(super) fn stages(self, field: &str) -> DocBuf {
         let (plain, others) = (self.plain.finish(), self.others.finish());
         let mut stages = ArrayBuilder::detached();
@@ -113,8 +114,8 @@ fn append_condition(filter: &mut DocBuilder, field: &str, operator: &str, value:
     });
 }
 
-/// Whether `$in` takes the value for itself: there a regular expression is a pattern, and a name with a
-/// dollar an operator.
+/// Returns whether `$in` treats the value as a literal, which excludes regular expressions and
+/// objects that start with a `$` field.
 fn is_plain(value: RawValue<'_>) -> bool {
     match value {
         RawValue::Regex { .. } => false,

@@ -1,9 +1,10 @@
-//! An `$or` about one field, which is the list of its values.
+//! Rewrites an `$or` of equalities on one field as an `$in`.
 
 use crate::filter::{FilterNode, In, Op, Predicate};
 use quire_collation::ValueOrder;
 
-/// `{$or: [{a: 1}, {a: {$in: [2, 3]}}]}` as `{a: {$in: [1, 2, 3]}}`, which one scan finds in order.
+/// Converts `{$or: [{a: 1}, {a: {$in: [2, 3]}}]}` to `{a: {$in: [1, 2, 3]}}`, which a single
+/// ordered scan can serve.
 pub(crate) fn as_list(branches: &[FilterNode]) -> Option<(&str, In)> {
     let mut path = None;
     let (mut values, mut patterns, mut order) = (Vec::new(), Vec::new(), ValueOrder::BYTES);

@@ -1,9 +1,8 @@
-//! Which indexed values a predicate can match.
+//! Index bounds: translates a predicate on a path into intervals of index keys.
 //!
-//! Owns the translation of a predicate on a path into intervals over the keys that an index holds
-//! for that path: items of arrays one by one (not the whole array), null for missing, undefined for
-//! an empty array. The intervals hold a key of every document that matches; the filter is always
-//! checked again on the document.
+//! An index stores each array element separately, null for a missing field, and undefined for an
+//! empty array. The intervals contain at least one key of every matching document, and the filter
+//! is always rechecked on the document.
 
 use super::interval::{Interval, Intervals};
 use crate::filter::{In, Op, Operand, Predicate, TypeSet, is_nan};
@@ -11,19 +10,19 @@ use crate::regex_pattern::RegexPattern;
 use quire_bson::{ObjectId, RawDoc, RawValue};
 use quire_collation::{Collation, ValueOrder};
 
-/// What is known of the indexed field.
+/// The properties of an indexed field that affect its bounds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FieldFacts<'o> {
     pub(crate) dotted: bool,
-    /// Some document has an array on the path.
+    /// True if some document has an array on the path.
     pub(crate) multikey: bool,
-    /// The order of the values in the index.
+    /// The collation of the index.
     pub(crate) order: &'o ValueOrder,
 }
 
 impl FieldFacts<'_> {
-    /// The operand as it stands in the index; `None` when the index has it in another order than
-    /// the one that the predicate compares by.
+    /// Converts an operand to its index key form. Returns `None` if the predicate's collation
+    /// differs from the index's and affects this operand.
     pub(super) fn indexed(self, operand: &Operand, asked: &ValueOrder) -> Option<Operand> {
         if !Collation::concerns(operand.value()) {
             return Some(operand.clone());
@@ -36,7 +35,7 @@ impl FieldFacts<'_> {
     }
 }
 
-/// The values of one predicate; `None` when it bounds nothing.
+/// Returns the index bounds for a predicate, or `None` if it cannot restrict the scan.
 pub(crate) fn of_predicate(predicate: &Predicate, facts: FieldFacts<'_>) -> Option<Intervals> {
     match predicate {
         Predicate::Compare(compare) => {
@@ -67,9 +66,10 @@ fn of_compare(op: Op, operand: &Operand) -> Option<Intervals> {
         return Some(of_equality(operand));
     }
     match value {
-        // Only items of arrays are indexed, so no key tells how a whole array compares.
+        // Only array elements are indexed, so keys cannot answer a range comparison with a whole
+        // array.
         RawValue::Array(_) => return None,
-        // Everything lies between the two ends, whole arrays too, whatever their items are.
+        // Every value, including any array, lies between MinKey and MaxKey.
         RawValue::MinKey if matches!(op, Op::Gt | Op::Gte) => return None,
         RawValue::MaxKey if matches!(op, Op::Lt | Op::Lte) => return None,
         _ => {}
@@ -77,7 +77,7 @@ fn of_compare(op: Op, operand: &Operand) -> Option<Intervals> {
     let alone =
         matches!(value, RawValue::Null | RawValue::Undefined | RawValue::MinKey | RawValue::MaxKey);
     if alone || is_nan(value) {
-        // Types of one value, and NaN, compare with nothing but themselves.
+        // Single-valued types and NaN match only themselves.
         return Some(match op {
             Op::Gte | Op::Lte => Intervals::of(vec![Interval::point(operand.clone())]),
             Op::Eq | Op::Gt | Op::Lt => Intervals::none(),
@@ -93,7 +93,7 @@ fn of_compare(op: Op, operand: &Operand) -> Option<Intervals> {
             bracket.high = operand.clone();
             bracket.high_included = op == Op::Lte;
             if value.is_number() {
-                // NaN sorts below all numbers and is less than none of them.
+                // NaN sorts below all numbers but does not compare as less than any.
                 bracket.low = RawValue::Double(f64::NEG_INFINITY).into();
             }
         }
@@ -104,7 +104,8 @@ fn of_compare(op: Op, operand: &Operand) -> Option<Intervals> {
 fn of_equality(operand: &Operand) -> Intervals {
     let mut list = vec![Interval::point(operand.clone())];
     if let RawValue::Array(items) = operand.value() {
-        // As an item of an outer array it is indexed whole; as the field's value, by its items.
+        // An array is indexed whole if it is an element of an outer array, and otherwise by its
+        // elements.
         let first = items.iter().next().map_or(RawValue::Undefined.into(), Operand::from);
         list.push(Interval::point(first));
     }
@@ -122,17 +123,17 @@ fn of_list(list: &In, facts: FieldFacts<'_>) -> Option<Intervals> {
 
 fn of_types(types: TypeSet) -> Option<Intervals> {
     let brackets = types.tags().map(|tag| match tag {
-        // Arrays are indexed by their items.
+        // Arrays are indexed by their elements.
         0x04 => None,
         _ => bracket_of(tag),
     });
     brackets.collect::<Option<Vec<Interval>>>().map(Intervals::of)
 }
 
-/// Strings that a pattern can match, and the pattern itself as a value.
+/// Returns bounds for the strings that a regex can match, plus the regex itself as a value.
 fn of_pattern(pattern: &RegexPattern, facts: FieldFacts<'_>) -> Intervals {
     let source = RawValue::Regex { pattern: pattern.source(), options: pattern.options() };
-    // Patterns look at the text itself, of which a collation's keys tell nothing.
+    // A literal prefix cannot be used with a collated index, whose keys are not the raw text.
     let prefix = facts.order.collation().map_or_else(|| pattern.literal_prefix(), |_| None);
     let strings = match prefix {
         Some(prefix) => {
@@ -148,7 +149,7 @@ fn of_pattern(pattern: &RegexPattern, facts: FieldFacts<'_>) -> Intervals {
     Intervals::of(vec![strings, Interval::point(source.into())])
 }
 
-/// The smallest text above all that begin with `prefix`.
+/// Returns the smallest string greater than every string that starts with `prefix`.
 fn text_after(prefix: &str) -> Option<String> {
     let mut end = prefix.to_owned();
     while let Some(last) = end.pop() {
@@ -161,7 +162,8 @@ fn text_after(prefix: &str) -> Option<String> {
     None
 }
 
-/// A missing field is indexed as null, below an empty array perhaps as undefined.
+/// Returns the bounds for a missing field, which is indexed as null, or possibly as undefined below
+/// an empty array.
 fn of_absence() -> Interval {
     Interval::new(RawValue::Undefined.into(), true, RawValue::Null.into(), true)
 }
@@ -172,7 +174,7 @@ fn of_negation(inner: &Predicate, facts: FieldFacts<'_>) -> Option<Intervals> {
         Predicate::Compare(compare) if compare.op() == Op::Eq => {
             vec![facts.indexed(compare.operand(), compare.order())?]
         }
-        // Every value within these bounds meets the condition.
+        // These bounds are exact, so their complement bounds the negation.
         Predicate::Compare(compare) if is_plain(compare.operand().value()) => {
             return Some(of_predicate(inner, facts)?.complement());
         }
@@ -191,7 +193,7 @@ fn of_negation(inner: &Predicate, facts: FieldFacts<'_>) -> Option<Intervals> {
     };
     let unsafe_value = |operand: &Operand| match operand.value() {
         RawValue::Array(_) | RawValue::Undefined => true,
-        // `{a: [1]}` has null for `a.b` in an index, but no value there that equals null.
+        // `{a: [1]}` is indexed with null for `a.b`, but does not match `{"a.b": null}`.
         RawValue::Null => facts.dotted && facts.multikey,
         _ => false,
     };
@@ -202,8 +204,8 @@ fn of_negation(inner: &Predicate, facts: FieldFacts<'_>) -> Option<Intervals> {
     Some(Intervals::of(points).complement())
 }
 
-/// Whether documents compare with a value as their keys do. What is missing has the key of null, and arrays and
-/// documents may be looked into.
+/// Returns whether comparing index keys with this value is exact. This excludes null (also the key
+/// of missing fields), NaN, arrays and documents.
 pub(crate) fn is_plain(value: RawValue<'_>) -> bool {
     let is_scalar = matches!(
         value,
@@ -212,7 +214,8 @@ pub(crate) fn is_plain(value: RawValue<'_>) -> bool {
     is_scalar || value.is_number() && !is_nan(value)
 }
 
-/// Whether a condition may be true of most documents, as a complement is: no reason to use an index.
+/// Returns whether a predicate is probably unselective, like a negation, and so does not justify
+/// using an index.
 pub(crate) fn is_weak(predicate: &Predicate) -> bool {
     match predicate {
         Predicate::Not(inner) => !matches!(**inner, Predicate::Exists),
@@ -221,7 +224,7 @@ pub(crate) fn is_weak(predicate: &Predicate) -> bool {
     }
 }
 
-/// All values of the canonical type of a type tag.
+/// Returns the type bracket of a BSON type tag: the interval of all values of its canonical type.
 fn bracket_of(tag: u8) -> Option<Interval> {
     let closed = |low: RawValue<'_>, high: RawValue<'_>| {
         Some(Interval::new(low.into(), true, high.into(), true))

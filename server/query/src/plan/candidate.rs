@@ -1,8 +1,8 @@
-//! The conditions of a filter that an index could serve.
+//! Extracts the indexable predicates of a filter.
 //!
-//! Owns the list of predicates that must all hold, with the path each speaks of. What stands under
-//! `$elemMatch` speaks of the items of one array, which is remembered: predicates of one
-//! `$elemMatch` hold for the same item, others need not.
+//! Collects the predicates that must all hold, each with its path. Predicates under `$elemMatch`
+//! record which one they belong to, because only predicates of the same `$elemMatch` are guaranteed
+//! to match the same array element.
 
 use super::alternatives;
 use super::expressed::{self, ExpressedComparison};
@@ -12,11 +12,11 @@ use crate::filter::{
 use quire_collation::ValueOrder;
 use std::borrow::Cow;
 
-/// Conditions that are looked at. Further ones hold all the same, but no bounds are made of them:
-/// planning compares them with each other, and must not take longer than the query.
+/// Maximum number of predicates used for bounds; the rest are only rechecked. Planning compares
+/// predicates pairwise, and must not take longer than the query.
 const CANDIDATES_MAX: usize = 1000;
 
-/// A predicate that must hold.
+/// A predicate that every matching document satisfies.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate<'f> {
     pub(crate) path: Cow<'f, str>,
@@ -24,29 +24,29 @@ pub(crate) struct Candidate<'f> {
     pub(crate) within: Option<Within>,
 }
 
-/// The `$elemMatch` that a candidate stands in.
+/// The `$elemMatch` that encloses a predicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Within {
-    /// Tells one `$elemMatch` from another.
+    /// Identifies the `$elemMatch` within the filter.
     id: usize,
-    /// The components of the path to its array.
+    /// Number of components in the path to the array.
     pub(crate) components: usize,
-    /// True for `{$elemMatch: {$gt: 1}}`, whose predicates all look at one and the same value.
+    /// True for the value form `{$elemMatch: {$gt: 1}}`, whose predicates all test the same value.
     pub(crate) same_value: bool,
 }
 
-/// What a conjunction asks, as far as planning looks at it.
+/// The planner's view of a conjunction.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Conditions<'f> {
     pub(crate) candidates: Vec<Candidate<'f>>,
-    /// The search that must find it.
+    /// The `$text` predicate, if any.
     pub(crate) text: Option<&'f TextCondition>,
-    /// What it must be near to.
+    /// The geospatial proximity predicate, if any.
     pub(crate) near: Option<&'f NearCondition>,
-    /// What expressions compare, in this order.
+    /// Indexable comparisons from `$expr`, which use the collation in `order`.
     pub(crate) expressed: Vec<ExpressedComparison>,
     pub(crate) order: ValueOrder,
-    /// The `$or`s that must hold too.
+    /// The branches of each `$or` in the conjunction.
     pub(crate) unions: Vec<&'f [FilterNode]>,
     /// True when nothing can match.
     pub(crate) never: bool,
@@ -54,28 +54,28 @@ pub(crate) struct Conditions<'f> {
 }
 
 impl<'f> Conditions<'f> {
-    /// Those of a filter that compares in this order.
+    /// Extracts the predicates of a filter that uses the collation `order`.
     pub(crate) fn of(node: &'f FilterNode, order: &ValueOrder) -> Conditions<'f> {
         let mut conditions = Conditions { order: order.clone(), ..Conditions::default() };
         conditions.add(node);
         conditions
     }
 
-    /// The conditions with those of one branch of an `$or` in place of the `$or`s.
+    /// Returns these predicates with all `$or`s replaced by one branch.
     pub(crate) fn with_branch(&self, branch: &'f FilterNode) -> Conditions<'f> {
         let mut conditions = Conditions { unions: Vec::new(), ..self.clone() };
         conditions.add(branch);
         conditions
     }
 
-    /// The same without the conditions that do not fit, and without expressions.
+    /// Returns only the predicates that satisfy `fits`, dropping `$expr` comparisons.
     pub(crate) fn only(&self, fits: impl Fn(&Candidate<'f>) -> bool) -> Conditions<'f> {
         let mut conditions = Conditions { expressed: Vec::new(), ..self.clone() };
         conditions.candidates.retain(fits);
         conditions
     }
 
-    /// Whether any of them is about this path.
+    /// Returns whether any predicate or `$expr` comparison is on `path`.
     pub(crate) fn are_about(&self, path: &str) -> bool {
         self.on_path(path).next().is_some() || self.expressed.iter().any(|it| *it.path == *path)
     }
@@ -141,7 +141,7 @@ impl<'f> Conditions<'f> {
                 for field in conjunction.fields() {
                     let inner = Cow::Owned(format!("{path}.{}", field.path.as_str()));
                     match &field.predicate {
-                        // What is asked of the items of an array in an item holds for one of those.
+                        // A nested `$elemMatch` has its own element scope.
                         Predicate::ElemMatch(test) => self.add_elem_match(inner, test),
                         predicate => self.push(inner, Cow::Borrowed(predicate), Some(within)),
                     }

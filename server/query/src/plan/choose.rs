@@ -1,7 +1,7 @@
-//! The choice between the ways to run a query.
+//! Enumerates the candidate plans for a query and selects one.
 //!
-//! Owns which ways there are for a filter, a sort and some indexes. Rules tell which of them is best
-//! ([`Rank`]), and where they cannot know it, [`measure`] does.
+//! Candidates are ordered by the rules in [`Rank`], and by counting keys where the rules cannot
+//! decide.
 
 use super::candidate::Conditions;
 use super::covered::{self, ToldFields};
@@ -19,15 +19,14 @@ use quire_keys::IndexKind;
 use quire_text::TextSearch;
 use std::borrow::Cow;
 
-/// So many scans are walked side by side at the most. Each of them has to be found before the first document
-/// comes.
+/// Maximum number of scans in a sort-merge. Each needs a seek before the first result.
 const SCANS_MAX: usize = 200;
 
-/// For so many branches of an `$or` keys are counted. Of more the rules alone tell how each is found: a query that
-/// ends with its first document would never come to most of them.
+/// Maximum number of `$or` branches for which keys are counted. Larger unions are planned by rules
+/// alone, since a query that stops early never reaches most branches.
 const MEASURED_BRANCHES_MAX: usize = 32;
 
-/// What a choice is made from.
+/// The inputs for choosing a plan.
 #[derive(Clone, Copy)]
 pub(super) struct Question<'q> {
     pub(super) sort: &'q [(String, i32)],
@@ -42,8 +41,7 @@ pub(super) struct Question<'q> {
     numbers: Option<&'q dyn IndexNumbers>,
 }
 
-/// Chooses how to find the documents that match `filter`, in the order of `sort` if that costs
-/// nothing.
+/// Chooses a plan for `filter`, providing the order of `sort` where that is cheap.
 pub fn choose(
     filter: &Filter,
     sort: Option<&[(String, i32)]>,
@@ -73,8 +71,8 @@ pub fn choose(
     Ok(question.best(&conditions)?.into_plan())
 }
 
-/// The plans between which [`choose`] chooses, but for a look at all documents: the best by the rules first. None
-/// where the query itself leaves no choice.
+/// Returns the candidate plans that [`choose`] considers, best rank first, excluding the collection
+/// scan. The list is empty if the query forces one plan.
 pub fn candidates(
     filter: &Filter,
     sort: &[(String, i32)],
@@ -101,7 +99,7 @@ pub fn candidates(
     Ok(ways.into_iter().map(QueryWay::into_plan).collect())
 }
 
-/// The `$or`s of a conjunction that are planned as unions.
+/// Maximum number of `$or`s in a conjunction that are considered for union plans.
 const UNIONS_MAX: usize = 16;
 
 /// Each branch of a union repeats the bounds of the enclosing conjunction, and each merged scan repeats those of
@@ -125,7 +123,8 @@ impl<'q> Question<'q> {
             natural_by_id: clustered && natural_by_id,
             near_without_index: options.near_without_index,
             wanted,
-            // To count all documents takes no index.
+            // A query that needs no fields, such as an unfiltered count, gains nothing from a
+            // covering index.
             needed: options.needed.filter(|needed| !needed.is_empty()),
             any_order,
             numbers,
@@ -153,14 +152,14 @@ impl<'q> Question<'q> {
         }
         let rows = self.collection(conditions);
         if rows.rank == Rank::RowLookup {
-            // Nothing is better, and most queries are this one.
+            // Fast path: an `_id` lookup is optimal and the most common query.
             return Ok(rows);
         }
         let ways = self.ways(conditions, rows)?;
         measure::best(ways, !self.sort.is_empty(), self.wanted, self.numbers)
     }
 
-    /// Every way, that through the rows first.
+    /// Enumerates all candidate plans, starting with the primary key scan `rows`.
     fn ways(self, conditions: &Conditions<'_>, rows: QueryWay<'q>) -> Result<Vec<QueryWay<'q>>> {
         let mut ways = vec![rows];
         for (at, index) in self.indexes.iter().enumerate() {
@@ -191,7 +190,7 @@ impl<'q> Question<'q> {
         Ok(ways)
     }
 
-    /// The text index, by the words that are searched for.
+    /// Plans a `$text` query as a scan of the text index for the search terms.
     fn search(self, conditions: &Conditions<'_>, search: &TextSearch) -> Result<QueryWay<'q>> {
         let provides_sort = self.sort.is_empty();
         let way =
@@ -208,8 +207,7 @@ impl<'q> Question<'q> {
         found.ok_or_else(text::unanswerable)
     }
 
-    /// An index that has the places around a point. Their order is that of the distance, for which no index
-    /// is sorted.
+    /// Plans a proximity query on a geospatial index. No index provides distance order.
     fn near(self, conditions: &Conditions<'_>, near: &NearCondition) -> Result<QueryWay<'q>> {
         let indexes = self.indexes.iter().enumerate();
         let ways = indexes.filter_map(|(at, index)| {
@@ -231,7 +229,7 @@ impl<'q> Question<'q> {
         Ok(way)
     }
 
-    /// The direction in which a scan gives the sort's order, if it does.
+    /// Returns the scan direction that provides the sort order, if any.
     pub(super) fn direction(
         self,
         scan: &ScanBounds,
@@ -241,13 +239,13 @@ impl<'q> Question<'q> {
         if !self.sort.is_empty() && *self.sort_order != index.spec.order {
             return None;
         }
-        // Rows are in the order of bytes.
+        // Primary keys are in binary order, so they cannot provide a collated sort.
         let ends_in_id = manner.ends_in_id && self.sort_order.collation().is_none();
         scan.direction(index, self.sort, Manner { ends_in_id, ..manner })
     }
 
-    /// How a scan of an index gives the sort's order, if it can: so many of its leading fields have to be
-    /// [`Manner::apart`], and it goes in this direction.
+    /// Finds how an index scan can provide the sort order. Returns the number of leading equality
+    /// fields to explode into separate merged scans, and the direction.
     pub(super) fn order(
         self,
         scan: &ScanBounds,
@@ -265,7 +263,8 @@ impl<'q> Question<'q> {
         few.find_map(|manner| Some((manner.apart, self.direction(scan, index, manner)?)))
     }
 
-    /// Leaves out at a glance the indexes that neither bound, nor sort, nor are small.
+    /// Quickly rules out indexes that cannot provide bounds, order or covering, and are not sparse
+    /// or partial.
     fn may_help(self, conditions: &Conditions<'_>, index: &IndexDescription) -> bool {
         let first = index.spec.fields.first().map_or("", |field| &*field.path);
         !self.sort.is_empty()
@@ -274,13 +273,14 @@ impl<'q> Question<'q> {
             || conditions.are_about(first)
     }
 
-    /// What the entries of an index tell, if that is all that is looked at. Scans side by side read documents.
+    /// Returns the covered fields, if the index covers the query. Merged scans always fetch
+    /// documents.
     pub(super) fn told(self, index: &IndexDescription, apart: usize) -> Option<ToldFields> {
         let needed = self.needed.filter(|_| apart == 0)?;
         covered::told(index, needed, self.clustered)
     }
 
-    /// The rows, by `_id` as far as the filter tells it.
+    /// Plans a scan of the primary rows, bounded by any `_id` predicates.
     fn collection(self, conditions: &Conditions<'_>) -> QueryWay<'q> {
         if !self.clustered {
             return QueryWay {
@@ -339,14 +339,14 @@ impl<'q> Question<'q> {
         })
     }
 
-    /// An `$or` whose branches are all bounded.
+    /// Plans an `$or` as a union, if every branch has a bounded plan.
     fn union(
         self,
         conditions: &Conditions<'_>,
         branches: &[FilterNode],
     ) -> Result<Option<QueryWay<'q>>> {
         let numbers = self.numbers.filter(|_| branches.len() <= MEASURED_BRANCHES_MAX);
-        // What several scans find is told apart by its rows.
+        // A union deduplicates by row, so its branches are never covered.
         let unsorted = Question { sort: &[], wanted: None, needed: None, numbers, ..self };
         let (mut ways, mut bytes) = (Vec::with_capacity(branches.len()), 0);
         for branch in branches {
@@ -378,8 +378,8 @@ impl<'q> Question<'q> {
         }))
     }
 
-    /// An `$or` whose branches are found in the order of the sort, all by indexes that go on alike behind the
-    /// values of their branches.
+    /// Plans an `$or` as a sort-merge, if every branch has an index with the same key suffix that
+    /// provides the sort order.
     fn sorted_union(
         self,
         conditions: &Conditions<'_>,
@@ -410,7 +410,8 @@ impl<'q> Question<'q> {
         }))
     }
 
-    /// The way to one branch, which has to go on as the first one does, and how many scans it takes.
+    /// Plans one branch of a sort-merge, compatible with the `first` branch. Also returns its
+    /// number of scans.
     fn sorted_branch(
         self,
         conditions: &Conditions<'_>,

@@ -1,38 +1,40 @@
-//! Whether the keys of an index tell all that anybody looks at, so that no document is read.
+//! Covered queries: decides whether index keys supply every needed field, so that no document is
+//! fetched.
 //!
-//! Owns which fields of the keys stand for the document. Of most values a key gives back the original, and each
-//! entry says whether its own do: one that does not leads to its document as ever. So what is expected here is
-//! never wrong, only sometimes in vain.
+//! Most values can be decoded exactly from a key, and each index entry records whether its values
+//! can. The scan fetches the document for an entry that cannot, so a covered plan is always
+//! correct.
 
 use super::description::IndexDescription;
 use crate::plan::NeededFields;
 use quire_keys::{FieldOrder, IndexKind, is_within};
 
-/// The name of the field by which rows are keyed.
+/// The primary key field.
 const ID: &str = "_id";
 
-/// What the entries of an index tell of their documents.
+/// The fields that a covered scan reads from index entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ToldFields {
-    /// One bit for each field of the index.
+    /// A bit mask over the index fields.
     fields: u32,
     id: bool,
 }
 
 impl ToldFields {
-    /// Whether the value of the `n`-th field of the index is among it.
+    /// Returns whether the `n`-th index field is needed.
     pub fn has(self, n: usize) -> bool {
         let bits = u32::try_from(n).ok().and_then(|n| self.fields.checked_shr(n));
         bits.is_some_and(|bits| bits & 1 == 1)
     }
 
-    /// Whether the `_id` is, of which the key of the row is made.
+    /// Returns whether `_id` is needed, which is decoded from the primary key.
     pub fn has_id(self) -> bool {
         self.id
     }
 }
 
-/// What an index tells, if that is all that is needed. `is_by_id` says that rows are keyed by their `_id`s.
+/// Returns the covered fields if `index` supplies all of `needed`. `is_by_id` is true if rows are
+/// keyed by `_id`.
 pub(super) fn told(
     index: &IndexDescription,
     needed: &NeededFields,
@@ -51,20 +53,20 @@ pub(super) fn told(
         let has_path = |n: &usize| {
             fields.get(*n).is_some_and(|it| !it.has_position() && is_within(path, &it.path))
         };
-        // The shortest path has what lies behind the others too.
+        // Prefer the shortest path, which contains the longer ones.
         let length = |n: &usize| fields.get(*n).map_or(0, |field| field.path.len());
         let place = (0..fields.len()).filter(has_path).min_by_key(length)?;
         told.fields |= 1_u32.checked_shl(u32::try_from(place).ok()?)?;
     }
     let paths = fields.iter().enumerate().filter(|(n, _)| told.has(*n));
     let paths: Vec<&str> = paths.map(|(_, field)| &*field.path).collect();
-    // Behind its `_id` a document may have other fields in any order, which its entry does not tell.
+    // With `_id` included, the entry does not record the order of the other fields.
     let has_order = !(told.id && needed.shows_order());
     (has_order && lie_together(&paths)).then_some(told)
 }
 
-/// Whether entries have what documents have: of an array each has a part, and of a collation's strings what they are
-/// sorted by. Those of a wildcard index, which is planned as one on a path, have no values of fields that have names.
+/// Returns whether index entries hold the original field values. This excludes multikey, collated,
+/// wildcard and special indexes.
 pub(super) fn has_values(index: &IndexDescription) -> bool {
     index.spec.kind == IndexKind::Plain
         && index.multikey == 0
@@ -72,13 +74,14 @@ pub(super) fn has_values(index: &IndexDescription) -> bool {
         && index.spec.fields.iter().all(|field| field.order != FieldOrder::Paths)
 }
 
-/// Whether entries may tell what is at a path.
+/// Returns whether index entries can supply the value at `path`.
 pub(super) fn has_path(index: &IndexDescription, path: &str, is_by_id: bool) -> bool {
     let mut fields = index.spec.fields.iter();
     is_by_id && is_within(path, ID) || fields.any(|field| is_within(path, &field.path))
 }
 
-/// Whether those that begin alike lie side by side, as the fields of one document do.
+/// Returns whether paths with a common prefix are adjacent, so that nested documents can be rebuilt
+/// in one pass.
 fn lie_together(paths: &[&str]) -> bool {
     let shared =
         |a: &str, b: &str| a.split('.').zip(b.split('.')).take_while(|(a, b)| a == b).count();
@@ -114,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_tells_what_its_fields_and_the_key_of_the_row_are() {
+    fn index_covers_its_fields_and_id() {
         let ab = index(doc! {"a": 1, "b": -1});
         let told = |filter, projection| {
             let told = of_find(&ab, filter, projection)?;
@@ -125,7 +128,7 @@ mod tests {
         assert_eq!(told(a(), doc! {"a": 1, "b": 1, "_id": 0}), Some((true, true, false)));
         assert_eq!(told(doc! {"a": 1, "b": 2}, doc! {"_id": 1}), Some((true, true, true)));
         assert_eq!(told(a(), doc! {"b": 1}), Some((true, true, true)));
-        // Nobody knows which of the two came first in the document.
+        // The index does not record the order of the two fields in the document.
         assert_eq!(told(a(), doc! {"a": 1, "b": 1}), None);
         assert_eq!(told(a(), doc! {"c": 1}), None);
         assert_eq!(told(doc! {"c": 1}, doc! {"a": 1}), None);
@@ -133,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn arrays_and_parts_of_fields_are_not_told() {
+    fn multikey_and_partial_paths_are_not_covered() {
         let below = index(doc! {"a.b": 1});
         let without_id = |path: &str| doc! {path: 1, "_id": 0};
         assert!(of_find(&below, doc! {"a.b": 1}, without_id("a.b")).is_some());
@@ -144,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_of_one_document_have_to_lie_side_by_side() {
+    fn nested_fields_must_be_adjacent() {
         assert!(lie_together(&["x", "a.b", "a.c", "y"]));
         assert!(lie_together(&["a.b.c", "a.b.d", "a.x"]));
         assert!(!lie_together(&["a.b", "x", "a.c"]));

@@ -1,7 +1,7 @@
-//! Comparisons in a `$expr` that an index serves: of a field with a constant.
+//! Index bounds for `$expr` comparisons between a field and a constant.
 //!
-//! Owns their bounds. Expressions order values of all types, and what is missing is less than all others; they
-//! compare arrays as a whole, which no index has.
+//! Unlike query predicates, expressions have no type bracketing, and order missing below all other
+//! values. They also compare arrays as a whole, which an index cannot answer.
 
 use super::bounds::{FieldFacts, is_plain};
 use super::interval::{Interval, Intervals};
@@ -9,10 +9,10 @@ use crate::filter::{Op, Operand};
 use quire_bson::RawValue;
 use quire_collation::ValueOrder;
 
-/// So many are looked at.
+/// Maximum number of comparisons extracted.
 const COMPARISONS_MAX: usize = 100;
 
-/// A field that has to lie so to a value.
+/// A comparison of a field with a constant in `$expr`.
 #[derive(Clone, Debug)]
 pub(crate) struct ExpressedComparison {
     pub(crate) path: Box<str>,
@@ -20,7 +20,7 @@ pub(crate) struct ExpressedComparison {
     operand: Operand,
 }
 
-/// Adds the comparisons that all have to hold for an expression to be true.
+/// Collects the comparisons that must all hold for `expression` to be true.
 pub(crate) fn add(expression: RawValue<'_>, found: &mut Vec<ExpressedComparison>) {
     let Some(operator) = expression.as_document().and_then(|doc| doc.nth(0)) else { return };
     let RawValue::Array(operands) = operator.value() else { return };
@@ -50,12 +50,12 @@ pub(crate) fn add(expression: RawValue<'_>, found: &mut Vec<ExpressedComparison>
     }));
 }
 
-/// The path of a field of the document.
+/// Returns the path if `value` is a field reference such as `"$a.b"`.
 fn path(value: RawValue<'_>) -> Option<&str> {
     value.as_str()?.strip_prefix('$').filter(|path| !path.starts_with('$'))
 }
 
-/// A value that stands for itself, and that no missing field could equal.
+/// Returns `value` if it is a scalar literal that cannot equal a missing field.
 fn constant(value: RawValue<'_>) -> Option<RawValue<'_>> {
     let (value, is_literal) = match value.as_document().and_then(|doc| doc.nth(0)) {
         Some(literal) if literal.key() == "$literal" => (literal.value(), true),
@@ -66,7 +66,8 @@ fn constant(value: RawValue<'_>) -> Option<RawValue<'_>> {
 }
 
 impl ExpressedComparison {
-    /// The values of a field without arrays that it can be true for. `order` is that of the filter.
+    /// Returns the bounds of the comparison on a non-multikey field. `order` is the filter's
+    /// collation.
     pub(crate) fn intervals(&self, facts: FieldFacts<'_>, order: &ValueOrder) -> Option<Intervals> {
         let around = order.around(self.operand.value());
         let operand = facts.indexed(&self.operand, &around)?;

@@ -1,4 +1,4 @@
-//! `hint`, `min` and `max`: what the client says about the index to use.
+//! The `hint`, `min` and `max` query options.
 
 use super::description::IndexDescription;
 use crate::document::render;
@@ -14,14 +14,14 @@ use std::ops::Bound;
 pub enum Hint {
     Name(String),
     KeyPattern(DocBuf),
-    /// `{$natural: 1}` or, backwards, `{$natural: -1}`.
+    /// `{$natural: 1}`, or `{$natural: -1}` for a backward scan.
     Natural {
         backwards: bool,
     },
 }
 
 impl Hint {
-    /// Reads a command's `hint` field; an empty document is no hint.
+    /// Parses a command's `hint` field. An empty document means no hint.
     pub fn parse(value: RawValue<'_>) -> Result<Option<Hint>> {
         match value {
             RawValue::String(name) => Ok(Some(Hint::Name(name.to_owned()))),
@@ -49,7 +49,8 @@ impl Hint {
         }
     }
 
-    /// Whether the hint means the index on `_id` that a clustered collection is.
+    /// Returns whether the hint names the `_id` index, which for a clustered collection is the rows
+    /// themselves.
     pub(crate) fn means_rows(&self) -> bool {
         match self {
             Hint::Name(name) => name == "_id_",
@@ -73,18 +74,18 @@ fn natural(value: RawValue<'_>) -> Result<Hint> {
     }
 }
 
-/// 1 or -1, in any numeric type.
+/// Returns 1 or -1 if the value equals it in any numeric type.
 fn sign(value: RawValue<'_>) -> Option<i32> {
     let number = Number::from_raw(value)?;
     [1, -1].into_iter().find(|n| number.compare(Number::Int32(*n)) == Ordering::Equal)
 }
 
-/// The error of a hint that names no index.
+/// Returns the error for a hint that matches no index.
 pub(crate) fn unknown(namespace: &str, filter: &Filter) -> CommandError {
     planner_error(namespace, filter, "hint provided does not correspond to an existing index")
 }
 
-/// The error of a hint whose index has nothing of what is asked for.
+/// Returns the error for a hinted index that cannot answer the query.
 pub(crate) fn useless(namespace: &str, filter: &Filter) -> CommandError {
     let error = planner_error(namespace, filter, "No query solutions");
     CommandError::new(Code::NoQueryExecutionPlans, error.message())
@@ -105,7 +106,7 @@ pub(crate) fn hint_required() -> CommandError {
     )
 }
 
-/// The keys from `min`, included, to `max`, excluded.
+/// Returns the key range from `min` (inclusive) to `max` (exclusive).
 pub(crate) fn min_max_range(
     index: &IndexSpec,
     min: Option<RawDoc<'_>>,

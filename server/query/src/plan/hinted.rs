@@ -1,4 +1,4 @@
-//! The way that a hint asks for.
+//! Builds the plan that a `hint` forces.
 
 use super::candidate::Conditions;
 use super::choose::Question;

@@ -1,22 +1,22 @@
-//! Whether a filter's conditions imply the filter of a partial index.
+//! Decides whether a query's predicates imply the filter of a partial index.
 //!
-//! Owns a sound, incomplete proof: it answers yes only when every document that meets the
-//! conditions is in the index. Conditions on one path are about the same values, so it is enough
-//! that each value one predicate accepts is accepted by the other.
+//! The test is sound but incomplete: it succeeds only if every matching document is in the index.
+//! For predicates on the same path, it checks that every value accepted by one is accepted by the
+//! other.
 
 use super::candidate::Conditions;
 use crate::filter::{FieldPredicate, FilterNode, Op, Operand, Predicate, is_nan};
 use quire_collation::ValueOrder;
 
-/// Branches of an `$or` up to which each is asked whether it implies a filter.
+/// Maximum number of `$or` branches checked individually.
 const BRANCHES_MAX: usize = 1000;
 
-/// Whether all documents that meet `conditions` match `wanted`.
+/// Returns whether every document that satisfies `conditions` matches `wanted`.
 pub(crate) fn implies(conditions: &Conditions<'_>, wanted: &FilterNode) -> bool {
     if holds_directly(conditions, wanted) {
         return true;
     }
-    // Or whichever branch of an `$or` a document matches.
+    // Otherwise, every branch of some `$or` must imply it.
     let mut unions = conditions.unions.iter().filter(|branches| branches.len() <= BRANCHES_MAX);
     unions.any(|branches| {
         branches.iter().all(|branch| holds_directly(&conditions.with_branch(branch), wanted))
@@ -46,7 +46,7 @@ fn holds_directly(conditions: &Conditions<'_>, wanted: &FilterNode) -> bool {
 
 fn field_implied(conditions: &Conditions<'_>, wanted: &FieldPredicate) -> bool {
     let mut same_path = conditions.on_path(wanted.path.as_str());
-    // Inside of `$elemMatch` arrays are seen item by item, so those conditions prove nothing here.
+    // Predicates inside `$elemMatch` treat arrays differently, so they prove nothing here.
     same_path.any(|c| c.within.is_none() && predicate_implies(&c.predicate, &wanted.predicate))
 }
 
@@ -67,7 +67,7 @@ fn predicate_implies(known: &Predicate, wanted: &Predicate) -> bool {
                         compare.order(),
                     )
             }
-            // Comparisons do not leave the type of their operand.
+            // Type bracketing: a comparison matches only values of its operand's type.
             Predicate::Type(_) => compare.operand().value().is_number() && has_numbers(wanted),
             _ => false,
         },
@@ -89,26 +89,27 @@ fn predicate_implies(known: &Predicate, wanted: &Predicate) -> bool {
     }
 }
 
-/// Whether values that are equal in `known` are equal to `wanted` too.
+/// Returns whether values that are equal under the collation `known` are indistinguishable to
+/// `wanted`.
 fn is_by_same_order(known: &ValueOrder, wanted: &Predicate) -> bool {
     known.collation().is_none()
         || match wanted {
             Predicate::Compare(compare) => compare.order() == known,
             Predicate::In(list) => list.patterns().is_empty() && list.order() == known,
-            // Equal strings are strings, and numbers are never concerned.
+            // Collation changes neither the type of a string nor any number.
             Predicate::Type(_) | Predicate::Modulo(_) => true,
             _ => false,
         }
 }
 
-/// Predicates that hold when some value on the path satisfies them.
+/// Returns whether a predicate holds whenever some value on the path satisfies it.
 fn is_value_test(predicate: &Predicate) -> bool {
     !matches!(predicate, Predicate::Not(_) | Predicate::All(_) | Predicate::Never)
 }
 
-/// Whether a document with `value` on the path is sure to satisfy `wanted`.
+/// Returns whether every document with `value` on the path satisfies `wanted`.
 fn accepts_value(wanted: &Predicate, value: &Operand) -> bool {
-    // Equal to null may also mean missing, which is then what must be accepted.
+    // Equality with null also matches a missing field, so `wanted` must accept that too.
     let missing_too = value.tag() == 0x0A;
     let single = matches!(
         wanted,
@@ -117,18 +118,18 @@ fn accepts_value(wanted: &Predicate, value: &Operand) -> bool {
     single
         && wanted.matches_single(Some(value.value())).unwrap_or(false)
         && (!missing_too || wanted.matches_missing())
-        // Equal numbers need not be of one type. (Strings equal symbols too, but nobody writes
-        // symbols since decades, and many partial indexes ask for strings.)
+        // Equal numbers may have different types. Strings also equal the long-deprecated symbols,
+        // but this is ignored because many partial indexes test for strings.
         && (!matches!(wanted, Predicate::Type(_)) || !value.value().is_number() || has_numbers(wanted))
 }
 
-/// True for a type test that takes every numeric type.
+/// Returns whether `wanted` is a `$type` test that accepts every numeric type.
 fn has_numbers(wanted: &Predicate) -> bool {
     let Predicate::Type(types) = wanted else { return false };
     [0x01, 0x10, 0x12, 0x13].iter().all(|tag| types.has_tag(*tag))
 }
 
-/// `{$gt: 5}` implies `{$gt: 3}`: the values of one lie within those of the other.
+/// Returns whether one range comparison implies another, as `{$gt: 5}` implies `{$gt: 3}`.
 fn comparison_implies(known: (Op, &Operand), wanted: (Op, &Operand), order: &ValueOrder) -> bool {
     let up = |op| matches!(op, Op::Gt | Op::Gte);
     let same_class =

@@ -1,7 +1,8 @@
-//! Sets of values as sorted, disjoint intervals in BSON order.
+//! Sets of values as sorted, disjoint intervals in BSON order, with union, intersection and
+//! complement.
 //!
-//! Owns their algebra. An interval set says which values of one indexed field a scan has to visit;
-//! it may hold more than a predicate matches, never less.
+//! An interval set specifies which values of one index field a scan must visit. It may be a
+//! superset of the values that a predicate matches, but never a subset.
 
 use crate::filter::Operand;
 use quire_bson::RawValue;
@@ -16,7 +17,7 @@ pub(crate) struct Interval {
     pub(crate) high_included: bool,
 }
 
-/// A set of values.
+/// A set of values, stored as sorted, disjoint intervals.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Intervals {
     list: Vec<Interval>,
@@ -48,7 +49,7 @@ impl Interval {
     }
 
     fn cmp_low(&self, other: &Interval) -> Ordering {
-        // An included bound begins before an excluded one.
+        // An inclusive lower bound sorts before an exclusive one.
         self.low.compare(&other.low).then(other.low_included.cmp(&self.low_included))
     }
 
@@ -56,7 +57,7 @@ impl Interval {
         self.high.compare(&other.high).then(self.high_included.cmp(&other.high_included))
     }
 
-    /// Whether the two overlap or touch, `self` beginning first.
+    /// Returns whether `self` overlaps or touches `next`, which must not start earlier.
     fn reaches(&self, next: &Interval) -> bool {
         match self.high.compare(&next.low) {
             Ordering::Less => false,
@@ -75,7 +76,7 @@ impl Intervals {
         Intervals { list: vec![Interval::all()] }
     }
 
-    /// The union of any intervals.
+    /// Builds the union of arbitrary intervals.
     pub(crate) fn of(mut list: Vec<Interval>) -> Intervals {
         list.retain(|interval| !interval.is_empty());
         list.sort_by(Interval::cmp_low);
@@ -94,7 +95,7 @@ impl Intervals {
         Intervals { list: merged }
     }
 
-    /// Each interval by itself.
+    /// Splits the set into single-interval sets.
     pub(crate) fn apart(&self) -> impl Iterator<Item = Intervals> {
         self.list.iter().map(|interval| Intervals { list: vec![interval.clone()] })
     }
@@ -107,7 +108,7 @@ impl Intervals {
         self.list.len()
     }
 
-    /// The approximate memory that a copy takes.
+    /// Returns the approximate memory size.
     pub(crate) fn bytes(&self) -> usize {
         let values = self.list.iter().map(|one| one.low.bytes().len() + one.high.bytes().len());
         values.sum::<usize>() + self.list.len() * size_of::<Interval>()
@@ -123,7 +124,7 @@ impl Intervals {
         matches!(self.list.as_slice(), [one] if is_all(one))
     }
 
-    /// True when every interval is one value: an equality, or a list of them.
+    /// Returns whether every interval is a single value, as for an equality or `$in`.
     pub(crate) fn is_points(&self) -> bool {
         self.list.iter().all(Interval::is_point)
     }
@@ -132,7 +133,7 @@ impl Intervals {
         self.list.len() == 1 && self.is_points()
     }
 
-    /// The values in both, by one pass over both lists.
+    /// Returns the intersection, in one pass over both sets.
     #[must_use]
     pub(crate) fn intersection(&self, other: &Intervals) -> Intervals {
         let mut list = Vec::new();
@@ -158,7 +159,6 @@ impl Intervals {
         Intervals { list }
     }
 
-    /// All other values.
     #[must_use]
     pub(crate) fn complement(&self) -> Intervals {
         let mut list = Vec::new();
@@ -215,7 +215,7 @@ mod tests {
         }
 
         #[test]
-        fn intervals_are_sorted_and_apart(a in set()) {
+        fn intervals_are_sorted_and_disjoint(a in set()) {
             let list: Vec<_> = a.iter().collect();
             for pair in list.windows(2) {
                 prop_assert!(pair[0].cmp_low(pair[1]).is_lt() && !pair[0].reaches(pair[1]));
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn points_and_everything_are_recognised() {
+    fn point_and_full_sets_are_recognised() {
         let two = Intervals::of(vec![Interval::point(int(2)), Interval::point(int(1))]);
         assert!(two.is_points() && !two.is_single_point() && !two.is_all());
         assert!(Intervals::none().complement().is_all());

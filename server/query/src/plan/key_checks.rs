@@ -1,8 +1,8 @@
-//! Bounds that are held against keys one by one.
+//! Per-key checks of the index bounds that scan ranges cannot express, with skip-scan support.
 //!
-//! Owns what is left of the bounds where ranges end: behind the first field that is not equal to something, the
-//! keys that are wanted lie in many places. A key tells that nobody has to read its document, and where the next
-//! place is. Where a key has the cell of a place, that tells more than the ranges of cells do.
+//! After the first non-equality field, matching keys are not contiguous. Checking each key avoids
+//! fetching documents and yields the next position to seek to. Geospatial cells in a key are also
+//! tested more precisely than by their ranges.
 
 use super::interval::Intervals;
 use super::ranges;
@@ -10,17 +10,17 @@ use quire_geometry::CellCheck;
 use quire_keys::{IndexField, Range, decode_integer, skip_value, successor};
 use std::ops::Bound;
 
-/// Which values some fields of a key may have.
+/// Constraints on individual fields of an index key.
 #[derive(Clone, Debug, Default)]
 pub struct KeyChecks {
-    /// The positions of the fields, ascending, each with ranges of encoded values in their order.
+    /// Field positions in ascending order, each with its sorted ranges of encoded values.
     fields: Vec<(usize, Vec<Range>)>,
-    /// What the cells in some of them are asked.
+    /// Checks on geospatial cell fields, by position.
     cells: Vec<(usize, CellCheck)>,
 }
 
 impl KeyChecks {
-    /// The bounds that [`ranges::of_fields`] leaves out.
+    /// Builds checks for the bounds that the scan ranges omit.
     pub(crate) fn behind_ranges(fields: &[IndexField], bounds: &[Intervals]) -> KeyChecks {
         let left = fields.iter().zip(bounds).enumerate().skip(ranges::fields_kept(bounds));
         let left = left.filter(|(_, (_, bounds))| !bounds.is_all());
@@ -30,17 +30,17 @@ impl KeyChecks {
         KeyChecks { fields: left.map(check).collect(), cells: Vec::new() }
     }
 
-    /// The same for keys that have cells, of which more is asked.
+    /// Adds checks on geospatial cells.
     pub(crate) fn and_cells(self, cells: &[(usize, CellCheck)]) -> KeyChecks {
         KeyChecks { cells: cells.to_vec(), ..self }
     }
 
-    /// Whether every key is let pass.
+    /// Returns whether there are no checks.
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty() && self.cells.is_empty()
     }
 
-    /// Whether a document may match that has this key. What is no key is not judged.
+    /// Returns whether a document with this key may match. Fields that cannot be decoded pass.
     pub fn let_pass(&self, key: &[u8]) -> bool {
         let mut rest = key;
         let mut skipped = 0;
@@ -62,8 +62,8 @@ impl KeyChecks {
         self.cells.iter().all(passes)
     }
 
-    /// Where keys may be let pass again behind one that is not; of a backwards scan, which has come from there, the
-    /// end of those before it. `None` if it may be the very next one.
+    /// Returns the key to seek to after a rejected `key`; for a backward scan, the end of the
+    /// preceding matches. Returns `None` if the very next key may match.
     pub fn next_place(&self, key: &[u8], backwards: bool) -> Option<Vec<u8>> {
         let (mut before, mut fields) = (0, 0);
         for (position, ranges) in &self.fields {
@@ -85,7 +85,8 @@ impl KeyChecks {
     }
 }
 
-/// The beginning of the next range behind a value, or of the next keys that begin otherwise.
+/// Returns the start of the next range after `value`, or the first key after `prefix` if there is
+/// none.
 fn place_behind(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
     let next = ranges.partition_point(|range| ranges::start(range) <= value);
     match ranges.get(next) {
@@ -94,7 +95,7 @@ fn place_behind(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>
     }
 }
 
-/// The end of the last range before a value, or the beginning of all keys that begin so.
+/// Returns the end of the last range before `value`, or `prefix` itself if there is none.
 fn place_before(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
     let behind = ranges.partition_point(|range| ranges::start(range) <= value);
     match behind.checked_sub(1).and_then(|last| ranges.get(last)).map(|last| &last.upper) {
@@ -106,7 +107,7 @@ fn place_before(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>
     }
 }
 
-/// The cell that a key has for one of its fields.
+/// Decodes the geospatial cell in the key field at `position`.
 fn cell_in(key: &[u8], position: usize) -> Option<i64> {
     let mut rest = key;
     for _ in 0..position {
@@ -115,12 +116,12 @@ fn cell_in(key: &[u8], position: usize) -> Option<i64> {
     split(rest).and_then(|(cell, _)| decode_integer(cell))
 }
 
-/// The first field of a key, and the others.
+/// Splits a key into its first field and the rest.
 fn split(key: &[u8]) -> Option<(&[u8], &[u8])> {
     key.split_at_checked(skip_value(key)?)
 }
 
-/// Whether a value is in one of some ranges, which lie one behind the other.
+/// Returns whether `value` is in one of the sorted, disjoint `ranges`.
 fn is_in(value: &[u8], ranges: &[Range]) -> bool {
     let behind = ranges.partition_point(|range| ranges::start(range) <= value);
     behind.checked_sub(1).and_then(|last| ranges.get(last)).is_some_and(|last| last.contains(value))

@@ -1,7 +1,7 @@
-//! What of a filter the entries of an index answer, so that only documents are read that may match.
+//! Index condition pushdown: evaluates predicates on index entries before fetching documents.
 //!
-//! Owns the conditions that no bounds tell: a pattern somewhere in a text, a remainder, two fields that are
-//! compared, any of several.
+//! This applies to predicates that bounds cannot express, such as an unanchored regex, `$mod`, a
+//! comparison of two fields, or `$or`.
 
 use super::bounds::is_plain;
 use super::covered::{self, ToldFields};
@@ -12,7 +12,7 @@ use crate::plan::NeededFields;
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// Conditions, and what entries tell that is looked at for them.
+/// A filter to evaluate on index entries, and the covered fields that it reads.
 #[derive(Clone, Debug)]
 pub struct KeyFilter {
     pub filter: Arc<Filter>,
@@ -20,8 +20,9 @@ pub struct KeyFilter {
 }
 
 impl QueryPlan {
-    /// The conditions of `filter` that the entries of the only index answer, but not its bounds. `indexes` are those
-    /// that the plan was made from; `is_by_id` says that rows are keyed by their `_id`s.
+    /// For a single index scan, returns the predicates of `filter` that its entries can evaluate
+    /// but its bounds do not enforce. `indexes` is the list used for planning; `is_by_id` is true
+    /// if rows are keyed by `_id`.
     pub fn key_filter(
         &self,
         filter: &Filter,
@@ -33,7 +34,8 @@ impl QueryPlan {
             return Ok(None);
         };
         let is_open = |node: &FilterNode| is_open(node, index, is_by_id);
-        // What needs no document is asked of entries already, and most filters are told by their bounds.
+        // A covered scan already filters on entries, and most filters are fully enforced by their
+        // bounds.
         if scan.told.is_some() || !is_open(filter.root()) {
             return Ok(None);
         }
@@ -50,7 +52,8 @@ impl QueryPlan {
     }
 }
 
-/// Whether entries may say more of a condition than that they lie within the bounds.
+/// Returns whether evaluating a predicate on index entries could reject keys that are within the
+/// bounds.
 fn is_open(node: &FilterNode, index: &IndexDescription, is_by_id: bool) -> bool {
     let is_open_field = |field: &FieldPredicate| {
         let path = field.path.as_str();
@@ -74,7 +77,7 @@ fn is_open(node: &FilterNode, index: &IndexDescription, is_by_id: bool) -> bool 
     }
 }
 
-/// Whether the bounds of a field say all that a condition asks, as far as that is seen at a glance.
+/// Returns whether a predicate is evidently enforced exactly by its bounds.
 fn makes_bounds(predicate: &Predicate) -> bool {
     match predicate {
         Predicate::Compare(compare) => {

@@ -1,11 +1,12 @@
-//! The shortest of several ways, by numbers.
+//! Cost-based plan selection by counting index keys (index dives).
 //!
-//! Owns the choice where rules cannot know it: how many documents have a value depends on the value. Keys are
-//! counted on all ways side by side, a few and then more, until one is at its end. That costs a part of what
-//! the shortest way costs itself, and rests on no earlier choice, which would be wrong for other values. What
-//! earlier queries of the same shape have cost tells how much counting is worth, so that to choose stays cheap
-//! beside what is chosen for. What is longer than anybody counts is estimated by what it takes on disk. Where
-//! numbers do not tell either which way ends first, ways are tried ([`trial`]).
+//! Rules cannot know selectivity, which depends on the queried values. Keys are counted on all
+//! candidates in growing rounds until one is exhausted. That costs a fraction of the best plan's
+//! own work and needs no plan cache, which could be wrong for other values.
+//!
+//! The recent cost of queries with the same shape limits the counting effort. Ranges too long to
+//! count are estimated from their size on disk. For queries with a limit, the candidates may also
+//! get a short trial run.
 
 mod trial;
 
@@ -16,76 +17,75 @@ use quire_errors::Result;
 use quire_keys::Range;
 use std::fmt::Debug;
 
-/// What can be told of the keys of a collection.
+/// Key counts and trial runs on a collection, supplied to the planner by the executor.
 pub trait IndexNumbers: Debug {
-    /// How many keys are in these ranges, of an index or, without one, of the rows. Nobody counts further
-    /// than `most`. To begin a range counts as a key.
+    /// Counts the keys in `ranges` of an index, or of the rows if `index` is `None`, stopping at
+    /// `most`. Each seek counts as one key.
     fn count(&self, index: Option<usize>, ranges: &[Range], most: u64) -> Result<u64>;
 
-    /// About how many they are.
+    /// Estimates the number of keys in `ranges` without scanning.
     fn estimate(&self, index: Option<usize>, ranges: &[Range]) -> Result<u64>;
 
-    /// All documents.
+    /// Returns the number of documents in the collection.
     fn documents(&self) -> Result<u64>;
 
-    /// How many keys and documents a query of this shape has looked at lately, `None` where nobody knows. It is
-    /// asked once for each query that has a choice.
+    /// Returns the recent number of keys and documents examined by queries of this shape, if known.
+    /// Called once per query that has several candidates.
     fn usual_work(&self) -> Option<u64>;
 
-    /// Follows a plan until it has come by `sought` documents that match, or by `most` documents.
+    /// Runs a plan until it has found `target_matches` matches or examined `most` documents.
     fn try_plan(&self, plan: &QueryPlan, sought: u64, most: u64) -> Result<PlanTrial>;
 }
 
-/// How far a plan came that was tried.
+/// The result of a trial run of a plan.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PlanTrial {
-    /// Documents that were looked at.
+    /// Number of documents examined.
     pub examined: u64,
-    /// Those of them that match.
+    /// Number of examined documents that matched.
     pub matching: u64,
 }
 
-/// A way of so few keys is taken as it is.
+/// A top-ranked plan with fewer keys than this is chosen without comparison.
 const FEW: u64 = 64;
 
-/// So many keys are counted on all ways together, and about a third more on the way there. It takes about a
-/// millisecond.
+/// Total key counting budget across all candidates (about 1 ms). Earlier rounds add about a third.
 const COUNTED_MAX: u64 = 8192;
 
-/// So many ways are compared, the first by the rules.
+/// Maximum number of candidates compared, taken in rank order.
 const WAYS_MAX: usize = 8;
 
-/// So many keys at the least are visited in the time that the document of one takes.
+/// Minimum cost of fetching one document, in index keys scanned.
 const KEYS_FOR_DOCUMENT: u64 = 4;
 
-/// Two ways are only brought together where the shorter one is so long: to read a few documents takes no time.
+/// Minimum cost of the best single plan before index intersection is considered.
 const MEETING_MIN: u64 = 1024;
 
-/// What is shortest.
+/// The outcome of comparing the candidates.
 enum Shortest {
-    /// The way at this place.
+    /// The candidate at this position.
     One(usize),
-    /// To look for what both of these lead to.
+    /// The intersection of the candidates at these two positions.
     Both(usize, usize),
 }
 
-/// A way in comparison.
+/// A candidate plan with its measurements.
 struct Contender<'w> {
-    /// Its place among all ways.
+    /// Position in the list of all candidates.
     place: usize,
     is_bounded: bool,
     provides_sort: bool,
-    /// It reads no documents.
+    /// True if the plan fetches no documents.
     is_covered: bool,
     visited: Vec<(Option<usize>, Vec<Range>)>,
     numbers: &'w dyn IndexNumbers,
     length: u64,
     is_at_end: bool,
-    /// How many keys are likely to be visited until the query is done.
+    /// Estimated number of keys scanned before the query finishes.
     cost: u64,
 }
 
-/// The best way. `wanted` says after how many documents the query ends, if it does.
+/// Returns the best candidate. `wanted` is the query's limit, if any.
 pub(super) fn best<'q>(
     mut ways: Vec<QueryWay<'q>>,
     sorts: bool,
@@ -100,14 +100,14 @@ pub(super) fn best<'q>(
     Ok(match shortest {
         Shortest::One(place) => ways.swap_remove(place),
         Shortest::Both(first, second) => {
-            // The last way comes to the place of one that is taken out, so the later one goes first.
+            // `swap_remove` moves the last element, so remove the higher position first.
             let later = ways.swap_remove(first.max(second));
             ways.swap_remove(first.min(second)).meeting(later)
         }
     })
 }
 
-/// The shortest way; the first unless another one is clearly shorter.
+/// Selects the cheapest candidate, keeping the top-ranked one unless another is clearly cheaper.
 fn shortest(
     ways: &[QueryWay<'_>],
     sorts: bool,
@@ -127,7 +127,7 @@ fn shortest(
     let worth = worth_counting(contenders.len(), documents, wanted, usual_work);
     measure(&mut contenders, documents, worth)?;
     let bounded = contenders.iter().filter(|contender| contender.is_bounded);
-    // No more documents can match than are on the shortest way.
+    // The shortest bounded scan is an upper bound on the number of matches.
     let matching = bounded.map(|contender| contender.length).min().unwrap_or(documents).max(1);
     for contender in &mut contenders {
         contender.cost = contender.expected_cost(matching, sorts, wanted);
@@ -151,8 +151,8 @@ fn shortest(
     Ok(Shortest::One(place))
 }
 
-/// The places of the two shortest ways that can meet, and what it costs to read the documents that both lead to. Those
-/// are taken for as many as if the one way had nothing to do with the other.
+/// Returns the cost and positions of the best two candidates for index intersection. The estimate
+/// assumes independent predicates.
 fn meeting(
     ways: &[QueryWay<'_>],
     contenders: &[Contender<'_>],
@@ -168,8 +168,8 @@ fn meeting(
     Some((common.saturating_add(keys / KEYS_FOR_DOCUMENT), [first.place, second.place]))
 }
 
-/// The ways of which any may be the shortest: those that are bounded, those that read no documents, and, if the
-/// query ends early, those in the order of its sort. None where there is no choice.
+/// Selects the candidates worth measuring: bounded plans, covered plans and, with a limit, plans
+/// that provide the sort. The list is empty if there is no choice.
 fn contenders<'w>(
     ways: &[QueryWay<'_>],
     ends_early: bool,
@@ -202,22 +202,22 @@ fn contenders<'w>(
     kept.into_iter().map(contender).collect()
 }
 
-/// How far it is worth to count on each way.
+/// Returns how many keys to count on each candidate.
 fn worth_counting(
     ways: usize,
     documents: u64,
     wanted: Option<u64>,
     usual_work: Option<u64>,
 ) -> u64 {
-    // Where the order of the sort is there without bounds, it is the better way as soon as the others are
-    // longer than this: then documents that match come often enough.
+    // Beyond sqrt(limit * documents) keys, matches are dense enough that an unbounded scan in sort
+    // order wins.
     let is_enough = wanted.map_or(u64::MAX, |wanted| wanted.saturating_mul(documents).isqrt());
     let affordable = usual_work.map_or(COUNTED_MAX, |work| work.min(COUNTED_MAX));
     let each = affordable / u64::try_from(ways).unwrap_or(u64::MAX).max(1);
     each.min(is_enough).max(FEW)
 }
 
-/// Finds out how long the ways are, and counts no further than `most` on any.
+/// Measures each candidate's scan length, counting at most `most` keys and estimating beyond that.
 fn measure(contenders: &mut [Contender<'_>], documents: u64, most: u64) -> Result<()> {
     let mut counted = 0_u64;
     while counted < most && !contenders.iter().any(|it| it.is_bounded && it.is_at_end) {
@@ -255,15 +255,15 @@ impl Contender<'_> {
         Ok(sum)
     }
 
-    /// How many keys are visited until the query is done, if `matching` documents match and lie anywhere. Where
-    /// no documents are read, it counts as less.
+    /// Estimates the keys scanned, assuming that `matching` documents are evenly distributed.
+    /// Covered scans are discounted.
     fn expected_cost(&self, matching: u64, sorts: bool, wanted: Option<u64>) -> u64 {
         let visited = match wanted {
             Some(wanted) if self.provides_sort => {
                 let until_enough = wanted.saturating_mul(self.length) / matching;
                 self.length.min(until_enough)
             }
-            // To sort them costs something too.
+            // Add 25 % for the blocking sort.
             _ if sorts && !self.provides_sort => self.length.saturating_add(self.length / 4),
             _ => self.length,
         };
@@ -279,14 +279,14 @@ mod tests {
     use quire_bson::{Document, doc};
     use std::cell::Cell;
 
-    /// Indexes with so many keys in whatever range is asked for.
+    /// Fake statistics with a fixed key count per index, regardless of range.
     #[derive(Debug, Default)]
     struct Fixed {
         documents: u64,
         lengths: Vec<u64>,
         usual_work: Option<u64>,
         counted: Cell<u64>,
-        /// So many documents come on each of them before those that match.
+        /// Per index, the number of non-matching documents before the first match.
         before: Vec<u64>,
         tried: Cell<u64>,
     }
@@ -319,7 +319,7 @@ mod tests {
         }
     }
 
-    /// The name of the index that is chosen among `a`, `b` and `c`, and how many keys were counted for it.
+    /// Returns the name of the index chosen among `a`, `b` and `c`, and the number of keys counted.
     fn chosen(
         filter: Document,
         sort: Document,
@@ -329,7 +329,7 @@ mod tests {
         chosen_by(filter, sort, wanted, (lengths, None))
     }
 
-    /// The same where queries of this shape are known.
+    /// Like `chosen`, with a recorded cost for the query shape.
     fn chosen_by(
         filter: Document,
         sort: Document,
@@ -352,8 +352,8 @@ mod tests {
         planned(filter, sort, &indexes, &options).chars().take(1).collect()
     }
 
-    /// The index that is chosen where ten documents are wanted and so many others come before those that match,
-    /// and how many documents were looked at for it.
+    /// Returns the index chosen for a limit of ten, given the non-matching documents that precede
+    /// the matches, and the number of documents examined in trials.
     fn chosen_by_trial(
         filter: &Document,
         sort: &Document,
@@ -366,20 +366,20 @@ mod tests {
     }
 
     #[test]
-    fn the_index_with_the_fewest_keys_is_taken() {
+    fn index_with_fewest_keys_is_chosen() {
         let both = || doc! {"a": 1, "b": 2};
         let by = |filter, lengths| chosen(filter, doc! {}, None, lengths).0;
         assert_eq!(by(both(), [500_000, 100, 0]), "b");
         assert_eq!(by(both(), [100, 500_000, 0]), "a");
         assert_eq!(by(both(), [500_000, 200_000, 0]), "b");
         assert_eq!(by(doc! {"a": 1, "b": {"$gt": 2}}, [500_000, 100, 0]), "b");
-        // A little shorter is not worth another plan each time.
+        // A small difference does not override the rank order.
         assert_eq!(by(both(), [110, 100, 0]), "a");
         assert_eq!(by(both(), [60, 2, 0]), "a");
     }
 
     #[test]
-    fn two_indexes_meet_where_few_documents_are_in_both() {
+    fn selective_indexes_are_intersected() {
         let plan = |lengths: [u64; 3], wanted| {
             let lengths = lengths.to_vec();
             let numbers = Fixed { documents: 1_000_000, lengths, ..Fixed::default() };
@@ -390,16 +390,17 @@ mod tests {
         let most = 1_000_000;
         let both = "both a_1: a: [1, 1] and b_1: b: [2, 2]";
         assert_eq!(plan([20_000, 10_000, most], None), both);
-        // Half of what the shorter way leads to would be read all the same; or there is little to be saved.
+        // No intersection if it would still fetch half the documents, or if the scan is short
+        // anyway.
         assert_eq!(plan([600_000, 400_000, most], None), "b_1: b: [2, 2]");
         assert_eq!(plan([20_000, 900, most], None), "b_1: b: [2, 2]");
         assert_eq!(plan([20_000, 10_000, most], Some(5)), "b_1: b: [2, 2]");
-        // Keys of a range are in no order of rows.
+        // A range scan is not in primary key order, so it cannot be intersected.
         assert_eq!(plan([20_000, most, 10_000], None), "c_1: c: (1, inf.0]");
     }
 
     #[test]
-    fn an_order_that_is_there_is_taken_when_documents_match_often() {
+    fn sort_index_wins_when_matches_are_dense() {
         let sorted = |a, wanted| chosen(doc! {"a": 1}, doc! {"c": 1}, wanted, [a, 0, 1_000_000]).0;
         assert_eq!(sorted(500_000, Some(10)), "c");
         assert_eq!(sorted(100, Some(10)), "a");
@@ -412,19 +413,19 @@ mod tests {
     }
 
     #[test]
-    fn a_way_on_which_matches_come_late_is_left_for_one_on_which_they_come_soon() {
+    fn trial_prefers_plan_with_early_matches() {
         let both = doc! {"a": 1, "b": 1};
         let by = |before| chosen_by_trial(&both, &doc! {}, [500_000, 500_000, 0], before);
-        assert_eq!(by([0, 1000, 0]), ("a".to_owned(), 10), "the others are not tried");
+        assert_eq!(by([0, 1000, 0]), ("a".to_owned(), 10), "the other plans are not tried");
         let (chosen, tried) = by([1000, 0, 0]);
         assert_eq!(chosen, "b");
         assert!(tried < 100, "{tried}");
-        assert_eq!(by([30, 0, 0]).0, "a", "soon enough");
-        assert_eq!(by([1000, 1000, 0]).0, "a", "no way is better");
+        assert_eq!(by([30, 0, 0]).0, "a", "matches come early enough");
+        assert_eq!(by([1000, 1000, 0]).0, "a", "no other plan is better");
     }
 
     #[test]
-    fn an_order_on_which_nothing_matches_is_left_for_a_sort() {
+    fn trial_abandons_sort_index_without_matches() {
         let filter = doc! {"a": 1};
         let by = |before| {
             chosen_by_trial(&filter, &doc! {"c": 1}, [5000, 0, 1_000_000], [0, 0, before]).0
@@ -433,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_tried_that_comes_to_its_end() {
+    fn no_trial_when_scan_runs_to_completion() {
         let both = doc! {"a": 1, "b": 1};
         let few = chosen_by_trial(&both, &doc! {}, [10, 500_000, 0], [1000, 0, 0]);
         assert_eq!(few, ("a".to_owned(), 0));
@@ -444,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_counted_where_there_is_no_choice_and_little_where_there_is_one() {
+    fn key_counting_is_skipped_or_bounded() {
         assert_eq!(chosen(doc! {"a": 1}, doc! {}, None, [500_000, 0, 0]).1, 0);
         assert_eq!(chosen(doc! {"a": 1, "b": 1}, doc! {}, None, [10, 500_000, 0]).1, 10);
         let (_, counted) = chosen(doc! {"a": 1, "b": 1}, doc! {}, None, [500_000, 600_000, 0]);
@@ -452,11 +453,11 @@ mod tests {
     }
 
     #[test]
-    fn to_choose_takes_no_more_than_such_queries_do() {
+    fn counting_effort_follows_shape_history() {
         let both = || doc! {"a": 1, "b": 1};
         let known = |work| chosen_by(both(), doc! {}, None, ([500_000, 200_000, 0], Some(work)));
         let (chosen, counted) = known(20);
-        assert_eq!(chosen, "b", "what is long enough is told by its size");
+        assert_eq!(chosen, "b", "long ranges are compared by estimate");
         assert!(counted <= 3 * FEW, "{counted}");
         let (_, counted) = known(4000);
         assert!((3 * FEW..8000).contains(&counted), "{counted}");
@@ -464,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn not_every_branch_of_a_long_list_is_counted() {
+    fn large_or_skips_key_counting() {
         let counted = |branches: i32| {
             let branches: Vec<Document> = (0..branches).map(|n| doc! {"a": n, "b": n}).collect();
             chosen(doc! {"$or": branches}, doc! {}, None, [500_000, 600_000, 0]).1

@@ -1,9 +1,9 @@
-//! Choosing how to find the documents of a filter: a pure function of filter, sort and indexes.
+//! The query planner: chooses an access path as a function of the filter, the sort and the indexes.
 //!
-//! Owns the plan. A plan says which keys to visit; the filter is checked on every document it leads
-//! to, so bounds may hold too much but never too little. The choice follows fixed rules, best first (see
-//! [`way::Rank`]), and counts where they cannot know which way is shorter ([`measure`]). Collections are
-//! clustered by `_id` unless told otherwise, so conditions on `_id` are served by the rows themselves.
+//! A plan specifies which keys to scan. The filter is rechecked on every document, so index bounds
+//! may be too wide but never too narrow. Candidate plans are ranked by fixed rules, and by counting
+//! keys where the rules cannot decide. Collections are clustered by `_id` by default, so predicates
+//! on `_id` use the primary rows directly.
 
 mod alternatives;
 mod bounds;
@@ -45,118 +45,122 @@ use quire_collation::ValueOrder;
 use quire_keys::{IndexField, IndexSpec, Range};
 use std::sync::Arc;
 
-/// How to find the documents of a query.
+/// The chosen plan for a query.
 #[derive(Clone, Debug)]
 pub struct QueryPlan {
     pub access: AccessPath,
-    /// The documents come in the order of the sort.
+    /// True if the access path returns documents in the requested sort order.
     pub provides_sort: bool,
 }
 
-/// Where to look. Ranges are in key order and do not overlap; a backwards scan takes the last one
-/// first, each from its end.
+/// The access method of a plan. Ranges are disjoint and in key order; a backward scan traverses
+/// them in reverse.
 #[derive(Clone, Debug)]
 pub enum AccessPath {
     /// No document can match.
     Nothing,
-    /// All rows: in the order of their `_id`s, which a sort or a hint asks for, or in natural order.
+    /// A collection scan, in `_id` order if a sort or hint requires it and otherwise in natural
+    /// order.
     Rows {
         backwards: bool,
         by_id: bool,
     },
-    /// The rows with these keys (encoded `_id`s), ascending.
+    /// Point lookups by encoded `_id`, in ascending order.
     RowLookups {
         keys: Vec<Vec<u8>>,
         backwards: bool,
         bounds: VisitedBounds,
     },
-    /// The rows in these ranges of keys.
+    /// Range scans over the primary key.
     RowRanges {
         ranges: Vec<Range>,
         backwards: bool,
         bounds: VisitedBounds,
     },
     Index(IndexScan),
-    /// Scans side by side: the keys of all are in one order behind what each scan's own keys begin with.
+    /// A sort-merge of index scans, ordered by the key suffix after each scan's prefix.
     Merged(Vec<MergedScan>),
-    /// What all of these find. Each has one value in all fields of its index, so its keys are in the order of their
-    /// rows.
+    /// Index intersection. Each scan has equality bounds on all fields, so its entries are in
+    /// primary key order.
     Intersection(Vec<MergedScan>),
-    /// What any of these finds, each document once.
+    /// The deduplicated union of several access paths.
     Union(Vec<AccessPath>),
 }
 
-/// One of several scans whose keys are visited in their common order.
+/// One input of a sort-merge or intersection of index scans.
 #[derive(Clone, Debug)]
 pub struct MergedScan {
     pub scan: IndexScan,
-    /// What all of its keys begin with.
+    /// The prefix shared by all keys of this scan.
     pub prefix: Vec<u8>,
 }
 
 /// A scan of one index.
 #[derive(Clone, Debug)]
 pub struct IndexScan {
-    /// The position in the list of indexes that was given.
+    /// The index's position in the planner's list of indexes.
     pub index: usize,
-    /// Relative to the index: they begin with the first field's bytes. Unbounded ends are the ends
-    /// of the index.
+    /// Key ranges relative to the index, starting with the first field. Unbounded ends stop at the
+    /// ends of the index.
     pub ranges: Vec<Range>,
-    /// What the ranges leave open of the bounds.
+    /// The bounds that the ranges cannot express, checked on each key.
     pub checks: KeyChecks,
     pub backwards: bool,
-    /// A document may be found more than once; only its first finding counts.
+    /// True if a document can have several matching entries, so results must be deduplicated.
     pub repeats: bool,
-    /// What its entries tell of the documents, where that is all that anybody looks at.
+    /// For a covered query, the fields to read from index entries instead of documents.
     pub told: Option<ToldFields>,
     pub bounds: VisitedBounds,
 }
 
-/// The values that a scan visits, kept for explain.
+/// The index bounds of a scan, retained for `explain`.
 #[derive(Clone, Debug)]
 pub struct VisitedBounds {
     spec: Arc<IndexSpec>,
-    /// One set for each field.
+    /// One interval set per index field.
     intervals: Vec<Intervals>,
     backwards: bool,
 }
 
 impl VisitedBounds {
-    /// The fields of the index, which for a wildcard has the path of the scan.
+    /// Returns the index fields. For a wildcard index, they include the concrete path being
+    /// scanned.
     pub fn fields(&self) -> &[IndexField] {
         &self.spec.fields
     }
 
-    /// Explain's `indexBounds`.
+    /// Returns the `indexBounds` document for `explain`.
     pub fn to_bson(&self) -> DocBuf {
         show::bounds(&self.spec, &self.intervals, self.backwards)
     }
 }
 
-/// What a plan depends on besides filter, sort and indexes.
+/// Planner inputs other than the filter, the sort and the indexes.
 #[derive(Clone, Debug)]
 pub struct PlanOptions<'a> {
-    /// For error messages: `db.collection`.
+    /// The namespace (`db.collection`), for error messages.
     pub namespace: &'a str,
-    /// Rows are keyed by `_id`; otherwise by insertion, and `_id_` is among the indexes.
+    /// True if rows are keyed by `_id`. Otherwise they are keyed by insertion order, and `_id_` is
+    /// a secondary index.
     pub clustered: bool,
-    /// The natural order of a clustered collection is that of `_id`, and so is that of equal keys in its
-    /// indexes.
+    /// True if natural order is `_id` order, which then also orders equal index keys.
     pub natural_by_id: bool,
-    /// What is near is found without an index too, as in a time series.
+    /// True if geospatial proximity queries may run without an index, as on time series
+    /// collections.
     pub near_without_index: bool,
     pub hint: Option<&'a Hint>,
     pub min: Option<RawDoc<'a>>,
     pub max: Option<RawDoc<'a>>,
-    /// The query stops after so many documents, so finding them in order is worth more.
+    /// The number of documents after which the query stops. A limit favours plans that provide the
+    /// sort.
     pub wanted: Option<u64>,
-    /// What is looked at of the documents that are found, if that may be less than all.
+    /// The fields that the query reads, if it does not need whole documents.
     pub needed: Option<&'a NeededFields>,
-    /// Nobody sees in what order they come, unless it is sorted.
+    /// True if result order is unobservable unless a sort is requested.
     pub any_order: bool,
-    /// Who can tell how many keys a plan visits.
+    /// A source of key counts for cost estimation.
     pub numbers: Option<&'a dyn IndexNumbers>,
-    /// The order of values that the sort asks for.
+    /// The collation of the sort.
     pub sort_order: &'a ValueOrder,
 }
 

@@ -1,6 +1,7 @@
-//! What somebody looks at of documents, where that is less than all.
+//! Dependency analysis: the fields that a query reads, when it does not need whole documents.
 //!
-//! The planner holds it against what the keys of an index tell: documents that nobody needs more of are not read.
+//! The planner compares these fields with an index's keys to decide whether the query can be
+//! covered (answered without fetching documents).
 
 use crate::document::field_set::FieldSet;
 use crate::document::path::FieldPath;
@@ -15,17 +16,17 @@ const FIELDS_MAX: usize = 64;
 /// Each path below a field repeats the field's name. Above this total, the whole field counts as needed.
 const REPEATED_BYTES_MAX: usize = 64 << 10;
 
-/// Paths with all that is looked at: fields at the top of documents, or of those only what is in them.
+/// The paths that a query reads: top-level fields, or their direct subfields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NeededFields {
     paths: BTreeSet<Box<str>>,
-    /// Several fields beside the `_id` are passed on, so that somebody may see in what order they were.
+    /// True if the output has several fields besides `_id`, so the client can observe their order.
     shows_order: bool,
 }
 
 impl NeededFields {
-    /// What a filter looks at, and behind it somebody who wants these fields and of each what `below` says.
-    /// `None` if that may be all.
+    /// Combines the paths that `filter` reads with the consumer's `fields`, whose subfields `below`
+    /// supplies. Returns `None` if the whole document may be needed.
     pub(crate) fn of(
         fields: &FieldSet,
         below: impl Fn(&str) -> FieldSet,
@@ -55,24 +56,25 @@ impl NeededFields {
         Some(NeededFields { paths, shows_order: others.count() > 1 })
     }
 
-    /// What a filter looks at, for somebody who only wants to know how many documents match.
+    /// Returns the fields needed to count the documents that match `filter`.
     pub fn of_filter(filter: &Filter) -> Option<NeededFields> {
         NeededFields::of(&FieldSet::NONE, |_| FieldSet::NONE, filter)
     }
 
-    /// The same for somebody who wants the values at a path.
+    /// Returns the fields needed to read the values at `path` from the documents that match
+    /// `filter`.
     pub fn of_path(path: &str, filter: &Filter) -> Option<NeededFields> {
         let path = FieldPath::new(path);
         NeededFields::of(&FieldSet::of([path.first()]), |name| path.fields_below(name), filter)
     }
 
-    /// What a find looks at, which shows its documents by a projection.
+    /// Returns the fields needed by a `find` with this projection, filter and sort.
     pub fn of_find(
         projection: &Projection,
         filter: &Filter,
         sort: &SortPattern,
     ) -> Option<NeededFields> {
-        // Which element of an array was found the filter tells by its document.
+        // A positional projection needs the full document to find the matched array element.
         if projection.needs_position() {
             return None;
         }
@@ -91,7 +93,6 @@ impl NeededFields {
         NeededFields::of(&fields, below, filter)
     }
 
-    /// Whether nothing is looked at.
     pub(crate) fn is_empty(&self) -> bool {
         self.paths.is_empty()
     }
@@ -100,7 +101,7 @@ impl NeededFields {
         self.paths.iter().map(|path| &**path)
     }
 
-    /// Whether somebody may see in what order the fields of a document are, but for its `_id`.
+    /// Returns whether the client can observe the order of the fields other than `_id`.
     pub(crate) fn shows_order(&self) -> bool {
         self.shows_order
     }
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_find_needs_what_its_projection_filter_and_sort_name() {
+    fn find_needs_projection_filter_and_sort_fields() {
         let constants = Arc::new(Constants::default());
         for (filter, projection, sort, expected) in [
             (doc! {"a": 1}, doc! {"b": 1}, doc! {}, "_id a b"),
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipeline_needs_what_its_stages_look_at() {
+    fn pipeline_needs_fields_read_by_stages() {
         let constants = Arc::new(Constants::default());
         let by = |id: &str| doc! {"$group": {"_id": id, "n": {"$sum": "$n"}}};
         for (stages, expected) in [

@@ -1,21 +1,21 @@
-//! Whether a scan gives documents in the order that a sort asks for.
+//! Decides whether an index scan returns documents in the requested sort order.
 
 use quire_keys::FieldOrder;
 
-/// One field of the order that a scan visits its keys in.
+/// One field of a scan's key order.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeyField<'a> {
     pub(crate) path: &'a str,
     pub(crate) order: FieldOrder,
-    /// All keys that lead to matching documents have one value here.
+    /// True if all scanned keys have the same value in this field.
     pub(crate) fixed: bool,
-    /// The value in the key is the value that a document sorts by: no array is on the path.
+    /// True if the key value is the document's sort value, which excludes multikey fields.
     pub(crate) sorts: bool,
-    /// No two documents share a value.
+    /// True if no two documents share a value.
     pub(crate) unique: bool,
 }
 
-/// The direction of a scan that gives the sort's order: `Some(true)` is backwards.
+/// Returns the scan direction that provides the sort order, if any. `Some(true)` means backward.
 pub(crate) fn direction(keys: &[KeyField<'_>], sort: &[(String, i32)]) -> Option<bool> {
     let mut keys_left = keys.iter();
     let mut backwards: Option<bool> = None;

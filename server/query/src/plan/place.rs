@@ -1,6 +1,8 @@
-//! What an index on places can do: it leads to those in an area, or around a point.
+//! Planning for geospatial indexes (`2d` and `2dsphere`): containment, intersection and proximity
+//! queries.
 //!
-//! It has no document without a place, so it serves no filter that does not ask for one.
+//! These indexes omit documents without a geometry, so they serve only filters that have a
+//! geospatial predicate.
 
 use super::candidate::Conditions;
 use super::description::IndexDescription;
@@ -13,7 +15,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_geometry::{CellCheck, CellRange, DistanceMeasure, GeoQuestion, NearQuestion};
 use quire_keys::{IndexKind, IndexSpec};
 
-/// Refuses the order of the rows for what comes by its distance.
+/// Rejects a `$natural` sort or hint on a proximity query.
 pub(crate) fn check(sort: &[(String, i32)], options: &PlanOptions<'_>) -> Result<()> {
     let is_hinted = matches!(options.hint, Some(Hint::Natural { .. }));
     match is_hinted || sort.iter().any(|(path, _)| path == "$natural") {
@@ -22,13 +24,13 @@ pub(crate) fn check(sort: &[(String, i32)], options: &PlanOptions<'_>) -> Result
     }
 }
 
-/// The cells of one condition on a field with places; `None` when it bounds nothing.
+/// Returns the cell ranges that cover a geospatial predicate, or `None` if it gives no bounds.
 pub(crate) fn of_predicate(predicate: &Predicate, index: &IndexSpec) -> Option<Intervals> {
     let Predicate::Geo(geo) = predicate else { return None };
     of_question(geo.question(), &index.kind)
 }
 
-/// What the single cells in those intervals tell besides.
+/// Returns a finer check for the individual cells within those ranges.
 pub(crate) fn cell_check(predicate: &Predicate, index: &IndexSpec) -> Option<CellCheck> {
     let Predicate::Geo(geo) = predicate else { return None };
     match &index.kind {
@@ -46,7 +48,7 @@ fn of_question(question: &GeoQuestion, kind: &IndexKind) -> Option<Intervals> {
     }
 }
 
-/// Whether every document that meets the conditions has a place that the index knows.
+/// Returns whether the predicates guarantee that every match has a geometry in an indexed field.
 pub(crate) fn has_place(conditions: &Conditions<'_>, index: &IndexSpec) -> bool {
     let near = conditions.near.and_then(|near| near.path());
     index.fields.iter().filter(|field| field.is_place()).any(|field| {
@@ -55,8 +57,8 @@ pub(crate) fn has_place(conditions: &Conditions<'_>, index: &IndexSpec) -> bool 
     })
 }
 
-/// The scan of an index that finds what is near; `None` for one that has other places, or counts distances
-/// otherwise.
+/// Returns the scan bounds for a proximity query, or `None` if the index is on another field or
+/// uses another distance measure.
 pub(crate) fn near_scan(
     conditions: &Conditions<'_>,
     index: &IndexDescription,
@@ -80,7 +82,7 @@ pub(crate) fn near_scan(
     scan::of_index_with(conditions, index, Some(&made))
 }
 
-/// Refuses a point that lies beyond what an index has of the plane.
+/// Rejects a query point outside the bounds of a `2d` index.
 pub(crate) fn check_center(question: &NearQuestion, index: &IndexSpec) -> Result<()> {
     match &index.kind {
         IndexKind::Plane(grid) if !grid.has(question.center()) => {
@@ -88,7 +90,7 @@ pub(crate) fn check_center(question: &NearQuestion, index: &IndexSpec) -> Result
             Err(CommandError::location(
                 16433,
                 format!(
-                    "the point to be near is not in the interval of the index, [ {low}, {high} ]"
+                    "the query point is outside the bounds of the 2d index, [ {low}, {high} ]"
                 ),
             ))
         }
@@ -96,7 +98,7 @@ pub(crate) fn check_center(question: &NearQuestion, index: &IndexSpec) -> Result
     }
 }
 
-/// The error of a question about what is near that no index answers.
+/// Returns the error for a proximity query without a usable index.
 pub(crate) fn unanswerable() -> CommandError {
     CommandError::new(
         Code::NoQueryExecutionPlans,

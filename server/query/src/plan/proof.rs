@@ -1,7 +1,8 @@
-//! Whether the keys of a plan tell by themselves which documents match.
+//! Decides whether a plan's bounds are exact, so that the keys alone determine which documents
+//! match.
 //!
-//! Owns the cases in which bounds hold neither too little nor too much. Then nobody has to read documents to
-//! count them, and one document stands for all that have its key.
+//! With exact bounds, counting needs no document fetches, and one document can represent all
+//! documents with the same key.
 
 use super::bounds::{FieldFacts, is_plain, of_predicate};
 use super::description::IndexDescription;
@@ -12,8 +13,8 @@ use crate::filter::{FieldPredicate, Filter, FilterNode, Predicate};
 use quire_keys::{FieldOrder, IndexKind};
 
 impl QueryPlan {
-    /// Whether this is the scan of one index each of whose keys leads to another document that matches.
-    /// `indexes` are those that the plan was made from.
+    /// Returns whether the plan is a single index scan in which every key belongs to a distinct
+    /// matching document. `indexes` is the list used for planning.
     pub fn is_proof(&self, filter: &Filter, indexes: &[IndexDescription]) -> bool {
         let AccessPath::Index(scan) = &self.access else { return false };
         let Some(index) = indexes.get(scan.index) else { return false };
@@ -21,7 +22,7 @@ impl QueryPlan {
         is_exact && are_told(filter, index, &scan.bounds)
     }
 
-    /// Whether it scans ranges of rows all of which match, as their `_id`s tell.
+    /// Returns whether the plan scans `_id` ranges in which every row matches.
     pub fn has_only_matching_rows(&self, filter: &Filter) -> bool {
         match &self.access {
             AccessPath::RowRanges { bounds, .. } => are_told(filter, &ROWS, bounds),
@@ -30,7 +31,7 @@ impl QueryPlan {
     }
 }
 
-/// Whether all keys within the bounds are of documents that match.
+/// Returns whether every key within the bounds belongs to a document that matches the filter.
 fn are_told(filter: &Filter, index: &IndexDescription, bounds: &VisitedBounds) -> bool {
     let fields = match filter.root() {
         FilterNode::And(all) if all.others().is_empty() => all.fields(),
@@ -41,7 +42,7 @@ fn are_told(filter: &Filter, index: &IndexDescription, bounds: &VisitedBounds) -
     fields.iter().all(|field| is_told(field, index, &bounds.intervals))
 }
 
-/// Whether all keys within the bounds are of documents that meet a condition.
+/// Returns whether every key within the bounds belongs to a document that matches the predicate.
 fn is_told(field: &FieldPredicate, index: &IndexDescription, bounds: &[Intervals]) -> bool {
     let has_exact_bounds = match &field.predicate {
         Predicate::Compare(compare) => is_plain(compare.operand().value()),

@@ -1,22 +1,22 @@
-//! Intervals of values as ranges of key bytes.
+//! Converts index bounds (intervals of values) into ranges of encoded keys.
 //!
-//! Owns the step from what to visit to where to seek. Ranges are relative to the index: they begin
-//! with the first encoded field, whoever scans puts the index's own prefix before them.
+//! Ranges are relative to the index: they start with the first encoded field, and the scan prepends
+//! the index's key prefix.
 
 use super::interval::{Interval, Intervals};
 use quire_bson::RawValue;
 use quire_keys::{FieldOrder, Range, encode_field, successor};
 use std::ops::Bound;
 
-/// The most ranges that combining several lists of values may make; beyond it, later fields are
-/// left to the filter. One list alone may be longer.
+/// Maximum number of ranges in the cross product of several fields' value lists. Beyond it, later
+/// fields are left to the filter. A single list may be longer.
 const COMBINATIONS_MAX: usize = 4096;
 
 /// Each range repeats the values of the fields before its last one. A field that would add more repeated bytes
 /// than this is left to the filter.
 const REPEATED_BYTES_MAX: usize = 64 << 20;
 
-/// The ranges of an index scan, in key order, that visit every key within the bounds of all fields.
+/// Returns the sorted key ranges that contain every key within the bounds of all fields.
 pub(crate) fn of_fields<'a>(
     fields: impl IntoIterator<Item = (FieldOrder, &'a Intervals)>,
 ) -> Vec<Range> {
@@ -38,7 +38,8 @@ pub(crate) fn of_fields<'a>(
     ranges
 }
 
-/// How many of the fields bound the ranges. The others are left to the filter.
+/// Returns the number of leading fields whose bounds are encoded in the ranges. The rest are
+/// checked during the scan.
 pub(crate) fn fields_kept<'a>(bounds: impl IntoIterator<Item = &'a Intervals>) -> usize {
     let (mut kept, mut prefixes, mut prefix_bytes) = (0, 1_usize, 0_usize);
     for intervals in bounds {
@@ -62,7 +63,7 @@ pub(crate) fn fields_kept<'a>(bounds: impl IntoIterator<Item = &'a Intervals>) -
     kept
 }
 
-/// What keys begin with whose first fields have these values.
+/// Encodes the key prefix for these point values of the leading fields.
 pub(crate) fn prefix<'a>(fields: impl Iterator<Item = (FieldOrder, &'a Interval)>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (order, point) in fields {
@@ -71,7 +72,7 @@ pub(crate) fn prefix<'a>(fields: impl Iterator<Item = (FieldOrder, &'a Interval)
     bytes
 }
 
-/// The encoded values of a set of points.
+/// Encodes each value of a set of points.
 pub(crate) fn points(intervals: &Intervals) -> Vec<Vec<u8>> {
     extended(&[Vec::new()], FieldOrder::Ascending, intervals)
 }
@@ -103,7 +104,7 @@ fn range(prefix: &[u8], order: FieldOrder, interval: &Interval) -> Range {
         FieldOrder::Descending => (high, interval.high_included, low, interval.low_included),
         _ => (low, interval.low_included, high, interval.high_included),
     };
-    // Nothing follows a prefix without successor, but no encoded value is one.
+    // `successor` returns `None` only for all-0xFF bytes, which no value encodes to.
     let lower = if first_in { Some(first) } else { successor(&first) };
     let upper = if last_in { successor(&last) } else { Some(last) };
     match (lower, upper) {
@@ -115,7 +116,7 @@ fn range(prefix: &[u8], order: FieldOrder, interval: &Interval) -> Range {
     }
 }
 
-/// Where a range begins.
+/// Returns the lower bound of a range.
 pub(crate) fn start(range: &Range) -> &[u8] {
     match &range.lower {
         Bound::Included(bytes) | Bound::Excluded(bytes) => bytes,

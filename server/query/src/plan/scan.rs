@@ -1,9 +1,9 @@
-//! What one index can do for a filter.
+//! Computes the scan bounds of one index for a filter.
 //!
-//! Owns the choice of bounds for each field of an index. On a field without arrays all conditions
-//! narrow one interval set. Where arrays are, a document has several keys and different items may
-//! satisfy different conditions, so one condition is chosen, and two fields below one array are
-//! only bounded together when one `$elemMatch` ties them to the same item.
+//! On a non-multikey field, the bounds of all predicates are intersected. On a multikey field,
+//! different elements may satisfy different predicates, so only one predicate is used. Two fields
+//! under the same array are bounded together only if one `$elemMatch` ties them to the same
+//! element.
 
 use super::bounds::{FieldFacts, is_weak, of_predicate};
 use super::candidate::{Candidate, Conditions, Within};
@@ -16,12 +16,12 @@ use crate::filter::Predicate;
 use quire_geometry::CellCheck;
 use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec};
 
-/// What the keys of an index have for a field that no document has: the words of its texts, or the path
-/// to the value behind it.
+/// Bounds for a synthetic key field that is not a document value: a text term, a geospatial cell or
+/// a wildcard path.
 pub(crate) struct MadeField {
     pub(crate) at: usize,
     pub(crate) intervals: Intervals,
-    /// What is asked of the cells there, if it has some.
+    /// Checks on the field's geospatial cells, if any.
     pub(crate) cells: Vec<CellCheck>,
 }
 
@@ -35,19 +35,19 @@ impl MadeField {
 #[derive(Clone, Debug)]
 pub(crate) struct ScanBounds {
     pub(crate) bounds: Vec<Intervals>,
-    /// Leading fields that equal one of a list of values.
+    /// Number of leading fields bounded by one or more points.
     pub(crate) equal_fields: usize,
-    /// Leading fields that equal one value.
+    /// Number of leading fields bounded by exactly one point.
     pub(crate) fixed_fields: usize,
-    /// The field after the equal ones is bounded by something that leaves out a good part.
+    /// True if the field after the equality prefix has a selective range.
     pub(crate) has_range: bool,
-    /// One document may have several keys within the bounds, though it has no array.
+    /// True if a document can have several keys within the bounds even without arrays.
     pub(crate) has_several_keys: bool,
-    /// What is asked of the cells that keys have, by the positions of their fields.
+    /// Checks on geospatial cells, by field position.
     pub(crate) cells: Vec<(usize, CellCheck)>,
 }
 
-/// A field's bounds, and what they rest on.
+/// One option for a field's bounds, with the `$elemMatch` that it comes from.
 #[derive(Default)]
 struct Choice {
     intervals: Intervals,
@@ -56,7 +56,8 @@ struct Choice {
     cells: Vec<CellCheck>,
 }
 
-/// The scan of an index that a filter may use; `None` when it could miss documents.
+/// Returns the scan bounds of an index for a filter, or `None` if the index is hidden or could miss
+/// matches.
 pub(crate) fn of_index(
     conditions: &Conditions<'_>,
     index: &IndexDescription,
@@ -64,7 +65,7 @@ pub(crate) fn of_index(
     of_index_with(conditions, index, None)
 }
 
-/// The same for an index with a field that is made, which has these values.
+/// Like `of_index`, with caller-supplied bounds for a synthetic key field.
 pub(crate) fn of_index_with(
     conditions: &Conditions<'_>,
     index: &IndexDescription,
@@ -74,7 +75,7 @@ pub(crate) fn of_index_with(
     is_usable.then(|| bounded(conditions, index, made))
 }
 
-/// The scan that a hint asks for, whether or not the index has all documents.
+/// Returns the scan bounds of a hinted index, even if it omits some matching documents.
 pub(crate) fn of_hinted_index(conditions: &Conditions<'_>, index: &IndexDescription) -> ScanBounds {
     match has_all_matches(conditions, index) {
         true => bounded(conditions, index, None),
@@ -82,7 +83,7 @@ pub(crate) fn of_hinted_index(conditions: &Conditions<'_>, index: &IndexDescript
     }
 }
 
-/// A scan of the whole index.
+/// Returns the bounds of a full index scan.
 pub(crate) fn whole(index: &IndexDescription) -> ScanBounds {
     ScanBounds {
         bounds: vec![Intervals::all(); index.spec.fields.len()],
@@ -94,13 +95,13 @@ pub(crate) fn whole(index: &IndexDescription) -> ScanBounds {
     }
 }
 
-/// Whether every matching document is sure to be in the index.
+/// Returns whether the index is guaranteed to contain every matching document.
 fn has_all_matches(conditions: &Conditions<'_>, index: &IndexDescription) -> bool {
     let is_on_places = matches!(index.spec.kind, IndexKind::Sphere | IndexKind::Plane(_));
     if is_on_places && !place::has_place(conditions, &index.spec) {
         return false;
     }
-    // What such an index leaves out is its kind's to say, and whoever uses it has looked at that.
+    // Special index kinds have their own rules for omitted documents, which the caller has checked.
     let is_special = !matches!(index.spec.kind, IndexKind::Plain);
     let sparse_ok = is_special
         || !index.spec.sparse
@@ -111,10 +112,10 @@ fn has_all_matches(conditions: &Conditions<'_>, index: &IndexDescription) -> boo
     sparse_ok && index.partial.as_ref().is_none_or(|filter| implies(conditions, filter.root()))
 }
 
-/// Whether a document that meets the condition has a value on its path.
+/// Returns whether the predicate matches only documents that have a value on its path.
 fn rejects_absence(candidate: &Candidate<'_>, dotted: bool) -> bool {
     match &*candidate.predicate {
-        // Below an array of scalars there is no value for the negated predicate to match.
+        // A dotted path through an array of scalars has no value, yet satisfies the negation.
         Predicate::Not(inner) => !dotted && candidate.within.is_none() && inner.matches_missing(),
         predicate => !predicate.matches_missing(),
     }
@@ -154,7 +155,7 @@ fn bounded(
     let fixed_fields = bounds.iter().take_while(|b| b.is_single_point()).count();
     let has_range = bounds.get(equal_fields).is_some_and(|b| !b.is_all())
         && weak.get(equal_fields) == Some(&false);
-    // A place has several cells only where that is noted as for arrays.
+    // A geometry with several cells already marks the index as multikey.
     let has_several_keys = made.is_some_and(|made| {
         !made.intervals.is_single_point()
             && fields.get(made.at).is_some_and(|field| !field.is_place())
@@ -169,8 +170,8 @@ fn choose_bounds(
     spec: &IndexSpec,
     earlier: &[(&IndexField, Option<Within>, bool)],
 ) -> Option<Choice> {
-    // A number in a path is read differently by filters and by keys (position or name), so such
-    // fields only serve to be scanned.
+    // Filters and index keys interpret numeric path components differently (index or name), so such
+    // fields get no bounds.
     if field.has_position() {
         return None;
     }
@@ -201,7 +202,7 @@ fn choose_bounds(
     fitting.min_by_key(|choice| tightness(&choice.intervals, choice.weak))
 }
 
-/// Without arrays there is one value, and all conditions are about it.
+/// Intersects all choices, which is valid for a non-multikey field.
 fn all_together(choices: Vec<Choice>) -> Vec<Choice> {
     let merged = choices.into_iter().reduce(|a, b| Choice {
         intervals: a.intervals.intersection(&b.intervals),
@@ -212,7 +213,7 @@ fn all_together(choices: Vec<Choice>) -> Vec<Choice> {
     merged.into_iter().collect()
 }
 
-/// With arrays, only conditions of one `$elemMatch` on a value are about the same item.
+/// For a multikey field, intersects only the predicates of the same value-form `$elemMatch`.
 fn by_item(choices: Vec<Choice>) -> Vec<Choice> {
     let mut merged: Vec<Choice> = Vec::new();
     for choice in choices {
@@ -230,7 +231,7 @@ fn by_item(choices: Vec<Choice>) -> Vec<Choice> {
     merged
 }
 
-/// Whether a multikey field may be bounded although another one is already.
+/// Returns whether a multikey field may be bounded in addition to an earlier bounded field.
 fn may_combine(
     field: &IndexField,
     within: Option<Within>,
@@ -238,8 +239,8 @@ fn may_combine(
 ) -> bool {
     let shared =
         field.path.split('.').zip(other.path.split('.')).take_while(|(a, b)| a == b).count();
-    // Arrays on both paths, and none in common, cannot be in one document; an array in common is
-    // one whose items make the keys.
+    // Parallel arrays cannot be indexed, so only a shared array matters. Its keys pair values of
+    // the same element.
     shared == 0
         || !other_multikey
         || (within.is_some()
@@ -247,7 +248,8 @@ fn may_combine(
             && within.is_some_and(|within| within.components == shared))
 }
 
-/// Smaller is better: few values, then two-sided ranges, then one-sided ones.
+/// Ranks bounds by selectivity; smaller is better. Points come first, then two-sided ranges, then
+/// one-sided ones.
 fn tightness(intervals: &Intervals, weak: bool) -> (u8, usize) {
     let class = if intervals.is_points() {
         0
@@ -261,7 +263,7 @@ fn tightness(intervals: &Intervals, weak: bool) -> (u8, usize) {
     (class, intervals.len())
 }
 
-/// Whether an interval is narrower than what one comparison leaves open on a side.
+/// Returns whether an interval is bounded on both sides within its type bracket.
 fn is_two_sided(interval: &super::interval::Interval) -> bool {
     let open = |value: quire_bson::RawValue<'_>| {
         matches!(value, quire_bson::RawValue::Double(x) if !x.is_finite())
@@ -273,19 +275,20 @@ fn is_two_sided(interval: &super::interval::Interval) -> bool {
         && !open(interval.high.value())
 }
 
-/// What the order of a scan depends on besides its bounds.
+/// Factors other than the bounds that determine a scan's order.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Manner {
-    /// Equal keys come in the order of `_id`.
+    /// True if entries with equal keys are in `_id` order.
     pub(crate) ends_in_id: bool,
-    /// Every value of so many leading fields is scanned by itself, side by side with the others.
+    /// Number of leading fields whose values are exploded into separate, merged scans.
     pub(crate) apart: usize,
-    /// So are other conditions, for which a field that has one value here has another one.
+    /// True if the scan is merged with other `$or` branches, so a field that is constant here may
+    /// vary overall.
     pub(crate) among_others: bool,
 }
 
 impl ScanBounds {
-    /// The direction in which the scan gives the sort's order, if it does.
+    /// Returns the scan direction that provides the sort order, if any.
     pub(crate) fn direction(
         &self,
         index: &IndexDescription,
@@ -301,9 +304,11 @@ impl ScanBounds {
             keys.push(KeyField {
                 path: &field.path,
                 order: field.order,
-                // A field with arrays is only fixed while every key that is visited has the value.
+                // A multikey field is fixed only within the single-point prefix, where every
+                // scanned key has that value.
                 fixed: is_apart || is_same && (!multikey || n < self.fixed_fields),
-                // Several places are in one cell, and values that are apart in no order.
+                // A geospatial cell holds many locations, and exploded values are interleaved by
+                // the merge.
                 sorts: !multikey
                     && !field.has_position()
                     && !field.is_place()
@@ -312,7 +317,7 @@ impl ScanBounds {
             });
         }
         if manner.ends_in_id && fields.iter().all(|field| &*field.path != "_id") {
-            // Equal keys come in the order of their rows.
+            // Entries with equal keys are ordered by primary key.
             keys.push(KeyField {
                 path: "_id",
                 order: FieldOrder::Ascending,
@@ -324,18 +329,18 @@ impl ScanBounds {
         order::direction(&keys, sort)
     }
 
-    /// How many values the equal fields name together.
+    /// Returns the number of value combinations of the equality fields.
     pub(crate) fn points(&self) -> usize {
         self.points_of(self.equal_fields)
     }
 
-    /// How many values the first fields name together.
+    /// Returns the number of value combinations of the first `fields` fields.
     pub(crate) fn points_of(&self, fields: usize) -> usize {
         let first = self.bounds.iter().take(fields);
         first.fold(1, |product, bounds| product.saturating_mul(bounds.len()))
     }
 
-    /// Whether at most one document can be found.
+    /// Returns whether the scan finds at most one document.
     pub(crate) fn is_single(&self, index: &IndexDescription) -> bool {
         index.spec.unique && self.fixed_fields == index.spec.fields.len()
     }

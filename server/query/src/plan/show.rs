@@ -1,13 +1,13 @@
-//! Bounds as explain shows them: `{a: ["[5, 5]"], b: ["[MinKey, MaxKey]"]}`.
+//! Formats index bounds for `explain`: `{a: ["[5, 5]"], b: ["[MinKey, MaxKey]"]}`.
 
 use super::interval::{Interval, Intervals};
 use crate::document::render;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_keys::{FieldOrder, IndexSpec};
 
-/// The bounds of each field of a scan; a scan against a field's order shows them upside down.
+/// Formats each field's bounds in scan order, so a descending scan lists them reversed.
 pub(crate) fn bounds(index: &IndexSpec, intervals: &[Intervals], backwards: bool) -> DocBuf {
-    // Strings are the collation's keys there.
+    // A collated index stores collation keys instead of strings.
     let collated = index.order.collation().is_some();
     let mut builder = DocBuilder::new();
     for (field, intervals) in index.fields.iter().zip(intervals) {
@@ -29,7 +29,7 @@ pub(crate) fn bounds(index: &IndexSpec, intervals: &[Intervals], backwards: bool
 
 fn interval(interval: &Interval, downwards: bool, collated: bool) -> String {
     let show = |value: RawValue<'_>| match value {
-        // The bytes of a key, as `quire_collation` makes strings of them.
+        // `quire_collation` encodes each byte of a collation key as one character.
         RawValue::String(key) if collated && !key.is_empty() => {
             let bytes: String = key.chars().map(|c| format!("{:02x}", u32::from(c))).collect();
             format!("CollationKey(0x{bytes})")

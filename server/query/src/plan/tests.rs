@@ -1,4 +1,4 @@
-//! Tables of filters, sorts and indexes against the plans they get.
+//! Table-driven planner tests: filters, sorts and indexes against the expected plans.
 
 use super::*;
 use crate::Constants;
@@ -27,7 +27,7 @@ fn index_with(options: Document, key: Document) -> IndexDescription {
     IndexDescription::new(Arc::new(spec), 0).unwrap()
 }
 
-/// An index with arrays on the fields whose bits are set.
+/// Returns an index that is multikey on the fields whose bits are set.
 fn multikey(key: Document, fields: u32) -> IndexDescription {
     IndexDescription { multikey: fields, ..index(key) }
 }
@@ -108,7 +108,7 @@ fn shown_access(access: &AccessPath, indexes: &[IndexDescription]) -> String {
     }
 }
 
-/// The plan as text, with `, sorted` behind it when it gives the order of a sort.
+/// Returns the plan as text, with the suffix `, sorted` if it provides the sort.
 pub(super) fn planned(
     filter: &Document,
     sort: &Document,
@@ -129,10 +129,10 @@ fn check_sorted(filter: Document, sort: Document, indexes: &[IndexDescription], 
     assert_eq!(planned(&filter, &sort, indexes, &options()), expected, "{filter} by {sort}");
 }
 
-/// What a path leads to that leads to nothing stands in an index as null or undefined, and it may lack in one
-/// that is partial.
+/// A path that resolves to nothing is indexed as null or undefined, and may be absent from a
+/// partial index.
 #[test]
-fn nothing_is_looked_for_where_null_is_from_9_0_on() {
+fn null_bounds_include_undefined_since_9_0() {
     let constants = Constants { vocabulary: crate::Vocabulary::Of9_0, ..Constants::default() };
     let filter = DocBuf::from(&doc! {"a.b": null});
     let filter = Filter::parse(filter.as_raw(), &Arc::new(constants)).unwrap();
@@ -153,7 +153,7 @@ fn regex(pattern: &str) -> Bson {
 }
 
 #[test]
-fn conditions_on_the_id_are_served_by_the_rows() {
+fn id_predicates_use_primary_key() {
     check(doc! {}, &[], "rows");
     check(doc! {"x": 1}, &[], "rows");
     check(doc! {"_id": 5}, &[], "lookup _id: [5, 5]");
@@ -167,7 +167,7 @@ fn conditions_on_the_id_are_served_by_the_rows() {
 }
 
 #[test]
-fn every_kind_of_condition_has_its_bounds() {
+fn each_predicate_kind_has_expected_bounds() {
     let indexes = [multikey(doc! {"a": 1}, 1)];
     let cases: Vec<(Bson, &str)> = vec![
         (bson!(5), "[5, 5]"),
@@ -213,7 +213,7 @@ fn every_kind_of_condition_has_its_bounds() {
 }
 
 #[test]
-fn conditions_on_one_field_are_narrowed_only_where_there_are_no_arrays() {
+fn bounds_intersect_only_without_multikey() {
     let filter = doc! {"a": {"$gt": 1, "$lt": 5}};
     check(filter.clone(), &[index(doc! {"a": 1})], "a_1: a: (1, 5)");
     check(filter, &[multikey(doc! {"a": 1}, 1)], "a_1: a: (1, inf.0]");
@@ -225,7 +225,7 @@ fn conditions_on_one_field_are_narrowed_only_where_there_are_no_arrays() {
 }
 
 #[test]
-fn the_longest_equality_wins_then_the_sort_then_the_range() {
+fn ranking_prefers_equality_then_sort_then_range() {
     let (a, ab, b) = (index(doc! {"a": 1}), index(doc! {"a": 1, "b": 1}), index(doc! {"b": 1}));
     let all = [a.clone(), b.clone(), ab.clone()];
     check(doc! {"a": 1, "b": 2}, &all, "a_1_b_1: a: [1, 1], b: [2, 2]");
@@ -247,7 +247,7 @@ fn the_longest_equality_wins_then_the_sort_then_the_range() {
 }
 
 #[test]
-fn a_scan_gives_the_order_of_its_keys_forwards_and_backwards() {
+fn index_provides_sort_in_both_directions() {
     let abc = [index(doc! {"a": 1, "b": -1, "c": 1})];
     check_sorted(
         doc! {},
@@ -283,7 +283,7 @@ fn a_scan_gives_the_order_of_its_keys_forwards_and_backwards() {
 }
 
 #[test]
-fn several_values_are_scanned_side_by_side_where_that_gives_the_order() {
+fn in_list_explodes_into_sort_merge() {
     let ab = [index(doc! {"a": 1, "b": -1})];
     let several = || doc! {"a": {"$in": [1, 2]}};
     check_sorted(
@@ -306,7 +306,7 @@ fn several_values_are_scanned_side_by_side_where_that_gives_the_order() {
         &[index(doc! {"a": 1})],
         "side by side a_1: a: [1, 1] and a_1: a: [2, 2], sorted",
     );
-    // The values themselves are in no order then.
+    // The merged output is not ordered by the exploded field.
     let one_scan = "a_1_b_-1: a: [1, 1] [2, 2], b: [MaxKey, MinKey]";
     check_sorted(several(), doc! {"b": -1, "a": 1}, &ab, one_scan);
     check_sorted(several(), doc! {"a": 1, "b": -1}, &ab, &format!("{one_scan}, sorted"));
@@ -315,7 +315,7 @@ fn several_values_are_scanned_side_by_side_where_that_gives_the_order() {
 }
 
 #[test]
-fn the_branches_of_an_or_are_scanned_side_by_side_where_their_indexes_go_on_alike() {
+fn or_branches_sort_merge_on_common_suffix() {
     let indexes =
         [index(doc! {"a": 1, "c": 1}), index(doc! {"b": 1, "c": 1}), index(doc! {"d": 1})];
     check_sorted(
@@ -331,7 +331,7 @@ fn the_branches_of_an_or_are_scanned_side_by_side_where_their_indexes_go_on_alik
         &indexes,
         "union of a_1_c_1: a: [1, 1], c: [MinKey, MaxKey] and d_1: d: [2, 2]",
     );
-    // What is one value in a branch is another one in the next.
+    // A field that is constant within a branch varies between branches.
     check_sorted(
         doc! {"$or": [{"a": 1, "c": 6}, {"a": 2, "c": 5}]},
         doc! {"c": 1},
@@ -341,7 +341,7 @@ fn the_branches_of_an_or_are_scanned_side_by_side_where_their_indexes_go_on_alik
 }
 
 #[test]
-fn rows_give_the_order_of_ids_and_break_ties_of_indexes() {
+fn primary_key_provides_id_order_and_tiebreak() {
     check_sorted(doc! {}, doc! {"_id": 1}, &[], "rows by _id, sorted");
     check_sorted(doc! {}, doc! {"_id": -1, "x": 1}, &[], "rows by _id backwards, sorted");
     check_sorted(
@@ -368,7 +368,7 @@ fn rows_give_the_order_of_ids_and_break_ties_of_indexes() {
 }
 
 #[test]
-fn equal_keys_do_not_come_by_id_where_rows_did_not_arrive_by_it() {
+fn no_id_tiebreak_without_natural_id_order() {
     let a = [index(doc! {"a": 1})];
     let natural = PlanOptions { natural_by_id: false, ..options() };
     let planned = |filter, sort| planned(&filter, &sort, &a, &natural);
@@ -385,7 +385,7 @@ fn equal_keys_do_not_come_by_id_where_rows_did_not_arrive_by_it() {
 }
 
 #[test]
-fn an_order_over_arrays_is_not_that_of_the_keys() {
+fn multikey_field_does_not_provide_sort() {
     let tags = [multikey(doc! {"t": 1, "d": 1}, 1)];
     check_sorted(doc! {}, doc! {"t": 1}, &tags, "rows");
     check_sorted(
@@ -416,7 +416,7 @@ fn an_order_over_arrays_is_not_that_of_the_keys() {
 }
 
 #[test]
-fn a_limit_makes_an_order_worth_more_than_a_range() {
+fn limit_prefers_sort_index_over_range() {
     let indexes = [index(doc! {"a": 1}), index(doc! {"b": 1})];
     let (filter, sort) = (doc! {"a": {"$gt": 1}}, doc! {"b": 1});
     assert_eq!(planned(&filter, &sort, &indexes, &options()), "a_1: a: (1, inf.0]");
@@ -425,7 +425,7 @@ fn a_limit_makes_an_order_worth_more_than_a_range() {
 }
 
 #[test]
-fn fields_below_one_array_are_bounded_together_only_by_one_elem_match() {
+fn compound_multikey_bounds_require_same_elem_match() {
     let indexes = [multikey(doc! {"a.b": 1, "a.c": 1}, 3)];
     check(doc! {"a.b": 1, "a.c": 2}, &indexes, "a.b_1_a.c_1: a.b: [1, 1], a.c: [MinKey, MaxKey]");
     check(
@@ -462,13 +462,13 @@ fn fields_below_one_array_are_bounded_together_only_by_one_elem_match() {
 }
 
 #[test]
-fn a_number_in_a_path_is_left_to_the_filter() {
+fn numeric_path_component_gets_no_bounds() {
     check(doc! {"a.0": 1}, &[index(doc! {"a.0": 1})], "rows");
     check(doc! {"a.0.b": Bson::Null}, &[index(doc! {"a.0.b": 1})], "rows");
 }
 
 #[test]
-fn a_sparse_index_serves_only_filters_that_need_a_value() {
+fn sparse_index_requires_filter_excluding_missing() {
     let indexes = [sparse(doc! {"a": 1})];
     check(doc! {"a": 5}, &indexes, "a_1: a: [5, 5]");
     check(doc! {"a": Bson::Null}, &indexes, "rows");
@@ -486,7 +486,7 @@ fn a_sparse_index_serves_only_filters_that_need_a_value() {
 }
 
 #[test]
-fn a_partial_index_serves_only_filters_that_imply_its_own() {
+fn partial_index_requires_implied_filter() {
     let over_18 = [partial(doc! {"a": 1}, doc! {"age": {"$gte": 18}})];
     let used = "a_1: a: [1, 1]";
     for (condition, expected) in [
@@ -522,7 +522,7 @@ fn a_partial_index_serves_only_filters_that_imply_its_own() {
 }
 
 #[test]
-fn an_or_is_a_union_when_every_branch_is_bounded() {
+fn or_with_bounded_branches_becomes_union() {
     let indexes = [index(doc! {"a": 1}), index(doc! {"b": 1})];
     check(
         doc! {"$or": [{"a": 1}, {"b": 2}]},
@@ -550,7 +550,7 @@ fn an_or_is_a_union_when_every_branch_is_bounded() {
 }
 
 #[test]
-fn an_or_about_one_field_is_a_list_of_values() {
+fn or_on_one_field_becomes_in() {
     let ab = [index(doc! {"a": 1, "b": 1})];
     let either = || doc! {"$or": [{"a": 3}, {"a": {"$in": [1, 2]}}]};
     let list = "a: [1, 1] [2, 2] [3, 3], b: [MinKey, MaxKey]";
@@ -563,7 +563,7 @@ fn an_or_about_one_field_is_a_list_of_values() {
 }
 
 #[test]
-fn expressions_that_compare_a_field_with_a_constant_have_bounds() {
+fn expr_comparisons_with_constants_get_bounds() {
     let a = [index(doc! {"a": 1})];
     let expression = |expression: Document| doc! {"$expr": expression};
     for (compared, bounds) in [
@@ -573,7 +573,7 @@ fn expressions_that_compare_a_field_with_a_constant_have_bounds() {
         (doc! {"$and": [{"$gt": ["$a", 1]}, {"$lte": ["$a", "x"]}]}, "(1, \"x\"]"),
     ] {
         check(expression(compared.clone()), &a, &format!("a_1: a: {bounds}"));
-        // An array is compared as a whole there.
+        // `$expr` compares arrays as a whole, so a multikey index cannot be used.
         check(expression(compared), &[multikey(doc! {"a": 1}, 1)], "rows");
     }
     for unbounded in [
@@ -587,7 +587,7 @@ fn expressions_that_compare_a_field_with_a_constant_have_bounds() {
 }
 
 #[test]
-fn fields_behind_an_equal_one_are_bounded_by_what_most_documents_meet_too() {
+fn unselective_predicates_bound_fields_after_equality() {
     let ba = [index(doc! {"b": 1, "a": 1})];
     for (condition, bounds) in [
         (doc! {"$not": {"$gt": 5}}, "[MinKey, 5] (inf.0, MaxKey]"),
@@ -601,7 +601,7 @@ fn fields_behind_an_equal_one_are_bounded_by_what_most_documents_meet_too() {
 }
 
 #[test]
-fn conditions_on_an_item_of_an_array_in_an_item_are_bounded_together() {
+fn nested_elem_match_bounds_fields_together() {
     let below = [multikey(doc! {"a.b.c": 1, "a.b.d": 1}, 3)];
     let both = doc! {"a": {"$elemMatch": {"b": {"$elemMatch": {"c": 1, "d": 2}}}}};
     check(both, &below, "a.b.c_1_a.b.d_1: a.b.c: [1, 1], a.b.d: [2, 2]");
@@ -610,14 +610,14 @@ fn conditions_on_an_item_of_an_array_in_an_item_are_bounded_together() {
 }
 
 #[test]
-fn what_can_never_match_is_not_looked_for() {
+fn unsatisfiable_filter_scans_nothing() {
     check(doc! {"a": {"$in": []}}, &[], "nothing");
     check(doc! {"$alwaysFalse": 1}, &[], "nothing");
     check(doc! {"a": {"$all": []}}, &[index(doc! {"a": 1})], "nothing");
 }
 
 #[test]
-fn hidden_and_hashed_indexes_are_used_for_what_they_can_do() {
+fn hidden_and_hashed_index_restrictions() {
     let hidden = index_with(doc! { "hidden": true }, doc! {"a": 1});
     check(doc! {"a": 1}, &[hidden], "rows");
     let hashed = [index(doc! {"a": "hashed"})];
@@ -646,7 +646,7 @@ fn hinted(
 }
 
 #[test]
-fn a_hint_is_followed() {
+fn hint_forces_index() {
     let indexes = [index(doc! {"a": 1}), sparse(doc! {"b": -1})];
     let none = (None, None);
     for (hint, filter, expected) in [
@@ -665,7 +665,7 @@ fn a_hint_is_followed() {
 }
 
 #[test]
-fn a_hint_that_names_no_index_is_an_error() {
+fn unknown_hint_fails() {
     let hidden = index_with(doc! { "hidden": true }, doc! {"h": 1});
     for hint in [bson!("x_1"), bson!({"a": -1}), bson!({"a": 1, "b": 1}), bson!("h_1")] {
         let indexes = [index(doc! {"a": 1}), hidden.clone()];
@@ -685,7 +685,7 @@ fn a_hint_that_names_no_index_is_an_error() {
 }
 
 #[test]
-fn min_and_max_need_a_hint_whose_fields_they_name() {
+fn min_max_require_matching_hint() {
     let indexes = [index(doc! {"a": 1, "b": -1})];
     let code = |hint: Bson, min: Option<Document>, max: Option<Document>| {
         hinted(hint, doc! {}, &indexes, (min, max)).map_err(|error| error.code().number())
@@ -701,7 +701,7 @@ fn min_and_max_need_a_hint_whose_fields_they_name() {
 }
 
 #[test]
-fn ranges_hold_exactly_the_keys_between_the_bounds() {
+fn key_ranges_match_bounds_exactly() {
     let key = |a: i32, b: i32| {
         let mut bytes = Vec::new();
         quire_keys::encode_value(&mut bytes, quire_bson::RawValue::Int32(a));
@@ -730,7 +730,7 @@ fn ranges_hold_exactly_the_keys_between_the_bounds() {
 }
 
 #[test]
-fn long_lists_do_not_multiply() {
+fn large_in_lists_avoid_cross_product() {
     let list: Vec<i32> = (0..1000).collect();
     let filter = doc! {"a": {"$in": &list}, "b": {"$in": &list}, "c": 1};
     let indexes = [index(doc! {"a": 1, "b": 1, "c": 1})];
@@ -740,7 +740,7 @@ fn long_lists_do_not_multiply() {
 }
 
 #[test]
-fn ranges_of_ids_answer_a_filter_that_asks_for_nothing_else() {
+fn exact_id_ranges_need_no_recheck() {
     for (filter, is_answer) in [
         (doc! { "_id": { "$gte": 2, "$lt": 5.5 } }, true),
         (doc! { "$and": [{ "_id": { "$gt": 2 } }, { "_id": { "$lte": 5 } }] }, true),

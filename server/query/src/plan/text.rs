@@ -1,4 +1,4 @@
-//! What a text index can do for a `$text`: it leads from each word to the documents that have it.
+//! Planning of `$text` queries on a text index, which maps each term to its documents.
 
 use super::PlanOptions;
 use super::candidate::Conditions;
@@ -11,7 +11,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_keys::FieldOrder;
 use quire_text::TextSearch;
 
-/// Refuses what a search leaves no choice about.
+/// Rejects a hint or a `$natural` sort on a `$text` query.
 pub(crate) fn check(sort: &[(String, i32)], options: &PlanOptions<'_>) -> Result<()> {
     if options.hint.is_some() {
         return Err(CommandError::bad_value("text and hint not allowed in same query"));
@@ -24,8 +24,8 @@ pub(crate) fn check(sort: &[(String, i32)], options: &PlanOptions<'_>) -> Result
     Ok(())
 }
 
-/// The scan of a text index that finds the words of a search. The fields in front of the words have to
-/// equal something.
+/// Returns the text index bounds for the search terms. All prefix fields must have equality
+/// predicates.
 pub(crate) fn scan(
     conditions: &Conditions<'_>,
     index: &IndexDescription,
@@ -39,12 +39,12 @@ pub(crate) fn scan(
     (scan.fixed_fields >= at).then_some(scan)
 }
 
-/// Whether a search stands in some branch of an `$or`.
+/// Returns whether any branch of an `$or` contains `$text`.
 pub(crate) fn is_in(branches: &[FilterNode]) -> bool {
     branches.iter().any(|branch| text_in(branch).is_some())
 }
 
-/// The error of a search that no index answers as it stands in its filter.
+/// Returns the error for a `$text` query without a usable index.
 pub(crate) fn unanswerable() -> CommandError {
     CommandError::new(
         Code::NoQueryExecutionPlans,

@@ -1,7 +1,7 @@
-//! The ways to run a query, while one of them is chosen.
+//! Candidate plans: their ranking rules and their conversion into a `QueryPlan`.
 //!
-//! Owns the rules of preference, and the step from what was taken to a plan. Every way is judged by its
-//! bounds; ranges of bytes are only made where they are walked or counted.
+//! Candidates are compared by their bounds. Encoded key ranges are built only when they are scanned
+//! or counted.
 
 use super::covered::ToldFields;
 use super::description::IndexDescription;
@@ -13,31 +13,31 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::sync::{Arc, LazyLock};
 
-/// The order of preference, best first.
+/// The rule-based rank of a candidate plan, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
-    /// Rows named by their `_id`.
+    /// Point lookups by `_id`.
     RowLookup,
     UniqueEquality,
     Equality,
     UnionOfEqualities,
-    /// A range whose scan gives the order of the sort.
+    /// A range scan that provides the sort order.
     SortedRange,
-    /// The order of the sort without bounds, where the query stops early.
+    /// An unbounded scan in sort order, for a query with a limit.
     SortedEarly,
     Range,
     UnionOfRanges,
-    /// The order of the sort without bounds, over all documents.
+    /// An unbounded scan in sort order, without a limit.
     Sorted,
-    /// An index that does not have all documents, so it is smaller than the collection.
+    /// A full scan of a sparse or partial index, which is smaller than the collection.
     WholePartialIndex,
-    /// All keys of an index, which tell what is looked at.
+    /// A full scan of an index that covers the query.
     WholeCoveringIndex,
     Collection,
 }
 
 impl Rank {
-    /// Whether the bounds leave out enough to make a branch of a union worth its own scan.
+    /// Returns whether the plan has selective bounds, as each branch of a union must.
     pub(super) fn is_bounded(self) -> bool {
         matches!(
             self,
@@ -52,7 +52,7 @@ impl Rank {
     }
 }
 
-/// One way to run the query.
+/// One candidate plan for a query.
 #[derive(Clone)]
 pub(super) struct QueryWay<'i> {
     pub(super) rank: Rank,
@@ -72,20 +72,20 @@ pub(super) enum Target<'i> {
         at: usize,
         index: Cow<'i, IndexDescription>,
         scan: ScanBounds,
-        /// Every value of so many leading fields is scanned by itself, side by side with the others, so that
-        /// the order behind them is that of the whole.
+        /// Number of leading fields whose values are exploded into separate scans, which are merged
+        /// on the remaining fields.
         apart: usize,
-        /// What its entries tell, where documents need not be read.
+        /// The covered fields, if no documents need to be fetched.
         told: Option<ToldFields>,
     },
     Union(Vec<QueryWay<'i>>),
-    /// A union of indexes in the order that they have in common.
+    /// A sort-merge of index scans that share a key suffix.
     SortedUnion(Vec<QueryWay<'i>>),
-    /// What two indexes both lead to.
+    /// The intersection of two index scans.
     Intersection(Vec<QueryWay<'i>>),
 }
 
-/// The rows of a clustered collection, seen as an index.
+/// The primary key of a clustered collection, described as an index.
 pub(super) static ROWS: LazyLock<IndexDescription> = LazyLock::new(|| IndexDescription {
     spec: Arc::new(IndexSpec::on_id()),
     multikey: 0,
@@ -93,7 +93,7 @@ pub(super) static ROWS: LazyLock<IndexDescription> = LazyLock::new(|| IndexDescr
 });
 
 impl<'i> QueryWay<'i> {
-    /// The approximate memory that the bounds of all its scans take.
+    /// Returns the approximate memory size of the bounds of all scans.
     pub(super) fn bounds_bytes(&self) -> usize {
         match &self.target {
             Target::Nothing => 0,
@@ -106,7 +106,7 @@ impl<'i> QueryWay<'i> {
         }
     }
 
-    /// What ways are compared by: smaller is better.
+    /// Returns the key by which candidates are ranked; smaller is better.
     pub(super) fn preference(&self) -> impl Ord + use<> {
         let (equal, ranges, range, fields) = match &self.target {
             Target::Nothing
@@ -122,7 +122,7 @@ impl<'i> QueryWay<'i> {
         (self.rank, Reverse(equal), !self.provides_sort, reads, ranges, !range, fields)
     }
 
-    /// Whether keys are enough and no document is read.
+    /// Returns whether the plan is covered and fetches no documents.
     pub(super) fn is_covered(&self) -> bool {
         matches!(self.target, Target::Index { told: Some(_), .. })
     }
@@ -132,7 +132,7 @@ impl<'i> QueryWay<'i> {
         QueryPlan { access: self.into_access(), provides_sort }
     }
 
-    /// The keys that are visited: in which index, or among the rows.
+    /// Returns the scanned key ranges, each with its index, or `None` for the primary rows.
     pub(super) fn visited(&self) -> Vec<(Option<usize>, Vec<Range>)> {
         match &self.target {
             Target::Nothing => Vec::new(),
@@ -147,8 +147,8 @@ impl<'i> QueryWay<'i> {
         }
     }
 
-    /// Whether no longer a way than another one for certain: all that bounds the other one bounds it too, and
-    /// it gives the order of the sort if the other one does.
+    /// Returns whether this plan dominates `other`: it has all of its bounds, and provides the sort
+    /// and covers the query whenever `other` does.
     pub(super) fn is_as_short_as(&self, other: &QueryWay<'_>) -> bool {
         let (Some(own), Some(others)) = (self.bounds(), other.bounds()) else { return false };
         (self.provides_sort || !other.provides_sort)
@@ -156,7 +156,7 @@ impl<'i> QueryWay<'i> {
             && others.iter().all(|bound| own.contains(bound))
     }
 
-    /// What bounds it, by the paths of the fields; of a union there is nothing to be said in one word.
+    /// Returns the leading bounds by field path, or `None` unless the plan is a single scan.
     fn bounds(&self) -> Option<Vec<(&str, &Intervals)>> {
         let (index, scan) = match &self.target {
             Target::Rows { scan, .. } => (&*ROWS, scan),
@@ -171,7 +171,8 @@ impl<'i> QueryWay<'i> {
         Some(leading.filter(|(_, bounds)| !bounds.is_all()).collect())
     }
 
-    /// Whether the keys of both are in one order behind the values that are apart.
+    /// Returns whether both scans have the same direction and key suffix after their exploded
+    /// fields.
     pub(super) fn goes_on_as(&self, other: &QueryWay<'_>) -> bool {
         let behind = |way: &QueryWay<'_>| match &way.target {
             Target::Index { index, apart, .. } => {
@@ -182,7 +183,8 @@ impl<'i> QueryWay<'i> {
         behind(self).is_some_and(|own| behind(other) == Some(own))
     }
 
-    /// Whether its keys are in the order of their rows, each of which has one.
+    /// Returns whether the scan yields one key per row in primary key order, as intersection
+    /// requires.
     pub(super) fn is_by_row(&self) -> bool {
         match &self.target {
             Target::Index { index: Cow::Borrowed(index), scan, apart: 0, .. } => {
@@ -193,7 +195,7 @@ impl<'i> QueryWay<'i> {
         }
     }
 
-    /// What both ways lead to, whose keys are in the order of their rows.
+    /// Builds the intersection of two plans that are both in primary key order.
     pub(super) fn meeting(self, other: QueryWay<'i>) -> QueryWay<'i> {
         QueryWay {
             rank: Rank::Equality,
@@ -243,7 +245,8 @@ impl<'i> QueryWay<'i> {
     }
 }
 
-/// Whether a document may be found more than once. One key in every field is one entry of a document.
+/// Returns whether the scan may find a document more than once. With a single point on every field,
+/// it cannot.
 fn repeats(index: &IndexDescription, scan: &ScanBounds) -> bool {
     scan.has_several_keys || index.multikey != 0 && scan.fixed_fields < index.spec.fields.len()
 }
@@ -261,7 +264,7 @@ fn through(
     IndexScan { index: at, ranges, checks, backwards, repeats, told: None, bounds }
 }
 
-/// One scan for every combination of the values of the first fields.
+/// Builds one scan per combination of values of the exploded leading fields.
 fn merged(
     at: usize,
     index: &IndexDescription,
@@ -309,7 +312,7 @@ fn kept(index: &IndexDescription, scan: ScanBounds, backwards: bool) -> VisitedB
 }
 
 impl QueryPlan {
-    /// Puts the range of `min` and `max` in place of the bounds.
+    /// Replaces the scan's bounds with the `min`/`max` range.
     pub(super) fn restrict(&mut self, range: Range) {
         match &mut self.access {
             AccessPath::Index(scan) => {

@@ -1,7 +1,7 @@
-//! What a wildcard index can do for a filter: of each path that is asked about it is an index of its own.
+//! Planning for wildcard indexes, which act as a separate index on each queried path.
 //!
-//! Its entries have no documents and no arrays for values, only what is in them, and nothing for what is
-//! missing. So it serves conditions on other values alone, and `{$exists: true}` by the paths themselves.
+//! A wildcard index stores only leaf values: no whole documents or arrays, and nothing for missing
+//! fields. It therefore serves predicates on scalars, and `{$exists: true}` by scanning paths.
 
 use super::candidate::{Candidate, Conditions};
 use super::description::IndexDescription;
@@ -13,10 +13,11 @@ use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec, WildcardScope, ar
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// So many paths of a filter are looked at: the more there are, the less one more of them helps.
+/// Maximum number of filter paths considered, since further ones help little.
 const PATHS_MAX: usize = 16;
 
-/// The scans that a filter may use, each with the index as it is for its path. The best bounded is last.
+/// Returns the usable scans, each with the index specialised to its path. The most selective is
+/// last.
 pub(crate) fn scans(
     conditions: &Conditions<'_>,
     index: &IndexDescription,
@@ -37,18 +38,19 @@ fn on_path(
     path: &str,
 ) -> Option<(IndexDescription, ScanBounds)> {
     let at = index.spec.fields.iter().position(|field| field.order == FieldOrder::Paths)?;
-    // What the index has no entries for must not bound the scan.
+    // Predicates on values that the index does not store must not bound the scan.
     let conditions =
         conditions.only(|it| it.path != path || (serves(it, scope) && !asks_for_container(it)));
     let only_exists = conditions.on_path(path).all(|it| matches!(*it.predicate, Predicate::Exists));
     let index = as_index_on(index, at, path);
     let paths = if only_exists { with_below(path) } else { Intervals::of(vec![point(path)]) };
     let scan = scan::of_index_with(&conditions, &index, Some(&MadeField::of(at, paths)))?;
-    // The entries of one path are worth nothing where they lie apart.
+    // The scan is useful only if the path's entries are contiguous or the prefix has a range.
     (scan.equal_fields > at || scan.has_range).then_some((index, scan))
 }
 
-/// The scan by the fields in front of the wildcard alone, for which every document has an entry.
+/// Returns a scan bounded only by the fields before the wildcard, for which every document has an
+/// entry.
 fn in_front(
     conditions: &Conditions<'_>,
     index: &IndexDescription,
@@ -62,7 +64,7 @@ fn in_front(
     is_bounded.then_some((index, scan))
 }
 
-/// The index as it is for one path, which stands in the place of the wildcard.
+/// Returns the index with `path` substituted for the wildcard.
 fn as_index_on(index: &IndexDescription, at: usize, path: &str) -> IndexDescription {
     let mut fields = index.spec.fields.clone();
     if let Some(IndexField { path: wildcard, .. }) = fields.get_mut(at + 1) {
@@ -76,7 +78,7 @@ fn point(path: &str) -> Interval {
     Interval::point(RawValue::String(path).into())
 }
 
-/// A path and all that lie below it.
+/// Returns bounds for `path` and all of its subpaths.
 fn with_below(path: &str) -> Intervals {
     let (first, end) = (format!("{path}."), format!("{path}/"));
     let below =
@@ -84,15 +86,16 @@ fn with_below(path: &str) -> Intervals {
     Intervals::of(vec![point(path), below])
 }
 
-/// Whether a condition is a `$type` that documents or arrays meet. It is scanned like `{$exists: true}`.
+/// Returns whether a predicate is a `$type` test for objects or arrays, which is scanned like
+/// `{$exists: true}`.
 fn asks_for_container(candidate: &Candidate<'_>) -> bool {
     matches!(&*candidate.predicate, Predicate::Type(types) if types.has_tag(0x03) || types.has_tag(0x04))
 }
 
-/// Whether the index has an entry for each document that meets a condition.
+/// Returns whether the index has an entry for every document that satisfies the predicate.
 fn serves(candidate: &Candidate<'_>, scope: &WildcardScope) -> bool {
     let path = &*candidate.path;
-    // A number may mean a position, which no path of an entry has.
+    // A numeric component may be an array index, which indexed paths do not contain.
     if path.split('.').any(|name| array_position(name).is_some()) {
         return false;
     }

@@ -1,7 +1,7 @@
-//! Applying a projection to one document.
+//! Applies a projection to one document.
 //!
-//! Recursion follows the tree of the projection and the nesting of the document's arrays, both of
-//! which are bounded by the depth of valid BSON.
+//! Recursion follows the projection tree and the document's nested arrays, both bounded by the BSON
+//! nesting limit.
 
 use super::{ArraySlice, Fields, Node, ProjectionKind};
 use crate::document::row::check_row_size;
@@ -10,7 +10,7 @@ use crate::limits::interruption::checkpoint;
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// The application to one document.
+/// The context for projecting one document.
 #[derive(Clone, Copy)]
 pub(super) struct ProjectionRun<'r> {
     pub(super) env: &'r Env<'r>,
@@ -18,17 +18,18 @@ pub(super) struct ProjectionRun<'r> {
     pub(super) kind: ProjectionKind,
 }
 
-/// The element that `$` stands for.
+/// The state of the positional `$` operator.
 #[derive(Clone, Copy)]
 pub(super) enum Matched {
-    /// To be shown of the first array on the way; none when the filter found no element.
+    /// The position to select in the first array on the path; `None` if the filter matched no
+    /// element.
     At(Option<usize>),
-    /// Already shown: this is below it.
+    /// The element was already selected at an outer level.
     Above,
 }
 
 impl ProjectionRun<'_> {
-    /// Projects the document at one level.
+    /// Projects one level of the document.
     pub(super) fn fields(
         self,
         fields: &Fields,
@@ -41,7 +42,7 @@ impl ProjectionRun<'_> {
                 Some(node) => {
                     self.field(node, element, out)?;
                     awaited = awaited.saturating_sub(1);
-                    // The rest of the document holds nothing that is to be shown.
+                    // All included fields have been found.
                     if awaited == 0 && self.kind == ProjectionKind::Inclusion {
                         break;
                     }
@@ -55,13 +56,13 @@ impl ProjectionRun<'_> {
         if fields.computes { self.added_fields(fields, doc, out) } else { Ok(()) }
     }
 
-    /// Projects one field that the specification names and the document has.
+    /// Projects one field that is present in both the specification and the document.
     fn field(self, node: &Node, element: RawElement<'_>, out: &mut DocBuilder) -> Result<()> {
         match node {
             Node::Include => {
                 out.append_element(element);
             }
-            // Computed fields follow when the level is done.
+            // Computed and `$elemMatch` fields are appended at the end of the level.
             Node::Exclude | Node::Computed(_) | Node::ElemMatch(_) => {}
             Node::Slice(slice) => append_slice(*slice, element, out),
             Node::Positional => match (element.value(), self.matched) {
@@ -92,7 +93,7 @@ impl ProjectionRun<'_> {
             _ if self.kind == ProjectionKind::Exclusion => {
                 out.append_element(element);
             }
-            // A scalar has none of the included fields below it.
+            // A scalar has no subfields to include.
             _ => {}
         }
         outcome
@@ -124,7 +125,8 @@ impl ProjectionRun<'_> {
             _ if self.kind == ProjectionKind::Exclusion => {
                 out.push_raw(item.tag(), item.value_bytes());
             }
-            // Where fields are computed, each item becomes a document that has them.
+            // With computed subfields, a scalar element is replaced by a document that contains
+            // them.
             _ if fields.computes => {
                 out.push_with(|out| outcome = self.added_fields(fields, RawDoc::EMPTY, out));
             }
@@ -133,8 +135,8 @@ impl ProjectionRun<'_> {
         outcome
     }
 
-    /// Appends what the document's own fields did not give: computed values, `$elemMatch`, and
-    /// levels that exist only because something below them is computed.
+    /// Appends computed fields, `$elemMatch` results, and levels that exist only for their computed
+    /// subfields.
     fn added_fields(self, fields: &Fields, doc: RawDoc<'_>, out: &mut DocBuilder) -> Result<()> {
         for (name, node) in fields.entries.iter() {
             checkpoint()?;
@@ -170,7 +172,7 @@ impl ProjectionRun<'_> {
     }
 }
 
-/// The item of an array that the filter matched.
+/// Returns the array element that the filter matched.
 fn item_at(array: RawDoc<'_>, position: Option<usize>) -> Result<RawElement<'_>> {
     let Some(position) = position else {
         return Err(CommandError::location(
@@ -183,7 +185,8 @@ fn item_at(array: RawDoc<'_>, position: Option<usize>) -> Result<RawElement<'_>>
         .ok_or_else(|| CommandError::location(51247, "positional operator '.$' element mismatch"))
 }
 
-/// True when computed fields below a value were written where the value stands.
+/// Returns whether a value is a document or array, into which computed subfields have already been
+/// written.
 fn holds_fields(value: Option<RawValue<'_>>) -> bool {
     matches!(value, Some(RawValue::Document(_) | RawValue::Array(_)))
 }

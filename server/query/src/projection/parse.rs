@@ -1,7 +1,7 @@
-//! Reading a projection's specification.
+//! Parsing and validation of projections, with MongoDB's error codes.
 //!
-//! Owns the rules about what may stand beside what, each with MongoDB's code. Whether the projection
-//! includes or excludes is known only when the whole specification was read.
+//! Whether a projection is an inclusion or an exclusion is known only after the whole specification
+//! has been read.
 
 use super::{ArraySlice, Fields, Node, Projection, ProjectionKind, ProjectionMode};
 use crate::Constants;
@@ -42,7 +42,7 @@ pub(super) fn projection(
     Ok(Projection { kind, root, positional: parser.seen.positional })
 }
 
-/// Notes at every level whether something below is computed or positional.
+/// Records at each level whether a descendant is computed or positional.
 fn note_contents(fields: &mut Fields) {
     for node in fields.entries.values_mut() {
         match node {
@@ -58,7 +58,7 @@ fn note_contents(fields: &mut Fields) {
     }
 }
 
-/// What was seen so far, for the rules that look across fields.
+/// Parser state for the rules that span several fields.
 #[derive(Default)]
 struct Seen {
     kind: Option<ProjectionKind>,
@@ -70,7 +70,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// The kind of a specification that names only `_id` and operators that fit both kinds.
+    /// Returns the kind of a projection that has only `_id` and operators valid in both kinds.
     fn ambiguous_kind(&self) -> ProjectionKind {
         let inclusion =
             if self.slice { self.id_included } else { self.elem_match || self.id_included };
@@ -185,7 +185,8 @@ impl Parser<'_> {
         self.set_inclusion(path)
     }
 
-    /// A value that is neither a flag nor a document: computed in `find` since 4.4.
+    /// Parses a value that is neither a flag nor a document as an expression, which `find` allows
+    /// since MongoDB 4.4.
     fn literal(&mut self, element: RawElement<'_>, fields: &mut Fields) -> Result<()> {
         let expression = self.expression(element.value())?;
         add_at(fields, element.key(), Node::Computed(Box::new(expression)))?;
@@ -202,7 +203,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// An operator, or the projection of a sub-document.
+    /// Parses an operator or a nested projection.
     fn sub_document(
         &mut self,
         element: RawElement<'_>,
@@ -245,7 +246,8 @@ impl Parser<'_> {
                         self.seen.slice = true;
                         return Ok(());
                     }
-                    // What cannot be a window there may be the expression of that name.
+                    // If it is not a valid `find` `$slice`, try the aggregation expression of the
+                    // same name.
                     Err(refusal) => self.computed(operator, whole).map_err(|error| {
                         let text = slice_refusal(whole, &refusal, &error);
                         error.with_message(text)
@@ -293,8 +295,8 @@ impl Parser<'_> {
         Ok(Node::Computed(Box::new(expression)))
     }
 
-    /// Metadata stand beside fields that go as well as beside those that stay. Alone they are shown with
-    /// the whole document by `find`, and with its `_id` by `$project`.
+    /// Parses `$meta`, which is valid in both inclusions and exclusions. On its own it keeps the
+    /// whole document in `find`, and only `_id` in `$project`.
     fn metadata(&mut self, whole: RawValue<'_>) -> Result<Node> {
         if self.mode == ProjectionMode::Aggregate {
             self.seen.kind.get_or_insert(ProjectionKind::Inclusion);
@@ -332,7 +334,7 @@ impl Parser<'_> {
     }
 }
 
-/// Adds a node at a dotted path, making the levels above it.
+/// Adds a node at a dotted path, creating intermediate levels.
 fn add_at(fields: &mut Fields, path: &str, node: Node) -> Result<()> {
     field_path::components(path)?;
     let (level, name) = match path.rsplit_once('.') {
@@ -345,13 +347,14 @@ fn add_at(fields: &mut Fields, path: &str, node: Node) -> Result<()> {
     Ok(())
 }
 
-/// The level below a path, made when there is none yet: `{"a.b": 1, a: {c: 1}}` names two fields.
+/// Returns the level under `path`, creating it if needed, so `{"a.b": 1, a: {c: 1}}` merges into
+/// one level.
 fn level_at<'f>(fields: &'f mut Fields, path: &str) -> Result<&'f mut Fields> {
     field_path::components(path)?;
     descend(fields, path, path)
 }
 
-/// The level below `above`, on the way to `path`.
+/// Returns the level under the prefix `above`. `path` is the full path, for error messages.
 fn descend<'f>(fields: &'f mut Fields, above: &str, path: &str) -> Result<&'f mut Fields> {
     let mut level = fields;
     let mut passed = 0;
@@ -373,7 +376,7 @@ fn descend<'f>(fields: &'f mut Fields, above: &str, path: &str) -> Result<&'f mu
     Ok(level)
 }
 
-/// The truth of a number or boolean; `None` for every other type.
+/// Returns the truth value of a number or boolean, or `None` for other types.
 fn truth(value: RawValue<'_>) -> Option<bool> {
     if let RawValue::Boolean(flag) = value {
         return Some(flag);
@@ -381,7 +384,7 @@ fn truth(value: RawValue<'_>) -> Option<bool> {
     Number::from_raw(value).map(|n| n.compare(Number::Int32(0)) != Ordering::Equal)
 }
 
-/// A path around its first `$` component.
+/// A path split at its first `$` component.
 #[derive(Clone, Copy)]
 struct Positional<'p> {
     before: &'p str,

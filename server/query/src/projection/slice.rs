@@ -1,9 +1,9 @@
-//! `find`'s `$slice`: a window of an array.
+//! The `$slice` projection operator of `find`.
 
 use quire_bson::{Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// A window: how many elements to skip (from the end when negative) and how many to keep.
+/// An array slice: the number of elements to skip (from the end if negative) and to keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ArraySlice {
     skip: i64,
@@ -11,7 +11,7 @@ pub(super) struct ArraySlice {
 }
 
 impl ArraySlice {
-    /// `n` or `[skip, limit]`.
+    /// Parses `n` or `[skip, limit]`.
     pub(super) fn parse(value: RawValue<'_>) -> Result<ArraySlice> {
         if let Some(n) = integer(value) {
             let skip = if n < 0 { n } else { 0 };
@@ -46,7 +46,7 @@ impl ArraySlice {
         Ok(ArraySlice { skip, limit })
     }
 
-    /// The first position of the window over `len` elements, and its length.
+    /// Returns the start and length of the slice within an array of `len` elements.
     pub(super) fn window(self, len: usize) -> (usize, usize) {
         let from_end = usize::try_from(self.skip.unsigned_abs()).unwrap_or(usize::MAX);
         let first = if self.skip < 0 { len.saturating_sub(from_end) } else { from_end.min(len) };
@@ -54,14 +54,14 @@ impl ArraySlice {
         (first, limit.min(len - first))
     }
 
-    /// The elements of `array` inside the window.
+    /// Returns the sliced elements of `array`.
     pub(super) fn of(self, array: RawDoc<'_>) -> impl Iterator<Item = quire_bson::RawElement<'_>> {
         let (first, count) = self.window(array.count());
         array.iter().skip(first).take(count)
     }
 }
 
-/// A number cut to 32 bits, as MongoDB reads the arguments here.
+/// Converts a number to an integer clamped to 32 bits, as MongoDB does for `$slice`.
 fn integer(value: RawValue<'_>) -> Option<i64> {
     let wide = match Number::from_raw(value)? {
         Number::Int32(n) => i64::from(n),
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_window_is_cut_to_the_array() {
+    fn slice_is_clamped_to_array() {
         for ((skip, limit), len, window) in [
             ((0, 2), 5, (0, 2)),
             ((-2, 2), 5, (3, 2)),

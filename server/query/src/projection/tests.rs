@@ -22,7 +22,7 @@ fn refused(spec: Document, filter: Option<Document>, mode: ProjectionMode) -> (i
 }
 
 #[test]
-fn included_fields_keep_the_order_of_the_document_and_id_comes_along() {
+fn inclusion_keeps_document_order_and_id() {
     for (spec, expected) in [
         (doc! { "c": 1, "a": 1 }, doc! { "_id": 1, "a": 2, "c": 4 }),
         (doc! { "c": true, "_id": 0 }, doc! { "c": 4 }),
@@ -39,7 +39,7 @@ fn included_fields_keep_the_order_of_the_document_and_id_comes_along() {
 }
 
 #[test]
-fn excluded_fields_go_and_the_rest_stays() {
+fn exclusion_removes_only_named_fields() {
     for (spec, expected) in [
         (doc! { "a": 0 }, doc! { "_id": 1, "b": { "x": 1, "y": 2 } }),
         (doc! { "_id": 0 }, doc! { "a": 2, "b": { "x": 1, "y": 2 } }),
@@ -54,7 +54,7 @@ fn excluded_fields_go_and_the_rest_stays() {
 }
 
 #[test]
-fn dotted_and_nested_specifications_mean_the_same() {
+fn dotted_and_nested_forms_are_equivalent() {
     let doc = doc! { "a": { "b": 1, "c": 2 }, "d": 3 };
     for spec in [doc! { "a.b": 1 }, doc! { "a": { "b": 1 } }] {
         assert_eq!(find(spec, doc.clone()), doc! { "a": { "b": 1 } });
@@ -66,7 +66,7 @@ fn dotted_and_nested_specifications_mean_the_same() {
 }
 
 #[test]
-fn arrays_are_projected_element_by_element() {
+fn arrays_are_projected_per_element() {
     let doc = doc! { "a": [{ "b": 1, "c": 2 }, 5, [{ "b": 3, "c": 4 }], {}] };
     assert_eq!(find(doc! { "a.b": 1 }, doc.clone()), doc! { "a": [{ "b": 1 }, [{ "b": 3 }], {}] });
     assert_eq!(find(doc! { "a.b": 0 }, doc), doc! { "a": [{ "c": 2 }, 5, [{ "c": 4 }], {}] });
@@ -75,7 +75,7 @@ fn arrays_are_projected_element_by_element() {
 }
 
 #[test]
-fn slice_cuts_arrays_and_keeps_the_rest() {
+fn slice_trims_arrays_and_keeps_other_fields() {
     let doc = doc! { "_id": 1, "a": [1, 2, 3, 4], "b": 2 };
     for (spec, expected) in [
         (doc! { "a": { "$slice": 2 } }, doc! { "_id": 1, "a": [1, 2], "b": 2 }),
@@ -96,7 +96,7 @@ fn slice_cuts_arrays_and_keeps_the_rest() {
 }
 
 #[test]
-fn the_positional_operator_keeps_the_matched_element() {
+fn positional_operator_keeps_matched_element() {
     let filter = doc! { "a": { "$gt": 1 } };
     let project = |spec: Document, doc: Document, position| {
         let projection = parse(&spec, Some(&filter), ProjectionMode::Find).unwrap();
@@ -112,14 +112,14 @@ fn the_positional_operator_keeps_the_matched_element() {
     assert_eq!(project(doc! { "a.$": 1 }, doc, Some(9)), Err(51247));
     let doc = doc! { "a": [{ "b": [1, 2], "c": 1 }, { "b": [3, 4], "c": 2 }] };
     assert_eq!(project(doc! { "a.b.$": 1 }, doc, Some(1)), Ok(doc! { "a": [{ "b": [3, 4] }] }));
-    // Of a field that is no array, or not there, there is no element to ask for.
+    // A non-array or missing field needs no matched position.
     let doc = doc! { "_id": 1, "a": [1, 2], "b": 1 };
     assert_eq!(project(doc! { "b.$": 1 }, doc.clone(), None), Ok(doc! { "_id": 1, "b": 1 }));
     assert_eq!(project(doc! { "c.$": 1 }, doc, None), Ok(doc! { "_id": 1 }));
 }
 
 #[test]
-fn inclusion_and_exclusion_do_not_mix() {
+fn mixing_inclusion_and_exclusion_is_rejected() {
     for (spec, code, message) in [
         (doc! { "a": 1, "b": 0 }, 31254, "Cannot do exclusion on field b in inclusion projection"),
         (doc! { "a": 0, "b": 1 }, 31253, "Cannot do inclusion on field b in exclusion projection"),
@@ -134,7 +134,7 @@ fn inclusion_and_exclusion_do_not_mix() {
 }
 
 #[test]
-fn paths_that_collide_are_refused() {
+fn path_collisions_are_rejected() {
     for (spec, code, message) in [
         (doc! { "a.b": 1, "a": 1 }, 31250, "Path collision at a"),
         (doc! { "a": 1, "a.b.c": 1 }, 31249, "Path collision at a.b.c remaining portion b.c"),
@@ -146,7 +146,7 @@ fn paths_that_collide_are_refused() {
 }
 
 #[test]
-fn malformed_specifications_are_refused_with_their_codes() {
+fn malformed_projections_return_mongodb_errors() {
     let empty = "An empty sub-projection is not a valid value. Found empty object at path";
     for (spec, code, message) in [
         (doc! { "a": {} }, 51270, empty),
@@ -185,7 +185,7 @@ fn malformed_specifications_are_refused_with_their_codes() {
 }
 
 #[test]
-fn misplaced_positional_operators_are_refused_with_their_codes() {
+fn misplaced_positional_operator_is_rejected() {
     let filter = || Some(doc! { "$and": [{ "a": 1 }, { "b": 1 }] });
     for (spec, code) in [
         (doc! { "a.$": 1, "b.$": 1 }, 31276),
@@ -205,14 +205,14 @@ fn misplaced_positional_operators_are_refused_with_their_codes() {
 }
 
 #[test]
-fn aggregation_knows_no_find_operators() {
+fn project_stage_rejects_find_operators() {
     let spec = doc! { "a": { "$elemMatch": { "b": 1 } } };
     assert_eq!(refused(spec, None, ProjectionMode::Aggregate).0, 168);
     assert_eq!(refused(doc! {}, None, ProjectionMode::Aggregate).0, 51272);
 }
 
 #[test]
-fn metadata_stand_beside_fields_of_either_kind() {
+fn meta_is_allowed_in_both_kinds() {
     let document = || doc! { "_id": 1, "a": 1, "b": 2 };
     let meta = doc! { "$meta": "randVal" };
     for (spec, found, aggregated) in [
@@ -226,12 +226,12 @@ fn metadata_stand_beside_fields_of_either_kind() {
 }
 
 #[test]
-fn a_slice_of_no_window_tells_both_readings() {
+fn invalid_slice_reports_both_syntaxes() {
     let (code, message) = refused(doc! { "a": { "$slice": "x" } }, None, ProjectionMode::Find);
     assert_ne!(code, 31273);
     assert!(message.starts_with("Invalid $slice syntax. The given syntax { $slice: \"x\" }"));
     assert!(message.contains("Location31273: $slice only supports numbers and [skip, limit]"));
-    // So does one that stands where something else does.
+    // A `$slice` with a path collision also reports both errors.
     let beside = doc! { "a.$": 1, "a": { "$slice": 1 } };
     let (code, message) = refused(beside, Some(doc! { "a": 1 }), ProjectionMode::Find);
     assert_eq!(code, 28667);
@@ -239,13 +239,13 @@ fn a_slice_of_no_window_tells_both_readings() {
 }
 
 #[test]
-fn an_identity_is_recognised() {
+fn identity_projection_is_recognised() {
     assert!(parse(&doc! {}, None, ProjectionMode::Find).unwrap().is_identity());
     assert!(parse(&doc! { "_id": 0 }, None, ProjectionMode::Find).is_ok_and(|p| !p.is_identity()));
 }
 
 #[test]
-fn kept_values_of_every_type_are_copied_unchanged() {
+fn included_values_are_copied_unchanged() {
     let doc = doc! {
         "s": "x", "d": 1.5, "n": Bson::Null, "m": Bson::MinKey, "a": [1, { "x": [] }],
         "t": Bson::Timestamp(quire_bson::Timestamp { time: 1, increment: 2 }),
@@ -255,7 +255,7 @@ fn kept_values_of_every_type_are_copied_unchanged() {
 }
 
 #[test]
-fn elem_match_keeps_the_first_matching_element_behind_the_other_fields() {
+fn elem_match_appends_first_matching_element() {
     for (spec, doc, expected) in [
         (
             doc! { "a": { "$elemMatch": { "b": { "$gt": 1 } } } },
@@ -279,7 +279,7 @@ fn elem_match_keeps_the_first_matching_element_behind_the_other_fields() {
 }
 
 #[test]
-fn elem_match_and_the_positional_operator_exclude_each_other() {
+fn elem_match_conflicts_with_positional_operator() {
     let filter = || Some(doc! { "b": 1 });
     let elem_match = doc! { "$elemMatch": { "x": 1 } };
     let first = doc! { "a": elem_match.clone(), "b.$": 1 };
@@ -294,7 +294,7 @@ fn project(spec: Document, doc: Document) -> Document {
 }
 
 #[test]
-fn computed_fields_follow_the_included_ones_in_the_order_of_the_specification() {
+fn computed_fields_follow_included_fields() {
     let doc = doc! { "_id": 1, "a": 2, "b": 3 };
     for (spec, expected) in [
         (doc! { "s": { "$add": ["$a", "$b"] }, "b": 1 }, doc! { "_id": 1, "b": 3, "s": 5 }),
@@ -328,7 +328,7 @@ fn computed_fields_reach_into_documents_and_arrays() {
 }
 
 #[test]
-fn expressions_do_not_fit_exclusions_and_unknown_ones_are_named() {
+fn invalid_expressions_are_rejected() {
     for (spec, code) in [
         (doc! { "a": 0, "b": { "$add": [1, 2] } }, 31252),
         (doc! { "a": 0, "b": "$x" }, 31310),
@@ -340,13 +340,13 @@ fn expressions_do_not_fit_exclusions_and_unknown_ones_are_named() {
 }
 
 #[test]
-fn a_slice_of_three_arguments_is_the_expression() {
+fn three_argument_slice_is_expression() {
     let spec = doc! { "a": { "$slice": ["$a", 1, 1] } };
     assert_eq!(find(spec, doc! { "_id": 1, "a": [1, 2, 3] }), doc! { "_id": 1, "a": [2] });
 }
 
 #[test]
-fn a_field_computed_below_an_array_makes_a_document_of_each_item() {
+fn computed_subfield_replaces_scalar_elements() {
     for spec in [doc! { "a.b": "new" }, doc! { "a": { "b": "new" } }] {
         let doc = doc! { "a": ["s", { "b": 1 }, 5, [7]] };
         let new = doc! { "b": "new" };
@@ -356,7 +356,7 @@ fn a_field_computed_below_an_array_makes_a_document_of_each_item() {
 }
 
 #[test]
-fn a_path_and_a_document_may_name_fields_of_one_level() {
+fn dotted_and_nested_forms_merge() {
     let doc = doc! { "b": { "a": 1, "c": 2, "d": 3 } };
     for spec in [doc! { "b.c": 1, "b": { "a": 1 } }, doc! { "b": { "a": 1 }, "b.c": 1 }] {
         assert_eq!(find(spec, doc.clone()), doc! { "b": { "a": 1, "c": 2 } });

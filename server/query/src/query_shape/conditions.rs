@@ -1,11 +1,11 @@
-//! Filters in a shape: every condition by itself, without the values that it compares with.
+//! The shape of a filter: one entry per predicate, with placeholders for values.
 
 use super::expressions::expression;
 use super::literals::placeholder;
 use crate::filter::is_operator_document;
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue, doc};
 
-/// Operators that say more of another one, beside which they stand.
+/// Operators that modify a sibling operator and must stay with it.
 const BESIDE_OTHERS: &[&str] = &["$options", "$maxDistance", "$minDistance"];
 
 pub(super) fn filter(conditions: RawDoc<'_>) -> Document {
@@ -22,7 +22,7 @@ pub(super) fn filter(conditions: RawDoc<'_>) -> Document {
 fn take_apart(condition: RawElement<'_>, apart: &mut Vec<Document>) {
     let (name, value) = (condition.key(), condition.value());
     match value {
-        // It says nothing about documents.
+        // `$comment` does not affect matching.
         _ if name == "$comment" => {}
         RawValue::Array(branches) if is_logical(name) => {
             let branches = branches.iter().filter_map(|branch| branch.value().as_document());
@@ -77,7 +77,7 @@ mod tests {
     use quire_bson::{DocBuf, Regex, doc};
 
     #[test]
-    fn conditions_keep_their_operators() {
+    fn filter_shape_keeps_operators() {
         let regex = Regex { pattern: "x".try_into().unwrap(), options: "i".try_into().unwrap() };
         for (given, expected) in [
             (doc! {}, doc! {}),

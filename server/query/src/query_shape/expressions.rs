@@ -1,4 +1,5 @@
-//! Expressions and projections in a shape: paths and operators stay, constants do not.
+//! The shape of expressions and projections: paths and operators are kept, and constants become
+//! placeholders.
 
 use super::conditions::filter;
 use super::literals::placeholder;
@@ -17,7 +18,7 @@ pub(super) fn expression(value: RawValue<'_>) -> Bson {
     }
 }
 
-/// Whether a value stands for itself.
+/// Returns whether a value is a literal.
 fn is_constant(value: RawValue<'_>) -> bool {
     match value {
         RawValue::String(text) => !text.starts_with('$'),
@@ -27,7 +28,7 @@ fn is_constant(value: RawValue<'_>) -> bool {
     }
 }
 
-/// What is shown of documents: which fields, or what is made of them.
+/// Returns the shape of a projection, with inclusion flags normalised to booleans.
 pub(super) fn projection(fields: RawDoc<'_>) -> Document {
     of_each_field(fields, |value| match value {
         RawValue::Boolean(_) | RawValue::Int32(_) | RawValue::Int64(_) | RawValue::Double(_) => {

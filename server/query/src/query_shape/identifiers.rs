@@ -1,16 +1,16 @@
-//! Shapes for those who may know how queries look, and not what is kept here: other words stand for the names of
-//! databases, collections and fields.
+//! Anonymisation of query shapes (`transformIdentifiers`): replaces database, collection and field
+//! names.
 
 use super::QueryShape;
 use super::stages::has_options;
 use quire_bson::{Bson, Document};
 
-/// Gives the word that stands for a name.
+/// Maps an identifier to its replacement.
 type Rename<'r> = &'r dyn Fn(&str) -> String;
 
 impl QueryShape {
-    /// The document of the shape with other words for all that its clients have named. A dot stays between the words
-    /// for the parts of a path.
+    /// Returns the shape with all user-defined identifiers replaced. Each component of a dotted
+    /// path is replaced separately.
     pub fn renamed(&self, rename: Rename<'_>) -> Document {
         let told = |(argument, value): (&String, &Bson)| {
             let value = match (argument.as_str(), value) {
@@ -28,7 +28,7 @@ impl QueryShape {
 fn namespace(place: &Document, rename: Rename<'_>) -> Document {
     let part = |(part, name): (&String, &Bson)| {
         let name = name.as_str().unwrap_or_default();
-        // Commands over a whole database have a name that nobody gave.
+        // The `$cmd.aggregate` pseudo-collection is not a user-defined name.
         let name = if name.starts_with('$') { name.to_owned() } else { rename(name) };
         (part.clone(), Bson::String(name))
     };
@@ -88,13 +88,12 @@ fn renamed(value: &Bson, rename: Rename<'_>) -> Bson {
     }
 }
 
-/// The word for the name of a field. Operators keep theirs.
+/// Transforms a field name. Operator names are kept.
 fn key(name: &str, rename: Rename<'_>) -> String {
     if name.starts_with('$') { name.to_owned() } else { words(name, rename) }
 }
 
-/// The word for a name, a path or an expression that is a path. What stands for values stays, and so do the names of
-/// variables that every query has, and of `_id`, which every document has.
+/// Transforms a name, path or field reference. Placeholders, system variables and `_id` are kept.
 fn word(text: &str, rename: Rename<'_>) -> String {
     if text.starts_with('?') || text == "[]" {
         return text.to_owned();
@@ -125,7 +124,7 @@ mod tests {
     use quire_bson::{DocBuf, doc};
 
     #[test]
-    fn nothing_that_a_client_has_named_is_left() {
+    fn all_user_identifiers_are_replaced() {
         let command = doc! {
             "aggregate": "people", "pipeline": [
                 {"$match": {"name.first": "x", "_id": {"$gt": 1}}},

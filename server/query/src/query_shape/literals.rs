@@ -1,8 +1,8 @@
-//! Values as a shape tells them: by their types.
+//! Type placeholders that replace literal values in a query shape.
 
 use quire_bson::{Bson, RawDoc, RawValue};
 
-/// What stands for a value.
+/// Returns the placeholder for a value, such as `"?number"`.
 pub(super) fn placeholder(value: RawValue<'_>) -> Bson {
     Bson::String(match value {
         RawValue::Array(items) => of_array(items),
@@ -10,7 +10,7 @@ pub(super) fn placeholder(value: RawValue<'_>) -> Bson {
     })
 }
 
-/// Numbers are all alike.
+/// Returns the placeholder for a value's type. All numeric types share one.
 fn type_text(value: RawValue<'_>) -> String {
     match value.is_number() {
         true => "?number".to_owned(),
@@ -18,7 +18,7 @@ fn type_text(value: RawValue<'_>) -> String {
     }
 }
 
-/// An array tells the type of its items where they have one.
+/// Returns the placeholder for an array, with its element type if that is uniform.
 fn of_array(items: RawDoc<'_>) -> String {
     let mut types = items.iter().map(|item| type_text(item.value()));
     match types.next() {
@@ -34,7 +34,7 @@ mod tests {
     use quire_bson::{Bson, DocBuf, doc};
 
     #[test]
-    fn a_value_is_told_by_its_type() {
+    fn placeholder_names_value_type() {
         for (value, expected) in [
             (Bson::from(1), "?number"),
             (Bson::from(1.5), "?number"),

@@ -1,10 +1,10 @@
-//! Pipelines in a shape.
+//! The shape of an aggregation pipeline.
 
 use super::conditions::filter;
 use super::expressions::{expression, of_each_field, projection};
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue};
 
-/// Options that name something: their texts are no constants.
+/// Stage options whose strings are identifiers or keywords rather than literals.
 const NAMING: &[&str] = &[
     "as",
     "coll",
@@ -29,7 +29,7 @@ const NAMING: &[&str] = &[
     "whenNotMatched",
 ];
 
-/// Stages whose options have names of their own.
+/// Stages whose operand is a document of named options.
 const WITH_OPTIONS: &[&str] = &[
     "$bucket",
     "$bucketAuto",
@@ -54,7 +54,7 @@ const WITH_OPTIONS: &[&str] = &[
     "$vectorSearch",
 ];
 
-/// Whether the fields of a stage are options, and not what its client has named.
+/// Returns whether a stage's field names are options rather than user-defined names.
 pub(super) fn has_options(stage: &str) -> bool {
     WITH_OPTIONS.contains(&stage)
 }
@@ -70,7 +70,7 @@ fn told(stage: RawElement<'_>) -> (String, Bson) {
         ("$match", RawValue::Document(conditions)) => filter(conditions).into(),
         ("$project", RawValue::Document(fields)) => projection(fields).into(),
         ("$sort" | "$unset", value) => value.to_bson(),
-        // All that a stage takes in one word is a name.
+        // A plain string operand is always an identifier.
         (_, RawValue::String(named)) => Bson::from(named),
         ("$facet", RawValue::Document(each)) => of_each_field(each, within).into(),
         (_, RawValue::Document(given)) if has_options(name) => options(given).into(),
@@ -100,7 +100,8 @@ fn options(given: RawDoc<'_>) -> Document {
     given.iter().map(option).collect()
 }
 
-/// One name or several, or a place that takes more than one to name.
+/// Returns the shape of an identifier option: a name, a list of names, or a document such as `{db,
+/// coll}`.
 fn named(value: RawValue<'_>) -> Bson {
     match value {
         RawValue::String(_) => value.to_bson(),
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn names_stay_and_constants_do_not() {
+    fn stage_shape_keeps_names_and_hides_literals() {
         let lookup = doc! {"$lookup": {
             "from": "d", "let": {"x": "$a", "y": 5}, "as": "found",
             "pipeline": [{"$match": {"b": 3}}],

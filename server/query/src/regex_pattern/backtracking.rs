@@ -1,17 +1,17 @@
-//! Patterns that need backtracking: look-around, back-references, possessive repetition.
+//! The backtracking regex engine, for lookaround, backreferences and possessive quantifiers.
 //!
-//! Owns the bounds of their searches. Each place of a text at which a match may begin has its own
-//! number of steps; between the places of a long text a search can be stopped.
+//! In long texts each start position has its own step limit, and the search can be interrupted
+//! between positions.
 
 use super::{Captured, PROGRAM_BYTES_MAX, limit_exceeded};
 use crate::limits::interruption::checkpoint;
 use fancy_regex::{Captures, Regex, RegexBuilder, RegexInput};
 use quire_errors::Result;
 
-/// Steps for one place, and for a whole text that is short.
+/// Backtracking limit per start position, or for the whole of a short text.
 const STEPS_MAX: usize = 1_000_000;
 
-/// Texts that are searched in one go.
+/// Texts up to this length are searched in a single call.
 const SHORT_BYTES_MAX: usize = 1024;
 
 /// The size limits that are tried for each automaton of a pattern, and the limit for all of them together.
@@ -35,8 +35,9 @@ pub(super) struct Backtracking {
 }
 
 impl Backtracking {
-    /// The engine compiles an automaton for each run between backtracking constructs and does not report
-    /// their sizes. The smallest limit under which the pattern compiles gives an upper bound.
+    /// The engine compiles one automaton per segment between backtracking constructs and does not
+    /// report their sizes. The smallest limit under which the pattern compiles is used as an upper
+    /// bound.
     pub(super) fn new(text: &str) -> Result<Backtracking, Box<fancy_regex::Error>> {
         let automata = 1 + text.matches(['(', '|']).count() + text.matches("\\").count() / 2;
         let build = |limit: usize| -> Result<Backtracking, Box<fancy_regex::Error>> {
@@ -53,7 +54,7 @@ impl Backtracking {
         larger.fold(build(smallest), |built, limit| built.or_else(|_| build(limit)))
     }
 
-    /// An upper bound for the size of the compiled pattern.
+    /// Returns an upper bound on the size of the compiled pattern.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -68,7 +69,7 @@ impl Backtracking {
         .map(|found| found.is_some())
     }
 
-    /// Where the first match at or after the byte `from` lies, and then where its groups do.
+    /// Returns the first match at or after byte `from`, followed by its capture groups.
     pub(super) fn captures_at(&self, text: &str, from: usize) -> Result<Option<Captured>> {
         let groups = |found: Captures<'_, str>| -> Captured {
             found.iter().map(|group| group.map(|group| group.range())).collect()
@@ -81,7 +82,7 @@ impl Backtracking {
         self.first_of_places(text, from, look)
     }
 
-    /// Tries one place after the other.
+    /// Tries an anchored match at each position in turn, checking for interruption in between.
     fn first_of_places<'t, T>(
         &self,
         text: &'t str,

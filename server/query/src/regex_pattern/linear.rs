@@ -1,9 +1,8 @@
-//! Patterns that need no backtracking.
+//! The linear-time regex engine, with interruptible searches.
 //!
-//! Owns that their searches can be stopped. The engine takes at most as many steps for each byte of a
-//! text as the compiled pattern has states, and mostly one. Nothing ends it before it is done, so it is
-//! only used where all of those steps together are few. Longer searches walk the lazy automata beneath
-//! that engine here, which can be left between any two bytes.
+//! The engine's worst case is one step per pattern state per byte, and it cannot be interrupted, so
+//! it is called directly only if that bound is small. Longer searches drive its lazy DFAs byte by
+//! byte, checking for interruption.
 
 use super::{Captured, PROGRAM_BYTES_MAX, limit_exceeded};
 use crate::limits::interruption::checkpoint;
@@ -16,36 +15,37 @@ use regex_automata::{Anchored, Input, meta};
 use std::ops::Range;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-/// Steps that a search may take without being asked whether it goes on: at worst a tenth of a second.
+/// Maximum worst-case steps for an uninterruptible search: about 100 ms.
 const STEPS_MAX: usize = 4_000_000;
 
-/// The same for finding out where the groups of a match lie, which cannot be done in pieces.
+/// Maximum worst-case steps for resolving capture groups, which cannot be interrupted.
 const GROUP_STEPS_MAX: usize = 40_000_000;
 
-/// About what a compiled pattern takes for each of its states.
+/// Approximate size of one state of a compiled pattern.
 const STATE_BYTES: usize = 64;
 
-/// What a lazy automaton may remember of itself during a search, and for the next one.
+/// Capacity of a lazy DFA's cache during a search. The next constant limits what is retained
+/// between searches.
 const CACHE_BYTES: usize = 4 << 20;
 const RESTING_BYTES_MAX: usize = 64 << 10;
 
-/// Bytes of text between two checkpoints.
+/// Number of text bytes between interruption checks.
 const STRIDE: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Linear {
     text: Box<str>,
     regex: meta::Regex,
-    /// About how many states the pattern has.
+    /// Approximate number of states in the compiled pattern.
     states: usize,
-    /// Made for the first search that needs them; `None` where they cannot be made.
+    /// The lazy DFAs, built on first use. `None` if they cannot be built.
     automata: OnceLock<Option<Automata>>,
 }
 
-/// Why a text was not walked to its end.
+/// The reason a DFA search ended early.
 enum Stopped {
     By(CommandError),
-    /// The automaton cannot tell: Unicode's word boundaries beside other characters than ASCII.
+    /// The DFA gave up, for example at a Unicode word boundary next to non-ASCII text.
     Lost,
 }
 
@@ -67,7 +67,7 @@ impl Linear {
         Ok(Linear { text: text.into(), regex, states, automata: OnceLock::new() })
     }
 
-    /// The size of the compiled pattern.
+    /// Returns the size of the compiled pattern.
     pub(super) fn bytes(&self) -> usize {
         self.states * STATE_BYTES
     }
@@ -83,7 +83,7 @@ impl Linear {
         Ok(self.regex.is_match(text))
     }
 
-    /// Where the first match at or after the byte `from` lies, and then where its groups do.
+    /// Returns the first match at or after byte `from`, followed by its capture groups.
     pub(super) fn captures_at(&self, text: &str, from: usize) -> Result<Option<Captured>> {
         let rest = from..text.len();
         let steps = self.steps(rest.len());
@@ -104,7 +104,7 @@ impl Linear {
         }
     }
 
-    /// The steps that a search may take.
+    /// Returns the worst-case number of steps to search `bytes` bytes.
     fn steps(&self, bytes: usize) -> usize {
         bytes.saturating_mul(self.states)
     }
@@ -133,7 +133,8 @@ impl Linear {
 }
 
 impl Stopped {
-    /// Fails unless the search can be left to the engine, which takes so many steps at most.
+    /// Fails unless the search can fall back to the uninterruptible engine, whose worst case is
+    /// `steps`.
     fn or_few(self, steps: usize) -> Result<()> {
         match self {
             Stopped::By(error) => Err(error),
@@ -143,11 +144,11 @@ impl Stopped {
     }
 }
 
-/// One automaton that finds the end of a match, and one that goes back to its start.
+/// A forward DFA that finds the end of a match, and a reverse DFA that finds its start.
 #[derive(Debug)]
 struct Automata {
     regex: lazy::Regex,
-    /// What the last search found out about them.
+    /// The DFA cache retained from the previous search.
     resting: Mutex<Option<Box<lazy::Cache>>>,
 }
 
@@ -173,7 +174,8 @@ impl Automata {
         Ok(Some(self.start(caches, text, from..end)?..end))
     }
 
-    /// Where the first match at or after `from` ends; with `any`, where it is certain that there is one.
+    /// Returns the end of the first match at or after `from`. With `any`, returns as soon as a
+    /// match is certain.
     fn end(
         &self,
         caches: &mut lazy::Cache,
@@ -190,7 +192,7 @@ impl Automata {
                 checkpoint()?;
             }
             state = dfa.next_state(cache, state, *byte).map_err(|_| Stopped::Lost)?;
-            // A match shows one byte late.
+            // The DFA reports a match one byte after it ends.
             if state.is_match() {
                 end = Some(at);
                 if any {
@@ -206,7 +208,7 @@ impl Automata {
         Ok(if state.is_match() { Some(text.len()) } else { end })
     }
 
-    /// Where the match starts that ends with this range, and lies in it.
+    /// Returns the start of the match that ends at the end of `range`.
     fn start(
         &self,
         caches: &mut lazy::Cache,
@@ -232,7 +234,7 @@ impl Automata {
                 return Err(Stopped::Lost);
             }
         }
-        // What stands before may decide, as a word's boundary does.
+        // Feed the preceding byte, which matters for assertions such as word boundaries.
         let before = range.start.checked_sub(1).and_then(|before| text.get(before));
         let state = match before {
             Some(byte) => dfa.next_state(cache, state, *byte),

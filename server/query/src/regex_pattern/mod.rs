@@ -18,12 +18,12 @@ use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 use translate::{PatternFlags, translate};
 
-/// Patterns longer than this are refused, as PCRE does.
+/// Maximum pattern length, as in PCRE.
 const PATTERN_BYTES_MAX: usize = 32_764;
-/// What a compiled pattern may take.
+/// Maximum size of a compiled pattern.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
 
-/// What the engine allocates for any pattern, beyond the size that it reports.
+/// Fixed memory overhead per pattern, beyond the size that the engine reports.
 const ENGINE_BYTES: usize = 4 << 10;
 
 /// A compiled regular expression.
@@ -35,7 +35,7 @@ pub(crate) struct RegexPattern {
     _memory: WorkingMemory,
 }
 
-/// Byte ranges of a whole match and of its groups; `None` for a group that took no part.
+/// Byte ranges of a match and its capture groups. `None` for a group that did not participate.
 pub(crate) type Captured = Vec<Option<std::ops::Range<usize>>>;
 
 #[derive(Clone)]
@@ -65,7 +65,7 @@ impl RegexPattern {
                 Err(error) if error.size_limit().is_some() => {
                     return Err(invalid("regular expression is too large"));
                 }
-                // Syntax that only the other engine knows.
+                // The pattern may use syntax that only the backtracking engine supports.
                 Err(_) => backtracking(&translated.text)?,
             }
         };
@@ -85,7 +85,7 @@ impl RegexPattern {
         &self.options
     }
 
-    /// Whether a value matches: a text that the pattern finds, or the same regular expression.
+    /// Returns true for a string that the pattern matches, or for an identical regular expression.
     pub(crate) fn matches(&self, value: Option<RawValue<'_>>) -> Result<bool> {
         match value {
             Some(RawValue::String(text) | RawValue::Symbol(text)) => self.is_match(text),
@@ -104,7 +104,7 @@ impl RegexPattern {
         }
     }
 
-    /// Where the first match at or after the byte `from` lies, and then where its groups do.
+    /// Returns the first match at or after byte `from`, followed by its capture groups.
     pub(crate) fn captures_at(&self, text: &str, from: usize) -> Result<Option<Captured>> {
         match &self.engine {
             Engine::Linear(regex) => regex.captures_at(text, from),
@@ -112,7 +112,7 @@ impl RegexPattern {
         }
     }
 
-    /// The literal text that every match begins with, where the pattern is anchored to the start.
+    /// Returns the literal prefix of every match, if the pattern is anchored at the start.
     pub(crate) fn literal_prefix(&self) -> Option<String> {
         translate::literal_prefix(&self.source, flags(&self.options).ok()?)
     }
@@ -139,7 +139,7 @@ fn backtracking(text: &str) -> Result<Engine> {
 }
 
 fn invalid(why: &str) -> CommandError {
-    // The engines draw a picture of the pattern over several lines; a reply wants one.
+    // The engines' messages span several lines, so join them into one.
     let why = why.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>();
     CommandError::location(51091, format!("Regular expression is invalid: {}", why.join(" ")))
 }
@@ -152,7 +152,7 @@ fn flags(options: &str) -> Result<PatternFlags> {
             'm' => flags.multi_line = true,
             's' => flags.dot_all = true,
             'x' => flags.extended = true,
-            // Text is always Unicode.
+            // Matching is always Unicode-aware.
             'u' => {}
             _ => {
                 return Err(CommandError::location(

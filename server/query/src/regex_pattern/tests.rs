@@ -1,4 +1,4 @@
-//! PCRE patterns against texts.
+//! Tests of PCRE compatibility and regex resource limits.
 
 use super::RegexPattern;
 
@@ -8,7 +8,7 @@ fn found(source: &str, options: &str, text: &str) -> bool {
 }
 
 #[test]
-fn patterns_mean_what_pcre_means() {
+fn patterns_follow_pcre_semantics() {
     for (source, options, text, expected) in [
         ("abc", "", "xabcx", true),
         ("ABC", "i", "xabcx", true),
@@ -58,7 +58,7 @@ fn patterns_mean_what_pcre_means() {
 }
 
 #[test]
-fn what_needs_backtracking_gets_it() {
+fn backtracking_constructs_are_supported() {
     for (source, text, expected) in [
         (r"^(?=.*\d)(?=.*[a-z]).{4,}$", "abc1", true),
         (r"^(?=.*\d)(?=.*[a-z]).{4,}$", "abcd", false),
@@ -78,14 +78,14 @@ fn what_needs_backtracking_gets_it() {
 }
 
 #[test]
-fn backtracking_ends() {
+fn catastrophic_backtracking_hits_limit() {
     let pattern = RegexPattern::new(r"^(a|a|aa)+(?!x)\1$", "").unwrap();
     let error = pattern.is_match(&("a".repeat(60) + "b")).unwrap_err();
     assert_eq!(error.code().number(), 51156);
 }
 
 #[test]
-fn broken_patterns_are_refused() {
+fn invalid_patterns_are_rejected() {
     for source in [
         "(",
         ")",
@@ -103,13 +103,13 @@ fn broken_patterns_are_refused() {
         "(?<=a{2,})b",
     ] {
         let error =
-            RegexPattern::new(source, "").err().unwrap_or_else(|| panic!("{source} compiles"));
+            RegexPattern::new(source, "").err().unwrap_or_else(|| panic!("{source} should not compile"));
         assert_eq!(error.code().number(), 51091, "{source}");
     }
 }
 
 #[test]
-fn hostile_patterns_are_refused_or_cheap() {
+fn hostile_patterns_are_rejected_or_cheap() {
     let nested = |open: &str| open.repeat(8000) + "a" + &")".repeat(8000);
     for source in [
         nested("("),
@@ -130,7 +130,7 @@ fn hostile_patterns_are_refused_or_cheap() {
 }
 
 #[test]
-fn the_literal_prefix_of_an_anchored_pattern_is_known() {
+fn anchored_pattern_has_literal_prefix() {
     for (source, options, expected) in [
         ("^abc", "", Some("abc")),
         (r"\Aabc", "", Some("abc")),
@@ -153,7 +153,7 @@ fn the_literal_prefix_of_an_anchored_pattern_is_known() {
 }
 
 #[test]
-fn long_texts_are_searched_as_short_ones_are() {
+fn long_texts_match_like_short_texts() {
     let long = "x".repeat(3 << 20);
     let end = long.len();
     for (source, tail, expected) in [
@@ -170,7 +170,7 @@ fn long_texts_are_searched_as_short_ones_are() {
         ("[a-w]", "", None),
         (r"(?<=x)b", "b", Some(vec![Some(end..end + 1)])),
     ] {
-        // Searching with look-around tries each place by itself.
+        // Shorten the text for lookaround, which tries each position separately.
         let skipped = if source.starts_with("(?<") { end - 2000 } else { 0 };
         let text = format!("{}{tail}", &long[skipped..]);
         let pattern = RegexPattern::new(source, "").unwrap();
@@ -184,7 +184,7 @@ fn long_texts_are_searched_as_short_ones_are() {
 }
 
 #[test]
-fn a_search_goes_on_behind_the_last_match() {
+fn search_resumes_from_offset() {
     let text = "ab".repeat(1 << 20);
     let pattern = RegexPattern::new("b(a)", "").unwrap();
     let from = (1 << 20) + 1;

@@ -1,36 +1,36 @@
-//! From PCRE syntax to the syntax of our two engines.
+//! Translates PCRE syntax to that of the two regex engines.
 //!
-//! Owns the differences: `$` also matches before a final newline, `\w`, `\d`, `\s` and `\b` are
-//! ASCII, free spacing does not reach into character classes, a brace or bracket that begins
-//! nothing is a literal, `\Q...\E` quotes. Only whether a pattern matches is kept exact, not where
-//! its match ends. Works front to back without recursion.
+//! Handles the differences: `$` also matches before a final newline; `\w`, `\d`, `\s` and `\b` are
+//! ASCII-only; extended mode does not apply inside character classes; an unmatched brace or bracket
+//! is a literal; and `\Q...\E` quotes. The translation preserves whether a pattern matches, but not
+//! always where the match ends. It is a single pass without recursion.
 
 use std::fmt::Write;
 
-/// The options of a pattern.
+/// The option flags of a pattern.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PatternFlags {
     pub(super) ignore_case: bool,
     pub(super) multi_line: bool,
     pub(super) dot_all: bool,
     pub(super) extended: bool,
-    /// Within a look-behind, which looks back over a number of characters that is known before.
+    /// True inside a lookbehind, whose length must be bounded.
     pub(super) bounded: bool,
 }
 
 pub(super) struct TranslatedPattern {
     pub(super) text: String,
-    /// True when only a backtracking engine can run it.
+    /// True if the pattern needs the backtracking engine.
     pub(super) backtracking: bool,
 }
 
 pub(super) fn translate(source: &str, flags: PatternFlags) -> Result<TranslatedPattern, String> {
     let first = Translator::new(source, flags, false).run()?;
-    // The backtracking engine has no ASCII word boundary, so it gets a text of its own.
+    // The backtracking engine has no ASCII word boundary, so translate again for it.
     if first.backtracking { Translator::new(source, flags, true).run() } else { Ok(first) }
 }
 
-/// The literal text that every match begins with, where the pattern is anchored to the start.
+/// Returns the literal prefix of every match, if the pattern is anchored at the start.
 pub(super) fn literal_prefix(source: &str, flags: PatternFlags) -> Option<String> {
     if flags.ignore_case || flags.multi_line || flags.extended || source.contains('|') {
         return None;
@@ -45,7 +45,7 @@ pub(super) fn literal_prefix(source: &str, flags: PatternFlags) -> Option<String
                 _ => break,
             },
             '?' | '*' | '{' => {
-                // The character before may be absent.
+                // The quantifier makes the previous character optional.
                 prefix.pop();
                 break;
             }
@@ -71,7 +71,7 @@ struct Translator {
     at: usize,
     out: String,
     flags: PatternFlags,
-    /// The flags outside each open group.
+    /// The flags to restore when each open group closes.
     groups: Vec<PatternFlags>,
     captures: usize,
     backtracking: bool,
@@ -175,7 +175,7 @@ impl Translator {
         matches
     }
 
-    /// Takes up to `end`, which is consumed too.
+    /// Consumes the text up to and including `end`, and returns it without `end`.
     fn until(&mut self, end: char) -> Result<String, String> {
         let mut text = String::new();
         loop {
@@ -214,7 +214,8 @@ impl Translator {
         }
     }
 
-    /// `{n}`, `{n,}` or `{n,m}` after the opening brace; anything else is a literal brace.
+    /// Parses `{n}`, `{n,}` or `{n,m}` after the opening brace. Returns `None` if the brace is a
+    /// literal.
     fn counted(&mut self) -> Option<String> {
         let rest = self.chars.get(self.at..)?;
         let length = rest.iter().position(|(c, _)| *c == '}')?;
@@ -269,7 +270,7 @@ impl Translator {
         Ok(())
     }
 
-    /// The characters of the look-around opening that was just taken, with `(?` before them.
+    /// Returns the opening of the lookaround that was just consumed, prefixed with `start`.
     fn opened_since(&self, start: &str) -> String {
         let behind = self.at.checked_sub(2).and_then(|at| self.chars.get(at));
         let last = self.at.checked_sub(1).and_then(|at| self.chars.get(at));
@@ -288,7 +289,8 @@ impl Translator {
         Ok(())
     }
 
-    /// `(?i)`, `(?i-s)` or `(?i:`. Only case and dot need words of their own in the output.
+    /// Translates inline flags: `(?i)`, `(?i-s)` or `(?i:`. Only `i` and `s` are passed on to the
+    /// engine.
     fn inline_flags(&mut self, outside: PatternFlags) -> Result<(), String> {
         let mut on = true;
         let mut shown = [String::new(), String::new()];
@@ -310,7 +312,7 @@ impl Translator {
                 }
                 'm' => self.flags.multi_line = on,
                 'x' => self.flags.extended = on,
-                // Names may repeat, or repetitions be lazy: neither changes what matches.
+                // Duplicate names and ungreedy quantifiers do not affect whether a pattern matches.
                 'J' | 'U' => {}
                 ')' | ':' => {
                     let [set, clear] = &shown;
@@ -338,7 +340,7 @@ impl Translator {
 
     fn reference(&mut self, number: usize) {
         self.backtracking = true;
-        // A digit that follows belongs to the text, not to the number.
+        // Wrap the reference so that a following digit is not read as part of its number.
         let _ = write!(self.out, "(?:\\{number})");
     }
 
@@ -382,7 +384,8 @@ impl Translator {
         Ok(())
     }
 
-    /// `\1`: a group when there is one or the number has one digit, else a character in octal.
+    /// Translates `\1` and similar: a backreference if the number has one digit or names a group,
+    /// and otherwise an octal character.
     fn numbered(&mut self, first: char) -> Result<(), String> {
         let start = self.at - 1;
         let mut digits = first.to_string();
@@ -420,7 +423,7 @@ impl Translator {
         Ok(())
     }
 
-    /// An escape that means one character or a set of them, inside and outside of classes.
+    /// Parses an escape for a character or character set, valid both inside and outside classes.
     fn escaped_member(&mut self, c: char) -> Result<Member, String> {
         let set = |members: &str, negated: bool| {
             Ok(Member::Set(format!("[{}{members}]", if negated { "^" } else { "" })))
@@ -459,7 +462,7 @@ impl Translator {
         }
     }
 
-    /// A code point in braces, or in at most `digits_max` digits.
+    /// Parses a code point in braces, or of at most `digits_max` digits.
     fn code_point(&mut self, radix: u32, digits_max: usize) -> Result<Member, String> {
         let digits = if self.take_if("{") {
             self.until('}')?
@@ -511,7 +514,7 @@ impl Translator {
         }
     }
 
-    /// Writes `low`, or the range that it begins.
+    /// Writes `low`, or the range that starts with it.
     fn range_from(&mut self, low: char) -> Result<(), String> {
         self.literal(low);
         let after = self.chars.get(self.at + 1);
@@ -552,7 +555,7 @@ impl Translator {
         }
     }
 
-    /// `[:alpha:]` after its opening bracket.
+    /// Parses a POSIX class such as `[:alpha:]` after its opening bracket.
     fn posix_class(&mut self) -> Option<Member> {
         let rest = self.chars.get(self.at + 1..)?;
         let length = rest.iter().position(|(c, _)| !(c.is_ascii_lowercase() || *c == '^'))?;
@@ -566,7 +569,7 @@ impl Translator {
     }
 }
 
-/// Writes a character that stands for itself.
+/// Writes a literal character, escaping it if necessary.
 fn push_literal(out: &mut String, c: char) {
     if c.is_alphanumeric() || c == '_' || !c.is_ascii() {
         out.push(c);
@@ -575,7 +578,7 @@ fn push_literal(out: &mut String, c: char) {
     }
 }
 
-/// Resolves `\Q...\E`, so that nothing after has to know of it.
+/// Resolves `\Q...\E` quoting up front, marking each character as quoted or not.
 fn unquote(source: &str) -> Vec<Char> {
     let mut chars = Vec::with_capacity(source.len());
     let mut rest = source;

@@ -1,7 +1,7 @@
-//! The bytes that a document sorts by.
+//! Sort key encoding from raw BSON.
 //!
-//! Owns the choice among the elements of arrays: every combination that a compound index would hold
-//! is made, and the smallest one in the order of the pattern is the key. Walks raw bytes only.
+//! For arrays, every combination that a compound index would store is considered, and the smallest
+//! in pattern order becomes the key.
 
 use super::{SortPattern, SortSource};
 use crate::document::field_path::array_index;
@@ -10,30 +10,30 @@ use crate::limits::interruption::checkpoint;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// How far one field of the pattern has been followed.
+/// The traversal state of one pattern field.
 #[derive(Clone, Copy)]
 enum Cursor<'a, 'p> {
     /// The value to sort by.
     Value(RawValue<'a>),
-    /// A document in which the rest of the path, never empty, is still to be followed.
+    /// A document and the non-empty remainder of the path.
     Inside(RawDoc<'a>, &'p [String]),
-    /// An array of whose elements one must be chosen, and the path below them.
+    /// An array from which an element must be chosen, and the remainder of the path.
     Array(RawDoc<'a>, &'p [String]),
 }
 
 impl<'a> Cursor<'a, '_> {
-    /// The value that it came to.
+    /// Returns the resolved value, or null.
     fn value(self) -> RawValue<'a> {
         if let Cursor::Value(value) = self { value } else { RawValue::Null }
     }
 }
 
-/// Appends the key of `doc` to `out`.
+/// Appends the sort key of `row` to `out`.
 pub(super) fn write(sort: &SortPattern, row: PipelineRow<'_>, out: &mut Vec<u8>) -> Result<()> {
     let start = out.len();
     for (source, (_, direction)) in sort.sources.iter().zip(&sort.fields) {
         let Cursor::Value(value) = follow(begin(row, source)) else {
-            // Without arrays there is one key. With them there is a choice.
+            // An array was found, so fall back to choosing among its elements.
             out.truncate(start);
             return write_smallest(sort, row, out);
         };
@@ -66,7 +66,7 @@ fn cursors<'a, 'p>(sort: &'p SortPattern, row: PipelineRow<'a>) -> Vec<Cursor<'a
     sort.sources.iter().map(|source| follow(begin(row, source))).collect()
 }
 
-/// The values of which the key of a document is made.
+/// Returns the values that make up a row's sort key.
 pub(super) fn values<'a>(sort: &SortPattern, row: PipelineRow<'a>) -> Result<Vec<RawValue<'a>>> {
     let mut key = Vec::new();
     let mut best = Best { values: Some(Vec::new()), ..Best::behind(&mut key, sort) };
@@ -74,14 +74,14 @@ pub(super) fn values<'a>(sort: &SortPattern, row: PipelineRow<'a>) -> Result<Vec
     Ok(best.values.unwrap_or_default())
 }
 
-/// The smallest key so far, kept in place at the end of the output.
+/// The smallest key so far, stored in place at the end of the output.
 struct Best<'b, 'a> {
     sort: &'b SortPattern,
     start: usize,
     out: &'b mut Vec<u8>,
     scratch: Vec<u8>,
     found: bool,
-    /// What it is made of, for those who want to know.
+    /// The key's values, if the caller needs them.
     values: Option<Vec<RawValue<'a>>>,
 }
 
@@ -92,7 +92,7 @@ impl<'b, 'a> Best<'b, 'a> {
 
     fn offer(&mut self, cursors: &[Cursor<'a, '_>]) {
         self.scratch.clear();
-        // The first key, and for most documents the only one, is written where it stays.
+        // The first key, usually the only one, is written directly to the output.
         let target = if self.found { &mut self.scratch } else { &mut *self.out };
         for (cursor, (_, direction)) in cursors.iter().zip(&self.sort.fields) {
             append(self.sort, cursor.value(), *direction, target);
@@ -112,8 +112,8 @@ impl<'b, 'a> Best<'b, 'a> {
     }
 }
 
-/// Offers every key that can be made. Each level consumes a path component or ends at an array's
-/// own elements, so the recursion is no deeper than the longest path.
+/// Offers every candidate key to `best`. Each level consumes a path component or ends at an array's
+/// elements, so recursion is no deeper than the longest path.
 fn expand<'a>(cursors: &[Cursor<'a, '_>], best: &mut Best<'_, 'a>) -> Result<()> {
     let mut shared: Option<RawDoc<'a>> = None;
     for cursor in cursors {
@@ -145,7 +145,7 @@ fn expand<'a>(cursors: &[Cursor<'a, '_>], best: &mut Best<'_, 'a>) -> Result<()>
     Ok(())
 }
 
-/// Puts one element of the array in the place of the array; without one the array is empty.
+/// Replaces an array cursor with one of its elements. `None` means that the array is empty.
 fn choose<'a, 'p>(cursor: Cursor<'a, 'p>, element: Option<RawValue<'a>>) -> Cursor<'a, 'p> {
     match (cursor, element) {
         (Cursor::Array(_, []), Some(value)) => Cursor::Value(value),
@@ -158,7 +158,8 @@ fn choose<'a, 'p>(cursor: Cursor<'a, 'p>, element: Option<RawValue<'a>>) -> Curs
     }
 }
 
-/// Follows documents, and positions written as numbers, until a value or an array to choose from.
+/// Follows nested documents and numeric array indexes until it reaches a value or an array to
+/// choose from.
 fn follow<'a, 'p>(cursor: Cursor<'a, 'p>) -> Cursor<'a, 'p> {
     let Cursor::Inside(mut doc, mut path) = cursor else {
         return cursor;

@@ -11,7 +11,7 @@ fn refused(spec: Document) -> (i32, String) {
     (error.code().number(), error.message().to_owned())
 }
 
-/// The `_id`s of `docs` in sorted order.
+/// Returns the indexes of `docs` in sorted order.
 fn sorted(spec: Document, docs: Vec<Document>) -> Vec<i32> {
     let sort = pattern(spec);
     let mut keyed: Vec<_> = docs
@@ -24,7 +24,7 @@ fn sorted(spec: Document, docs: Vec<Document>) -> Vec<i32> {
 }
 
 #[test]
-fn one_and_minus_one_are_directions_in_every_numeric_type() {
+fn directions_accept_every_numeric_type() {
     let decimal: quire_bson::Decimal128 = "-1".parse().unwrap();
     let sort = pattern(doc! { "a": 1, "b": -1i64, "c.d": 1.0, "e": -1.5, "f": decimal });
     let directions: Vec<_> = sort.fields().iter().map(|(name, d)| (name.as_str(), *d)).collect();
@@ -32,20 +32,20 @@ fn one_and_minus_one_are_directions_in_every_numeric_type() {
 }
 
 #[test]
-fn an_empty_pattern_sorts_by_nothing() {
+fn empty_pattern_preserves_order() {
     assert!(pattern(doc! {}).is_empty());
     assert_eq!(sorted(doc! {}, vec![doc! { "a": 2 }, doc! { "a": 1 }]), [0, 1]);
 }
 
 #[test]
-fn natural_order_is_told_apart_from_fields() {
+fn natural_is_parsed_separately() {
     let sort = pattern(doc! { "$natural": -1 });
     assert_eq!((sort.natural(), sort.is_empty()), (Some(-1), true));
     assert_eq!(refused(doc! { "$natural": 1, "a": 1 }).0, 2);
 }
 
 #[test]
-fn a_bad_pattern_is_refused_with_its_code() {
+fn invalid_patterns_return_mongodb_errors() {
     let order = "$sort key ordering must be 1 (for ascending) or -1 (for descending)";
     for (spec, code, message) in [
         (doc! { "a": 2 }, 15975, order),
@@ -77,7 +77,7 @@ fn a_bad_pattern_is_refused_with_its_code() {
 }
 
 #[test]
-fn a_field_named_twice_or_too_many_fields_are_refused() {
+fn duplicate_or_excess_fields_are_rejected() {
     let mut twice = quire_bson::DocBuilder::new();
     twice.append_i32("a", 1).append_i32("a", -1);
     let error = SortPattern::parse(twice.finish().as_raw(), &ValueOrder::BYTES).unwrap_err();
@@ -87,7 +87,7 @@ fn a_field_named_twice_or_too_many_fields_are_refused() {
 }
 
 #[test]
-fn types_order_as_bson_compares_them_and_missing_is_null() {
+fn types_sort_in_bson_order() {
     let docs = vec![
         doc! { "a": "x" },
         doc! { "a": 5 },
@@ -102,16 +102,16 @@ fn types_order_as_bson_compares_them_and_missing_is_null() {
 }
 
 #[test]
-fn an_array_sorts_by_its_smallest_element_up_and_by_its_largest_down() {
+fn arrays_sort_by_min_or_max_element() {
     let docs = vec![doc! { "a": [1, 10] }, doc! { "a": 2 }, doc! { "a": [5, 3] }];
     assert_eq!(sorted(doc! { "a": 1 }, docs.clone()), [0, 1, 2]);
     assert_eq!(sorted(doc! { "a": -1 }, docs), [0, 2, 1]);
 }
 
 #[test]
-fn fields_below_one_array_take_the_same_element() {
-    // The pairs of the first document are (1, 9) and (2, 0): the smallest pair is (1, 9), although
-    // the smallest values alone would be 1 and 0.
+fn fields_under_one_array_share_element() {
+    // The first document's pairs are (1, 9) and (2, 0). Its key is (1, 9), not the per-field
+    // minimum (1, 0).
     let docs = vec![
         doc! { "a": [{ "b": 1, "c": 9 }, { "b": 2, "c": 0 }] },
         doc! { "a": { "b": 1, "c": 5 } },
@@ -120,14 +120,14 @@ fn fields_below_one_array_take_the_same_element() {
 }
 
 #[test]
-fn numbers_in_a_path_are_positions_of_an_array_or_names() {
+fn numeric_components_are_indexes_or_names() {
     let docs = vec![doc! { "a": [9, 1] }, doc! { "a": [3, 7] }, doc! { "a": { "0": 5 } }];
     assert_eq!(sorted(doc! { "a.0": 1 }, docs.clone()), [1, 2, 0]);
     assert_eq!(sorted(doc! { "a.1": 1 }, docs), [2, 0, 1]);
 }
 
 #[test]
-fn elements_without_the_field_count_as_null() {
+fn elements_without_field_sort_as_null() {
     let docs = vec![doc! { "a": [{ "b": 1 }, { "c": 1 }] }, doc! { "a": [{ "b": 0 }] }];
     assert_eq!(sorted(doc! { "a.b": 1 }, docs), [0, 1]);
     let docs = vec![doc! { "a": [] }, doc! { "a": { "b": Bson::Null } }];
@@ -135,7 +135,7 @@ fn elements_without_the_field_count_as_null() {
 }
 
 #[test]
-fn two_different_arrays_cannot_be_sorted_by_at_once() {
+fn parallel_arrays_are_rejected() {
     let doc = DocBuf::from(&doc! { "a": [1], "b": [2] });
     let error = pattern(doc! { "a": 1, "b": 1 }).key(doc.as_raw()).unwrap_err();
     assert_eq!(error.code().number(), 2);

@@ -1,4 +1,4 @@
-//! Documents in the order in which they came, put into a file for whoever will read them later.
+//! A spill file of documents that are read back sequentially.
 
 use super::records::{RecordReader, RecordWriter};
 use super::{SpillFile, SpillStore};
@@ -6,10 +6,10 @@ use crate::document::row::{Flow, PipelineRow};
 use quire_bson::RawDoc;
 use quire_errors::Result;
 
-/// What is read at once.
+/// Read buffer size.
 const READ_BYTES: usize = 64 << 10;
 
-/// Documents on their way into a file.
+/// Writes documents to a spill file.
 pub struct DocumentSpill(RecordWriter);
 
 impl DocumentSpill {
@@ -31,15 +31,15 @@ impl DocumentSpill {
     }
 }
 
-/// Documents in a file. Between two readers it has nothing in memory but its place.
+/// Reads documents from a spill file. While idle it holds only its offset in memory.
 pub struct SpilledDocuments {
     file: Box<dyn SpillFile>,
     reader: RecordReader,
 }
 
 impl SpilledDocuments {
-    /// Gives the documents that follow, until the output has enough; [`Flow::More`] when there are no
-    /// more.
+    /// Pushes the next documents until the output stops. Returns [`Flow::More`] at the end of the
+    /// file.
     pub fn give(
         &mut self,
         output: &mut dyn FnMut(PipelineRow<'_>) -> Result<Flow>,
@@ -55,7 +55,7 @@ impl SpilledDocuments {
         Ok(Flow::More)
     }
 
-    /// Nobody reads for a while.
+    /// Releases the read buffer while the cursor is idle.
     pub fn rest(&mut self) {
         self.reader.rest();
     }

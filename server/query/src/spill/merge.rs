@@ -1,7 +1,6 @@
-//! Sorted runs in one file, and one sorted row made of them.
+//! Sorted runs in a spill file, and their k-way merge.
 //!
-//! Owns the order between runs: of equal keys the one of the earlier run comes first, as it arrived
-//! first.
+//! The merge is stable: on equal keys, the earlier run comes first.
 
 use super::records::{RecordReader, RecordWriter};
 use super::{SpillFile, SpillStore};
@@ -13,18 +12,18 @@ use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 use std::ops::Range;
 
-/// What all runs together may have in memory while they are merged, and the least of one of them.
+/// Total read buffer size for all runs during a merge.
 const MERGING_BYTES_MAX: usize = 16 << 20;
 const AHEAD_BYTES_MIN: usize = 4 << 10;
 const AHEAD_BYTES_MAX: usize = 256 << 10;
 
-/// With runs of the size that a sort may have in memory this is some hundred gigabytes.
+/// Maximum number of runs. With full-size runs this allows several hundred gigabytes.
 const RUNS_MAX: usize = MERGING_BYTES_MAX / AHEAD_BYTES_MIN;
 
-/// Takes a row with the key that it was sorted by.
+/// A consumer of rows and their sort keys.
 pub(crate) type TakeKeyed<'a> = dyn FnMut(&[u8], PipelineRow<'_>) -> Result<Flow> + 'a;
 
-/// Writes one run after the other.
+/// Writes consecutive sorted runs to one file.
 pub(crate) struct RunWriter {
     records: RecordWriter,
     runs: Vec<Range<u64>>,
@@ -35,12 +34,12 @@ impl RunWriter {
         Ok(RunWriter { records: RecordWriter::new(store.create()?), runs: Vec::new() })
     }
 
-    /// Begins a run; what is put in from now on must be sorted.
+    /// Starts a run. The caller must add its rows in sorted order.
     pub(crate) fn begin(&mut self) -> Result<()> {
         if self.runs.len() >= RUNS_MAX {
             return Err(CommandError::new(
                 Code::ExceededMemoryLimit,
-                "there is too much to sort for the memory that is left",
+                "sort exceeded the maximum number of spilled runs for the available memory",
             ));
         }
         let start = self.records.position();
@@ -52,7 +51,7 @@ impl RunWriter {
         self.records.put(key, row)
     }
 
-    /// Ends the run, and gives how long it is.
+    /// Ends the run and returns its size in bytes.
     pub(crate) fn end(&mut self) -> Result<u64> {
         self.records.flush()?;
         let Some(run) = self.runs.last_mut() else { return Ok(0) };
@@ -72,13 +71,13 @@ struct Head {
     run: usize,
 }
 
-/// All runs as one.
+/// A k-way merge of sorted runs.
 pub(crate) struct Merge {
     file: Box<dyn SpillFile>,
     runs: Vec<RecordReader>,
-    /// Of each run that is not at its end; the smallest on top.
+    /// A min-heap of the next key of each unfinished run.
     heads: BinaryHeap<Reverse<Head>>,
-    /// What each run reads at once.
+    /// Read-ahead size per run.
     ahead: usize,
 }
 
@@ -96,13 +95,12 @@ impl Merge {
         Ok(Merge { file, runs, heads, ahead })
     }
 
-    /// What it may have in memory.
+    /// Returns the maximum memory used by the read buffers.
     pub(crate) fn bytes(&self) -> usize {
         self.runs.len().saturating_mul(self.ahead)
     }
 
-    /// Gives the documents that follow, in order, until whoever takes them has enough; no more than `left`
-    /// of them, which it counts down.
+    /// Passes the next rows in order to `take` until it stops or the countdown `left` reaches zero.
     pub(crate) fn give(
         &mut self,
         left: &mut Option<u64>,
@@ -132,7 +130,7 @@ impl Merge {
         Ok(Flow::More)
     }
 
-    /// Nobody reads for a while: keeps its places alone.
+    /// Releases the read buffers while the cursor is idle, keeping only the offsets.
     pub(crate) fn rest(&mut self) {
         self.runs.iter_mut().for_each(RecordReader::rest);
     }

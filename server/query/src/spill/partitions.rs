@@ -1,8 +1,7 @@
-//! Records in partitions, for whoever cannot have all of them in memory and works on one partition after the
-//! other.
+//! Hash-partitioned spill files, which are processed one partition at a time.
 //!
-//! All lie in one file, each partition in pieces of some kilobytes. Its records come back in the order in which
-//! they were put in.
+//! All partitions share one file, each as a series of small chunks. A partition's records are read
+//! back in insertion order.
 
 use super::records::{RecordReader, append_record};
 use super::{SpillFile, SpillStore};
@@ -13,13 +12,13 @@ use std::ops::Range;
 
 const PARTITIONS: usize = 32;
 
-/// What is gathered of a partition before it is written.
+/// Write buffer size per partition.
 const PIECE_BYTES: usize = 16 << 10;
 
-/// What is read of a piece at once: all of most.
+/// Read buffer size, large enough for most whole chunks.
 const READ_BYTES: usize = 2 * PIECE_BYTES;
 
-/// Writes records into the partitions that hashes choose.
+/// Writes records to partitions selected by hash.
 pub(crate) struct PartitionWriter {
     file: Box<dyn SpillFile>,
     written: u64,
@@ -30,12 +29,12 @@ pub(crate) struct PartitionWriter {
 #[derive(Default)]
 struct Partition {
     gathered: Vec<u8>,
-    /// Where the file has what was written of it.
+    /// The file ranges of the partition's written chunks.
     pieces: Vec<Range<u64>>,
 }
 
 impl PartitionWriter {
-    /// What it has in memory, at the most, but for single records that are longer than a piece.
+    /// Maximum memory used, except for single records larger than a chunk.
     pub(crate) const BYTES: usize = PARTITIONS * 2 * PIECE_BYTES;
 
     pub(crate) fn new(store: &dyn SpillStore) -> Result<PartitionWriter> {
@@ -79,17 +78,18 @@ impl Partition {
     }
 }
 
-/// Partitions that were written and not read yet.
+/// Spilled partitions that have not been read yet.
 pub(crate) struct SpilledPartitions {
     file: Box<dyn SpillFile>,
     partitions: Vec<Vec<Range<u64>>>,
-    /// What all of them had when they were written.
+    /// Total number of records written.
     pub(crate) records: usize,
     pub(crate) bytes: u64,
 }
 
 impl SpilledPartitions {
-    /// Gives the records of the next partition with their keys; false when there is none left.
+    /// Passes the next partition's records and keys to `take`. Returns false if no partition
+    /// remains.
     pub(crate) fn read_next(
         &mut self,
         take: &mut dyn FnMut(&[u8], PipelineRow<'_>) -> Result<()>,

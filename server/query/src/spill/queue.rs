@@ -1,14 +1,14 @@
-//! Rows in a file, of which the first are taken out while others still come.
+//! A FIFO queue of rows in a spill file, which can be read while it is being written.
 
 use super::SpillStore;
 use super::records::{RecordReader, RecordWriter};
 use crate::document::row::{KeptRow, PipelineRow};
 use quire_errors::Result;
 
-/// What is read at once.
+/// Read buffer size.
 const READ_BYTES: usize = 64 << 10;
 
-/// First in, first out.
+/// A FIFO queue of rows backed by a spill file.
 pub(crate) struct SpilledQueue {
     records: RecordWriter,
     reader: RecordReader,
@@ -24,7 +24,7 @@ impl SpilledQueue {
         self.records.put(&[], row)
     }
 
-    /// The row that came first of those that are left.
+    /// Removes and returns the oldest row.
     pub(crate) fn take(&mut self) -> Result<Option<KeptRow>> {
         if !self.reader.load(self.records.file(), READ_BYTES)? {
             self.records.flush()?;
@@ -39,7 +39,7 @@ impl SpilledQueue {
         Ok(Some(row))
     }
 
-    /// Nobody takes any for a while.
+    /// Releases the read buffer while the cursor is idle.
     pub(crate) fn rest(&mut self) {
         self.reader.rest();
     }

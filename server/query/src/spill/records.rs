@@ -1,24 +1,23 @@
-//! A file as a line of records: a row of a pipeline and its sort key each.
+//! The record format of spill files: a pipeline row with its sort key.
 //!
-//! Owns their form, `length | checksum | key length | key | row`, numbers in 32 bits with the little
-//! end first. The checksum covers what is behind it: a disk may be damaged, and nobody may take for a
-//! document what is none.
+//! Each record is `length | checksum | key length | key | row`, with little-endian 32-bit numbers.
+//! The CRC-32C covers everything after it, so corrupt bytes are never interpreted as BSON.
 
 use super::SpillFile;
 use crate::document::row::PipelineRow;
 use quire_errors::{CommandError, Result};
 use std::ops::Range;
 
-/// Length and checksum.
+/// Size of the length and checksum fields.
 const HEADER_BYTES: usize = 8;
 const NUMBER_BYTES: usize = 4;
 
-/// What is gathered before it is written.
+/// Write buffer size.
 const WRITTEN_BYTES: usize = 256 << 10;
 
 const RELEASED_BYTES_MIN: u64 = 1 << 20;
 
-/// Writes records behind each other.
+/// Appends records to a spill file through a buffer.
 pub(super) struct RecordWriter {
     file: Box<dyn SpillFile>,
     buffer: Vec<u8>,
@@ -35,12 +34,12 @@ impl RecordWriter {
         if self.buffer.len() >= WRITTEN_BYTES { self.flush() } else { Ok(()) }
     }
 
-    /// Where the next record will stand.
+    /// Returns the offset of the next record.
     pub(super) fn position(&self) -> u64 {
         self.written.saturating_add(self.buffer.len() as u64)
     }
 
-    /// What is written already, for those who read it meanwhile.
+    /// Returns the file, for reading records that have already been flushed.
     pub(super) fn file(&self) -> &dyn SpillFile {
         self.file.as_ref()
     }
@@ -49,7 +48,7 @@ impl RecordWriter {
         self.file.as_mut()
     }
 
-    /// Writes what is gathered, and keeps no memory for more.
+    /// Writes the buffer to the file and frees it.
     pub(super) fn flush(&mut self) -> Result<()> {
         let buffer = std::mem::take(&mut self.buffer);
         self.file.append(&buffer)?;
@@ -63,7 +62,7 @@ impl RecordWriter {
     }
 }
 
-/// Appends a record to what will be written.
+/// Encodes a record at the end of `buffer`.
 pub(super) fn append_record(buffer: &mut Vec<u8>, key: &[u8], row: PipelineRow<'_>) -> Result<()> {
     let [doc, meta] = row.parts();
     let key_bytes = number(key.len())?;
@@ -79,21 +78,21 @@ pub(super) fn append_record(buffer: &mut Vec<u8>, key: &[u8], row: PipelineRow<'
 
 fn number(count: usize) -> Result<[u8; NUMBER_BYTES]> {
     let count = u32::try_from(count)
-        .map_err(|_| CommandError::internal("a document is too long for a temporary file"))?;
+        .map_err(|_| CommandError::internal("a document is too large for a spill file"))?;
     Ok(count.to_le_bytes())
 }
 
-/// Reads the records of a part of a file. It has the current one at hand from [`RecordReader::load`]
-/// until it goes on or rests.
+/// Reads the records in one range of a file. The current record is available from
+/// [`RecordReader::load`] until the reader advances or goes idle.
 pub(super) struct RecordReader {
-    /// Where the current record stands, and where the part ends.
+    /// The unread file range, starting at the current record.
     rest: Range<u64>,
-    /// The disk space of the part is released up to here.
+    /// The offset up to which disk space has been released.
     released: u64,
-    /// What was read, from the current record on.
+    /// Buffered bytes; the current record begins at `start`.
     buffer: Vec<u8>,
     start: usize,
-    /// Key and row of the current record, within what was read from it on.
+    /// The key and row ranges of the current record, relative to `start`.
     current: Option<(Range<usize>, Range<usize>)>,
 }
 
@@ -108,7 +107,8 @@ impl RecordReader {
         }
     }
 
-    /// Has the current record at hand; false when there is none. Reads `ahead` bytes at once.
+    /// Loads the current record, reading `ahead` bytes at a time. Returns false at the end of the
+    /// range.
     pub(super) fn load(&mut self, file: &dyn SpillFile, ahead: usize) -> Result<bool> {
         if self.current.is_some() {
             return Ok(true);
@@ -130,7 +130,7 @@ impl RecordReader {
         Ok(true)
     }
 
-    /// The first bytes from the current record on.
+    /// Returns `wanted` bytes from the start of the current record, reading more if necessary.
     fn bytes(&mut self, file: &dyn SpillFile, wanted: usize, ahead: usize) -> Result<&[u8]> {
         let there = self.buffer.len().saturating_sub(self.start);
         if there < wanted {
@@ -163,7 +163,7 @@ impl RecordReader {
         record.get(part).unwrap_or_default()
     }
 
-    /// Goes on to the next record.
+    /// Advances to the next record.
     pub(super) fn advance(&mut self) {
         let Some((_, row)) = self.current.take() else { return };
         self.start = self.start.saturating_add(row.end);
@@ -178,12 +178,12 @@ impl RecordReader {
         }
     }
 
-    /// More was written behind its part.
+    /// Extends the range after more records have been written.
     pub(super) fn extend(&mut self, end: u64) {
         self.rest.end = end;
     }
 
-    /// Keeps its place alone.
+    /// Frees the buffer, keeping only the offset.
     pub(super) fn rest(&mut self) {
         *self = RecordReader { released: self.released, ..RecordReader::new(self.rest.clone()) };
     }
@@ -195,5 +195,5 @@ fn number_at(bytes: &[u8], at: usize) -> u32 {
 }
 
 fn damaged() -> CommandError {
-    CommandError::internal("a temporary file of a query is damaged")
+    CommandError::internal("a query spill file is corrupt")
 }

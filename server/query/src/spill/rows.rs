@@ -1,19 +1,19 @@
-//! Rows in a file, any of which can be read again at any time.
+//! A spill file of rows with random access.
 
 use super::SpillStore;
 use super::records::{RecordReader, RecordWriter};
 use crate::document::row::PipelineRow;
 use quire_errors::Result;
 
-/// Rows by the numbers in which they came.
+/// Spilled rows, addressed by insertion index.
 pub(crate) struct SpilledRows {
     records: RecordWriter,
-    /// Where each of them begins.
+    /// The file offset of each row.
     places: Vec<u64>,
 }
 
 impl SpilledRows {
-    /// What a row takes in memory.
+    /// Memory used per spilled row.
     pub(crate) const ROW_BYTES: usize = size_of::<u64>();
 
     pub(crate) fn new(store: &dyn SpillStore) -> Result<SpilledRows> {
@@ -25,12 +25,12 @@ impl SpilledRows {
         self.records.put(&[], row)
     }
 
-    /// No more come. Only then they can be read.
+    /// Flushes the rows. It must be called before any is read.
     pub(crate) fn end(&mut self) -> Result<()> {
         self.records.flush()
     }
 
-    /// How long a row is in the file.
+    /// Returns a row's size in the file.
     pub(crate) fn len_of(&self, number: usize) -> u64 {
         let start = self.places.get(number).copied().unwrap_or(u64::MAX);
         self.end_of(number).saturating_sub(start)

@@ -1,11 +1,11 @@
-//! Spill files in memory, for tests.
+//! In-memory spill files for tests.
 
 use super::{SpillFile, SpillStore};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Counts the files that were made and those that are there.
+/// An in-memory store that counts created and open files.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MemoryStore {
     pub(crate) made: Arc<AtomicUsize>,
@@ -34,7 +34,7 @@ impl SpillFile for MemoryFile {
     fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()> {
         let at = usize::try_from(at).expect("small");
         let bytes = self.bytes.get(at..at + count);
-        out.extend_from_slice(bytes.ok_or_else(|| CommandError::internal("beyond the end"))?);
+        out.extend_from_slice(bytes.ok_or_else(|| CommandError::internal("read past the end of the file"))?);
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ fn documents() -> Vec<Document> {
 }
 
 #[test]
-fn documents_come_back_as_they_were_put_in() {
+fn spilled_documents_round_trip() {
     let mut spill = DocumentSpill::new(&MemoryStore::default()).expect("a file");
     for document in documents() {
         spill.put(DocBuf::from(&document).as_raw()).expect("written");
@@ -27,7 +27,7 @@ fn documents_come_back_as_they_were_put_in() {
     assert_eq!(found, documents());
 }
 
-/// A file of a disk that changes one byte.
+/// A file that corrupts one byte on write.
 struct Damaged {
     file: Box<dyn SpillFile>,
     at: usize,
@@ -57,7 +57,7 @@ impl SpillFile for Damaged {
 }
 
 #[test]
-fn no_damaged_byte_is_taken_for_a_document() {
+fn any_corrupt_byte_is_detected() {
     let document = DocBuf::from(&doc! {"a": 1, "b": "text"});
     for at in 0..12 + document.as_bytes().len() {
         let mut spill = DocumentSpill::new(&DamagedStore(at)).expect("a file");

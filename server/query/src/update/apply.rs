@@ -1,7 +1,7 @@
-//! Working a plan over one document.
+//! Applies an operator update plan to one document.
 //!
-//! Owns the walk: which fields exist, which are made, which cannot be, and what `_id` must keep.
-//! What an operator does to a value it finds is the operator's own affair.
+//! The traversal finds or creates fields, rejects paths that cannot be created, and protects `_id`.
+//! Each operator decides how to change the value that it reaches.
 
 use super::array_filters::ArrayFilters;
 use super::limits::check_least_size;
@@ -17,33 +17,33 @@ use quire_bson::difference::WholeValues;
 use quire_errors::{Code, CommandError, Result};
 use std::borrow::Cow;
 
-/// How many nulls one update may put before new array elements, in all arrays together: one path in a
-/// command is enough for a million of them.
+/// Maximum number of nulls that one update may add as array padding, across all arrays. A single
+/// path can otherwise request millions.
 const PADDING_MAX: usize = 1_500_000;
 
-/// One application of a plan.
+/// The state of applying an update plan to one document.
 pub(super) struct UpdateRun<'r> {
     /// The document before the update.
     pub(super) document: RawDoc<'r>,
     pub(super) constants: &'r Constants,
     pub(super) filters: &'r ArrayFilters,
-    /// The array element that the query's filter matched.
+    /// The array position that the query filter matched.
     pub(super) matched: Option<usize>,
-    /// The document is being made by an upsert.
+    /// True if an upsert is creating the document.
     pub(super) insert: bool,
-    /// Where in the document the walk is.
+    /// The current path in the traversal.
     pub(super) path: String,
-    /// How many nulls it has put before new array elements.
+    /// Number of nulls added as array padding so far.
     pub(super) padding: usize,
-    /// How many bytes the values have at least that operators gave since they came to the elements of an array,
-    /// and `None` before: only there may one value come more than once.
+    /// A lower bound on the bytes written since the first `$[]` or `$[identifier]`, where one value
+    /// can be repeated many times. `None` before that.
     pub(super) repeated: Option<usize>,
-    /// What operators have made of values that were there.
+    /// The paths of nested values that operators replaced as a whole.
     pub(super) whole: WholeValues,
 }
 
 impl UpdateRun<'_> {
-    /// Changes a whole document; true when anything became different.
+    /// Applies the plan to the root document. Returns whether anything changed.
     pub(super) fn document<'a>(&mut self, plan: &FieldsPlan, tree: &mut Tree<'a>) -> Result<bool> {
         let keeps_id = self.document.get("_id").is_some();
         let mut changed = false;
@@ -71,7 +71,7 @@ impl UpdateRun<'_> {
         Ok(changed)
     }
 
-    /// Runs `step` with `name` at the end of the path.
+    /// Runs `step` with `name` appended to the current path.
     fn at<R>(&mut self, name: &str, step: impl FnOnce(&mut Self) -> R) -> R {
         let len = self.path.len();
         if len > 0 {
@@ -128,7 +128,7 @@ impl UpdateRun<'_> {
         Ok(changed)
     }
 
-    /// The children with the one of `$` among them, under the position that was matched.
+    /// Returns the plan's children, with the positional `$` child resolved to the matched index.
     fn children<'p>(
         &self,
         plan: &'p FieldsPlan,
@@ -159,7 +159,7 @@ impl UpdateRun<'_> {
         Ok(children)
     }
 
-    /// Changes, makes or removes the field `name` of `parent`.
+    /// Modifies, creates or removes the field `name` of `parent`.
     fn field(
         &mut self,
         name: &str,
@@ -194,7 +194,7 @@ impl UpdateRun<'_> {
         Ok(change)
     }
 
-    /// The same for an element of an array, which is never removed but becomes null.
+    /// Modifies or creates an array element. A removed element becomes null.
     fn numbered(
         &mut self,
         name: &str,
@@ -231,7 +231,7 @@ impl UpdateRun<'_> {
         Ok(OperatorChange::Changed)
     }
 
-    /// What a plan makes where nothing stands.
+    /// Returns the value that the plan creates at a missing path, if any.
     fn made<'a>(&mut self, plan: &UpdatePlan) -> Result<Option<Tree<'a>>> {
         match plan {
             UpdatePlan::Leaf(UpdateLeaf { operator, .. }) => {
@@ -259,15 +259,15 @@ impl UpdateRun<'_> {
         }
     }
 
-    /// Counts what an operator has given. A long text for each of a million elements is refused here, as there
-    /// is no memory to write the document first.
+    /// Counts bytes written by an operator, so that a large value repeated over many elements fails
+    /// before it exhausts memory.
     fn note_given(&mut self, bytes: impl FnOnce() -> usize) -> Result<()> {
         let Some(repeated) = &mut self.repeated else { return Ok(()) };
         *repeated = repeated.saturating_add(bytes());
         check_least_size(*repeated)
     }
 
-    /// Refuses a path that leads through a value with no fields, unless its operators do not mind.
+    /// Rejects a path that traverses a scalar, unless all of its operators ignore that.
     fn refuse_blocked(&mut self, name: &str, plan: &UpdatePlan, parent: &Tree<'_>) -> Result<()> {
         match plan {
             UpdatePlan::Leaf(leaf) => {
@@ -304,7 +304,7 @@ impl UpdateRun<'_> {
         }
     }
 
-    /// Changes the elements of an array that `$[]` or `$[identifier]` mean.
+    /// Applies the plan to the array elements selected by `$[]` or `$[identifier]`.
     fn elements(&mut self, plan: &ElementsPlan, tree: &mut Tree<'_>) -> Result<OperatorChange> {
         if !tree.is_array() {
             let name = self.path.rsplit('.').next().unwrap_or_default();
@@ -330,7 +330,7 @@ impl UpdateRun<'_> {
         Ok(changed)
     }
 
-    /// The plan for one element: that of the identifier that means it, or all of them together.
+    /// Returns the plan for one element, merging the plans of all identifiers that match it.
     fn child_for<'p>(
         &self,
         plan: &'p ElementsPlan,

@@ -1,4 +1,4 @@
-//! `arrayFilters`: which elements of an array `$[identifier]` means.
+//! The `arrayFilters` option, which selects the array elements that `$[identifier]` updates.
 
 use crate::Constants;
 use crate::document::name_map::NameMap;
@@ -7,7 +7,7 @@ use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// How deep `$and`, `$or` and `$nor` may nest.
+/// Maximum nesting depth of `$and`, `$or` and `$nor`.
 const DEPTH_MAX: usize = 100;
 
 /// The filters of one update, by identifier.
@@ -41,13 +41,13 @@ impl ArrayFilters {
         Ok(parsed)
     }
 
-    /// Notes that a path names the identifier; false when there is no such filter.
+    /// Marks the identifier as used by a path. Returns false if there is no such filter.
     pub(super) fn mark_used(&mut self, identifier: &str) -> bool {
         let found = self.filters.get_mut(identifier.as_bytes());
         found.map(|filter| filter.used = true).is_some()
     }
 
-    /// Refuses a filter that no path of the update names.
+    /// Rejects a filter that no update path uses.
     pub(super) fn refuse_unused(&self, update: RawDoc<'_>) -> Result<()> {
         match self.filters.iter().find(|(_, filter)| !filter.used) {
             Some((identifier, _)) => Err(CommandError::failed_to_parse(format!(
@@ -58,7 +58,8 @@ impl ArrayFilters {
         }
     }
 
-    /// True when an array's element is one that `identifier` means; the empty one means all.
+    /// Returns whether an array element matches the filter for `identifier`. The empty identifier
+    /// (`$[]`) matches all.
     pub(super) fn matches(&self, identifier: &str, element: RawValue<'_>) -> Result<bool> {
         if identifier.is_empty() {
             return Ok(true);
@@ -72,7 +73,7 @@ impl ArrayFilters {
     }
 }
 
-/// The one name that all paths of an array filter start with.
+/// Returns the identifier that all paths of an array filter must start with.
 fn identifier_of(spec: RawDoc<'_>) -> Result<String> {
     let mut found = None;
     collect_identifier(spec, &mut found, 0)?;

@@ -1,10 +1,10 @@
-//! What a stored document may be, checked on the result of an update.
+//! Size, depth and `_id` validation of the document that an update produces.
 
 use quire_bson::validate::{BYTES_MAX, STORED_LEVELS_MAX, USER_BYTES_MAX, is_nested_deeper_than};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
-/// Refuses a document that is too large, too deep, or whose `_id` cannot identify it.
+/// Rejects a document that is too large, is nested too deeply, or has an invalid `_id`.
 pub fn check_document(doc: RawDoc<'_>) -> Result<()> {
     check_size(doc)?;
     if is_nested_deeper_than(doc, STORED_LEVELS_MAX) {
@@ -39,7 +39,7 @@ fn check_size(doc: RawDoc<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a document that will have at least so many bytes, before it is written.
+/// Rejects a document by a lower bound on its size, before it is built.
 pub(super) fn check_least_size(size: usize) -> Result<()> {
     if size <= BYTES_MAX {
         return Ok(());
@@ -53,7 +53,7 @@ pub(super) fn check_least_size(size: usize) -> Result<()> {
     ))
 }
 
-/// Refuses a value that cannot be an `_id`.
+/// Rejects a value that is not valid as an `_id`.
 pub fn check_id(id: RawValue<'_>) -> Result<()> {
     match id {
         RawValue::Array(_) | RawValue::Regex { .. } | RawValue::Undefined => {
@@ -67,8 +67,8 @@ pub fn check_id(id: RawValue<'_>) -> Result<()> {
     }
 }
 
-/// Refuses names with a dollar anywhere in an `_id`, but for those of database references. Whoever
-/// calls this has made sure that the nesting has an end.
+/// Rejects `$`-prefixed names anywhere in an `_id`, except in DBRefs. The caller must have bounded
+/// the nesting depth.
 fn check_names(doc: RawDoc<'_>) -> Result<()> {
     let named = |n: usize, name: &str| doc.nth(n).is_some_and(|element| element.key() == name);
     let is_reference = named(0, "$ref") && named(1, "$id");
@@ -105,13 +105,13 @@ mod tests {
     }
 
     #[test]
-    fn nesting_is_bounded() {
+    fn nesting_depth_is_limited() {
         assert_eq!(code(&nested(STORED_LEVELS_MAX)), 0);
         assert_eq!(code(&nested(STORED_LEVELS_MAX + 1)), 15);
     }
 
     #[test]
-    fn size_is_bounded_with_the_code_of_how_much_too_large_it_is() {
+    fn size_limit_errors_depend_on_excess() {
         let of_size = |bytes: usize| doc! { "a": "x".repeat(bytes - 13) };
         assert_eq!(code(&of_size(USER_BYTES_MAX)), 0);
         assert_eq!(code(&of_size(USER_BYTES_MAX + 1)), 17419);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_must_be_a_value_that_can_identify() {
+    fn invalid_id_values_are_rejected() {
         for (id, expected) in [
             (Bson::Int32(1), 0),
             (Bson::Null, 0),

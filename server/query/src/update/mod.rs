@@ -1,11 +1,8 @@
-//! Updates: what a document becomes.
+//! Update evaluation: operator, replacement and pipeline updates, and the initial document of an
+//! upsert.
 //!
-//! Owns the three forms of an update (operators, a replacement document, a pipeline), their errors,
-//! and the document that an upsert starts from. An update is parsed once and applied to each matched
-//! document; applying it to the same document gives the same bytes on every machine.
-//!
-//! Never reads a clock and never makes an `_id`: the time comes in through [`Constants`], and a
-//! document without `_id` is the caller's to complete.
+//! An update is parsed once and applied to each matched document. Application is deterministic: the
+//! time comes from [`Constants`], and the caller generates any missing `_id`.
 
 use crate::Constants;
 use crate::expression::Variables;
@@ -40,23 +37,24 @@ pub use limits::{check_document, check_id};
 pub use operators::operator_names;
 pub use timestamps::fill_timestamps;
 
-/// What a command says about an update besides the update itself.
+/// The command options that affect how an update is parsed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UpdateOptions<'a> {
     /// The command's `arrayFilters`.
     pub array_filters: Option<RawDoc<'a>>,
-    /// Every matched document is updated, not only the first.
+    /// True if all matching documents are updated, not only the first.
     pub multi: bool,
 }
 
-/// What an update made of a document.
+/// The result of applying an update to a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdateOutcome {
-    /// The document already is what the update asks for.
+    /// The update is a no-op for this document.
     NoChange,
     Changed {
         doc: DocBuf,
-        /// What operators have made of values that were there. A pipeline does not tell.
+        /// The paths of nested values that operators replaced as a whole. `None` for other update
+        /// forms.
         whole: Option<WholeValues>,
     },
 }
@@ -86,9 +84,9 @@ enum Form {
     },
     Replacement(DocBuf),
     Pipeline(Pipeline),
-    /// The document as another server has it.
+    /// A full document from another server's oplog, stored unchanged.
     Exact(DocBuf),
-    /// What another server's version has different.
+    /// A `$v: 2` diff from another server's oplog.
     Difference(DocBuf),
 }
 
@@ -116,12 +114,11 @@ impl Update {
         Ok(Update::of(form, constants))
     }
 
-    /// The `o` of an insert or update in an oplog: the document as it is from then on, what differs in
-    /// it, or the operators of versions before 5.0. Nothing is filled in that another server has left
-    /// empty.
+    /// Parses the `o` field of an oplog insert or update: a full document, a diff, or pre-5.0
+    /// update operators. Empty timestamps in full documents and diffs are not filled in.
     pub fn from_oplog(o: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Update> {
         let form = match (o.get("$v"), o.get("diff")) {
-            // Only a whole document has an `_id`, and it may have fields of any other name.
+            // Only a full document has `_id`, and it may also have fields named `$v` or `diff`.
             _ if o.get("_id").is_some() => Form::Exact(o.into()),
             (Some(_), Some(RawValue::Document(difference))) => Form::Difference(difference.into()),
             (None, _) if !is_operators(o) => Form::Exact(o.into()),
@@ -136,7 +133,7 @@ impl Update {
         Ok(Update::of(form, constants))
     }
 
-    /// The same update where the parser had only the names of some variables: these are their values.
+    /// Returns the update with values for the variables that were unbound at parse time.
     #[must_use]
     pub fn with_variables(&self, variables: Variables) -> Update {
         Update { variables, ..self.clone() }
@@ -150,7 +147,7 @@ impl Update {
         }
     }
 
-    /// Whether it consists of operators on this field, or below it.
+    /// Returns whether this is an operator update that touches only `field` or its subfields.
     pub fn changes_only(&self, field: &str) -> bool {
         match &self.form {
             Form::Operators { plan, .. } => plan.children.keys().all(|name| name.0 == field),
@@ -167,12 +164,12 @@ impl Update {
         self.apply(doc, position)
     }
 
-    /// Whether it speaks of the array element that the filter matched.
+    /// Returns whether the update uses the positional operator `$`.
     fn needs_position(&self) -> bool {
         matches!(self.form, Form::Operators { positional: true, .. })
     }
 
-    /// Applies the update to a stored document. `position` is the array element that the filter
+    /// Applies the update to a stored document. `position` is the array position that the filter
     /// matched.
     pub fn apply(&self, doc: RawDoc<'_>, position: Option<usize>) -> Result<UpdateOutcome> {
         let Some((after, whole)) = self.changed(doc, position, false)? else {
@@ -192,8 +189,8 @@ impl Update {
         Ok(UpdateOutcome::Changed { doc: after, whole })
     }
 
-    /// The document that an upsert inserts when nothing matched `filter`. It has an `_id` only if
-    /// the filter or the update gives one; the caller makes one otherwise.
+    /// Builds the document that an upsert inserts when nothing matches `filter`. If neither the
+    /// filter nor the update sets `_id`, the caller must generate one.
     pub fn upsert(&self, filter: &Filter) -> Result<DocBuf> {
         let base = match self.form {
             Form::Replacement(_) | Form::Exact(_) => upsert::base_for_replacement(filter)?,
@@ -210,8 +207,8 @@ impl Update {
         Ok(fill_timestamps(made.as_raw(), &self.constants).unwrap_or(made))
     }
 
-    /// The document after the update, and what operators made of its values; `None` when the update is
-    /// known to change nothing.
+    /// Returns the updated document and the paths that operators replaced as a whole, or `None` for
+    /// a known no-op.
     fn changed(
         &self,
         doc: RawDoc<'_>,
@@ -235,12 +232,12 @@ impl Update {
                 if !run.document(plan, &mut tree)? {
                     return Ok(None);
                 }
-                // A little room, because most changes make a document grow.
+                // Reserve some slack, because most updates grow the document.
                 let after = tree.into_document(doc.as_bytes().len() + 64);
                 return Ok(Some((after, Some(run.whole))));
             }
             Form::Replacement(new) => {
-                // An upsert may store every name that an insert may.
+                // An upsert may store any field name that an insert may.
                 if !insert {
                     replacement::refuse_dollar_names(new.as_raw())?;
                 }
@@ -261,8 +258,8 @@ impl Update {
         Ok(after.map(|after| (after, None)))
     }
 
-    /// What another server tells of a document. That is found by its `_id`, which may come written in
-    /// another way but is no other one.
+    /// Validates the `_id` of a document from an oplog. It may differ in representation, but must
+    /// compare equal.
     fn of_same_id(&self, before: RawDoc<'_>, after: DocBuf) -> Result<DocBuf> {
         match (before.get("_id"), after.as_raw().get("_id")) {
             (Some(old), Some(new)) if self.constants.order.compare(old, new).is_eq() => Ok(after),

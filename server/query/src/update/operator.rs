@@ -1,7 +1,7 @@
-//! What an update operator is.
+//! The interface of update operators.
 //!
-//! Owns what an operator does to the value at the end of its path. An operator never sees the path
-//! above it: finding, making and removing fields is the business of [`super::apply`].
+//! An operator acts only on the value at the end of its path. Finding, creating and removing fields
+//! is done by [`super::apply`].
 
 use super::tree::{Tree, TreeValue};
 use crate::Constants;
@@ -10,37 +10,38 @@ use quire_errors::Result;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-/// One operator with its argument.
+/// An update operator with its parsed argument.
 pub(super) trait UpdateOperator: Debug + Send + Sync {
-    /// False when the operator does nothing at all in this application.
+    /// Returns false if the operator does not apply at all, like `$setOnInsert` on an existing
+    /// document.
     fn runs(&self, _place: &OperatorPlace<'_>) -> Result<bool> {
         Ok(true)
     }
 
-    /// Changes a value that is there.
+    /// Modifies an existing value.
     fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange>;
 
-    /// The value where none is; `None` when the operator makes none.
+    /// Returns the value for a missing field, or `None` if the operator does not create one.
     fn create(&self, place: &OperatorPlace<'_>) -> Result<Option<TreeValue>>;
 
-    /// What it means that the path leads through a value without fields.
+    /// Returns how the operator handles a path that traverses a scalar.
     fn when_blocked(&self) -> Blocked {
         Blocked::CannotCreate
     }
 }
 
-/// What an operator did.
+/// The effect of an operator on a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OperatorChange {
     None,
     Changed,
-    /// New items stand behind those of an array, which are as they were.
+    /// Elements were appended to an array, and the existing ones are unchanged.
     Appended,
-    /// The field goes; in an array a null stays in its place.
+    /// The field is removed; an array element becomes null.
     Removed,
 }
 
-/// How an operator takes a path that cannot be followed.
+/// How an operator handles a path that cannot be traversed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blocked {
     Ignored,
@@ -48,29 +49,29 @@ pub(super) enum Blocked {
     CannotTraverse,
 }
 
-/// Where an operator is applied.
+/// The context in which an operator is applied.
 pub(super) struct OperatorPlace<'p> {
     /// The document before the update.
     pub(super) document: RawDoc<'p>,
     pub(super) constants: &'p Constants,
     pub(super) insert: bool,
-    /// The path to the value, with positions in the place of `$`.
+    /// The path to the value, with positional operators resolved to indexes.
     pub(super) path: &'p str,
 }
 
 impl OperatorPlace<'_> {
-    /// The last component of the path.
+    /// Returns the last component of the path.
     pub(super) fn name(&self) -> &str {
         self.path.rsplit('.').next().unwrap_or_default()
     }
 
-    /// The document as messages name it: `{_id: 1}`.
+    /// Renders the document's `_id` for error messages: `{_id: 1}`.
     pub(super) fn document_id(&self) -> String {
         crate::document::render::id_of(self.document)
     }
 }
 
-/// One `path: argument` of an operator's document.
+/// One `path: argument` pair of an operator's document.
 pub(super) struct Argument<'a> {
     pub(super) path: &'a str,
     pub(super) element: RawElement<'a>,
@@ -82,16 +83,16 @@ impl<'a> Argument<'a> {
         self.element.value()
     }
 
-    /// The argument as messages quote it: `a: 1`.
+    /// Renders the argument for error messages: `a: 1`.
     pub(super) fn quoted(&self) -> String {
         crate::document::render::element(self.path, self.value())
     }
 }
 
-/// The operators that one argument stands for, each with its path; only `$rename` stands for two.
+/// The operators that one argument expands to, each with its path. Only `$rename` expands to two.
 pub(super) type ParsedOperator = Vec<(String, Arc<dyn UpdateOperator>)>;
 
-/// The usual case of one operator at the argument's own path.
+/// Wraps a single operator at the argument's own path.
 pub(super) fn one(
     argument: &Argument<'_>,
     operator: impl UpdateOperator + 'static,
@@ -99,7 +100,7 @@ pub(super) fn one(
     Ok(vec![(argument.path.to_owned(), Arc::new(operator) as Arc<dyn UpdateOperator>)])
 }
 
-/// Puts a value in the place of another, unless they are the same to the byte.
+/// Replaces a value, unless the new one is byte-identical.
 pub(super) fn replace(current: &mut Tree<'_>, value: &TreeValue) -> OperatorChange {
     if current.is_identical(value) {
         return OperatorChange::None;
@@ -108,9 +109,9 @@ pub(super) fn replace(current: &mut Tree<'_>, value: &TreeValue) -> OperatorChan
     OperatorChange::Changed
 }
 
-/// A number without a fraction that fits 64 bits.
+/// Returns the number if it is integral and fits in an int64.
 pub(super) fn whole(value: RawValue<'_>) -> Option<i64> {
-    /// 2^63, which is the first double that does not fit.
+    /// 2^63, the smallest double too large for an int64.
     const BOUND: f64 = 9_223_372_036_854_775_808.0;
     match Number::from_raw(value)? {
         Number::Int32(n) => Some(i64::from(n)),

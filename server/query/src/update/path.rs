@@ -1,23 +1,23 @@
-//! The paths that update operators name: dotted, with `$`, `$[]` and `$[identifier]`.
+//! Update paths: dotted field paths with the positional operators `$`, `$[]` and `$[identifier]`.
 
 use super::array_filters::ArrayFilters;
 use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
 
-/// No document can be nested deeper, so no longer path can be of use.
+/// Maximum number of path components. No document can be nested more deeply.
 const COMPONENTS_MAX: usize = 200;
 
 /// One component of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PathComponent<'p> {
     Name(&'p str),
-    /// `$`: the array element that the filter matched.
+    /// `$`: the array element that the query filter matched.
     Matched,
-    /// `$[identifier]`, or every element when the identifier is empty.
+    /// `$[identifier]`, or `$[]` if the identifier is empty.
     Elements(&'p str),
 }
 
-/// Splits a path and refuses what no update may name. Array filters that it names become used.
+/// Splits and validates an update path, and marks the array filters that it uses.
 pub(super) fn parse<'p>(
     path: &'p str,
     filters: &mut ArrayFilters,
@@ -85,8 +85,8 @@ fn refuse_misplaced(parts: &[PathComponent<'_>], path: &str) -> Result<()> {
     Ok(())
 }
 
-/// The order in which the fields of one level are worked on: array positions by number, all else by
-/// name.
+/// Orders sibling fields for processing: array indexes numerically, and other names
+/// lexicographically.
 pub(super) fn compare_names(a: &str, b: &str) -> Ordering {
     use crate::document::field_path::array_index;
     match (array_index(a), array_index(b)) {

@@ -1,8 +1,7 @@
-//! All operators of one update as a tree of the paths that they change.
+//! The update plan: all operators of an update, arranged as a tree of paths.
 //!
-//! Owns the conflicts: no path is changed twice, and none is changed together with one above it.
-//! The fields of a level are kept in the order in which they are worked on, which is the order in
-//! which new fields come into the document.
+//! Detects conflicts: no path may be updated twice, or together with one of its prefixes. Sibling
+//! fields are kept in processing order, which is also the order in which new fields are added.
 
 use super::operator::UpdateOperator;
 use super::path::{PathComponent, compare_names};
@@ -12,7 +11,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-/// What happens at one place of the document.
+/// The changes to apply at one path.
 #[derive(Clone, Debug)]
 pub(super) enum UpdatePlan {
     Leaf(UpdateLeaf),
@@ -23,12 +22,12 @@ pub(super) enum UpdatePlan {
 /// One operator at the end of its path.
 #[derive(Clone, Debug)]
 pub(super) struct UpdateLeaf {
-    /// The path as the client wrote it.
+    /// The path as the client wrote it, for error messages.
     pub(super) path: Arc<str>,
     pub(super) operator: Arc<dyn UpdateOperator>,
 }
 
-/// A field name or array position, ordered by [`compare_names`].
+/// A field name or array index, ordered by [`compare_names`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PlannedName(pub(super) String);
 
@@ -44,22 +43,22 @@ impl PartialOrd for PlannedName {
     }
 }
 
-/// Changes below named fields, or numbered elements of an array.
+/// The changes under named fields or array indexes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FieldsPlan {
     pub(super) children: BTreeMap<PlannedName, UpdatePlan>,
-    /// Below `$`: the element that the filter matched.
+    /// The changes under the positional `$`.
     pub(super) matched: Option<Box<UpdatePlan>>,
 }
 
-/// Changes below `$[]` and `$[identifier]`.
+/// The changes under `$[]` and `$[identifier]`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ElementsPlan {
     pub(super) children: BTreeMap<String, UpdatePlan>,
 }
 
 impl UpdatePlan {
-    /// The first operator below.
+    /// Returns the first operator in this subtree.
     pub(super) fn first_leaf(&self) -> Option<&UpdateLeaf> {
         match self {
             UpdatePlan::Leaf(leaf) => Some(leaf),
@@ -73,7 +72,7 @@ impl UpdatePlan {
         }
     }
 
-    /// An empty plan of the kind that a path goes on with.
+    /// Creates the node that precedes the component `next`, or the leaf if there is none.
     fn before(next: Option<&PathComponent<'_>>, leaf: &UpdateLeaf) -> UpdatePlan {
         match next {
             None => UpdatePlan::Leaf(leaf.clone()),
@@ -84,7 +83,7 @@ impl UpdatePlan {
         }
     }
 
-    /// The plan below one component, made when there is none yet.
+    /// Returns the child for a component, inserting `new` if absent, and whether it was inserted.
     fn child(
         &mut self,
         part: &PathComponent<'_>,
@@ -105,7 +104,7 @@ impl UpdatePlan {
         }
     }
 
-    /// True when a path that goes on with `next` can be put below this plan.
+    /// Returns whether this node can have a child for the component `next`.
     fn continues_with(&self, next: Option<&PathComponent<'_>>) -> bool {
         matches!(
             (self, next),
@@ -120,7 +119,7 @@ impl FieldsPlan {
         child_of(&mut self.children, PlannedName(name.to_owned()), new)
     }
 
-    /// Adds an operator at the end of a path; tells a conflict with what is there.
+    /// Adds an operator at a path. Fails if it conflicts with an existing path.
     pub(super) fn add(&mut self, parts: &[PathComponent<'_>], leaf: UpdateLeaf) -> Result<()> {
         let [first, rest @ ..] = parts else {
             return Ok(());
@@ -132,7 +131,7 @@ impl FieldsPlan {
         let (mut plan, mut made) = self.child(name, UpdatePlan::before(rest.first(), &leaf));
         loop {
             let next = parts.get(depth);
-            // An end must be new; a path through must find the same kind of level.
+            // A leaf must be new, and an intermediate node must be of the same kind.
             let fits = if next.is_none() { made } else { plan.continues_with(next) };
             if !fits {
                 return Err(conflict(&leaf.path, depth));
@@ -156,7 +155,7 @@ impl ElementsPlan {
     }
 }
 
-/// The entry of `name`, and whether it was inserted now.
+/// Returns the entry for `name`, and whether it was just inserted.
 fn child_of<K: Ord>(
     children: &mut BTreeMap<K, UpdatePlan>,
     name: K,
@@ -176,7 +175,7 @@ fn conflict(path: &str, components: usize) -> CommandError {
     )
 }
 
-/// Both plans at once, for an element that several components mean.
+/// Merges two plans that apply to the same array element.
 pub(super) fn merged(a: &UpdatePlan, b: &UpdatePlan, place: &str) -> Result<UpdatePlan> {
     match (a, b) {
         (UpdatePlan::Fields(a), UpdatePlan::Fields(b)) => {

@@ -1,4 +1,4 @@
-//! Replacement documents: everything but `_id` becomes different.
+//! Replacement updates, which replace the whole document except `_id`.
 
 use super::timestamps::fill_timestamps;
 use crate::Constants;
@@ -6,7 +6,7 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
 
-/// Refuses top-level names with a dollar, but for those of a database reference.
+/// Rejects top-level `$`-prefixed names, except those of a DBRef.
 pub(super) fn refuse_dollar_names(doc: RawDoc<'_>) -> Result<()> {
     let mut before: Option<RawElement<'_>> = None;
     let mut elements = doc.iter().peekable();
@@ -38,7 +38,7 @@ pub(super) fn dollar_error(name: &str) -> CommandError {
     )
 }
 
-/// The replacement with the `_id` of the document before and the time in its empty timestamps.
+/// Returns the replacement with the original `_id` and with empty timestamps filled in.
 pub(super) fn replace(
     before: RawDoc<'_>,
     replacement: RawDoc<'_>,
@@ -48,7 +48,7 @@ pub(super) fn replace(
     Ok(fill_timestamps(after.as_raw(), constants).unwrap_or(after))
 }
 
-/// The document after, with the `_id` of the document before, when there is one, in first place.
+/// Returns `after` with `_id` first, taken from `before` if absent. Fails if `_id` changed.
 pub(super) fn keep_id(before: RawDoc<'_>, after: RawDoc<'_>) -> Result<DocBuf> {
     let old_id = element(before, "_id");
     let new_id = element(after, "_id");
@@ -68,7 +68,7 @@ fn element<'a>(doc: RawDoc<'a>, name: &str) -> Option<RawElement<'a>> {
     doc.iter().find(|element| element.key_bytes() == name.as_bytes())
 }
 
-/// `_id` may be written anew only with an equal value.
+/// Rejects a new `_id` that does not equal the old one.
 fn refuse_altered_id(before: Option<RawElement<'_>>, after: Option<RawElement<'_>>) -> Result<()> {
     let (Some(before), Some(after)) = (before, after) else {
         return Ok(());

@@ -30,7 +30,7 @@ fn parse(update: impl Into<Bson>, filters: &[Document]) -> Result<Update> {
     Update::parse(value, &constants(), UpdateOptions { array_filters, multi: false })
 }
 
-/// The document after the update, or the number and text of the error.
+/// The updated document, or the error code and message.
 type Outcome = std::result::Result<Document, (i32, String)>;
 
 fn outcome(result: Result<UpdateOutcome>, before: &Document) -> Outcome {

@@ -1,15 +1,15 @@
-//! Empty timestamps, which the server fills in when a document is stored.
+//! Filling in of empty timestamps when a document is stored.
 //!
-//! `Timestamp(0, 0)` at the top level of an inserted or replacing document stands for the time of
-//! the write. `_id` is left alone.
+//! A top-level `Timestamp(0, 0)` in an inserted or replacement document is set to the time of the
+//! write. `_id` is exempt.
 
 use crate::Constants;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 
-/// The tag of a timestamp.
+/// The BSON type tag of a timestamp.
 const TIMESTAMP: u8 = 0x11;
 
-/// The time of the command as a timestamp.
+/// Returns the command's time as a timestamp (seconds and increment).
 pub(super) fn now(constants: &Constants) -> (u32, u32) {
     constants.cluster_time.unwrap_or_else(|| {
         let seconds = constants.now_millis.max(0) / 1000;
@@ -17,7 +17,7 @@ pub(super) fn now(constants: &Constants) -> (u32, u32) {
     })
 }
 
-/// The document with its empty timestamps filled, or `None` when it has none.
+/// Returns the document with its empty timestamps filled in, or `None` if it has none.
 pub fn fill_timestamps(doc: RawDoc<'_>, constants: &Constants) -> Option<DocBuf> {
     if !doc.iter().any(is_empty_timestamp) {
         return None;
@@ -28,7 +28,7 @@ pub fn fill_timestamps(doc: RawDoc<'_>, constants: &Constants) -> Option<DocBuf>
     for element in doc {
         if is_empty_timestamp(element) {
             out.append(element.key(), RawValue::Timestamp { time, increment });
-            // Each gets a time of its own, as two ticks of the clock would give.
+            // Give each field a distinct timestamp, as successive clock ticks would.
             increment = increment.saturating_add(1);
         } else {
             out.append_element(element);
@@ -37,7 +37,7 @@ pub fn fill_timestamps(doc: RawDoc<'_>, constants: &Constants) -> Option<DocBuf>
     Some(out.finish())
 }
 
-/// Looks at the bytes: every field of every document that is stored comes by here.
+/// Tests the raw bytes, because this runs on every field of every stored document.
 fn is_empty_timestamp(element: RawElement<'_>) -> bool {
     element.tag() == TIMESTAMP && element.value_bytes() == [0; 8] && element.key_bytes() != b"_id"
 }
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_timestamps_at_the_top_are_filled_and_others_stay() {
+    fn only_top_level_empty_timestamps_are_filled() {
         let constants = Constants { cluster_time: Some((7, 3)), ..Constants::default() };
         let before = doc! {
             "_id": timestamp(0, 0), "a": timestamp(0, 0), "b": timestamp(0, 1),
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_without_empty_timestamps_is_left_alone() {
+    fn document_without_empty_timestamps_is_unchanged() {
         let doc = DocBuf::from(&doc! { "a": 1 });
         assert!(fill_timestamps(doc.as_raw(), &Constants::default()).is_none());
     }

@@ -1,15 +1,15 @@
-//! A document that is being changed: decoded only where an operator reaches.
+//! A lazily decoded, mutable view of the document being updated.
 //!
-//! Owns the opening of raw values into fields and items and their writing back. What no operator
-//! touched stays a borrowed slice of the stored document and is copied once, into the result: the
-//! fields behind the last one that was asked for all together.
+//! Only the values that an operator reaches are expanded into fields and elements. Everything else
+//! stays a borrowed slice of the stored document and is copied once into the result; the fields
+//! after the last one accessed are copied in bulk.
 
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, Elements, RawDoc, RawElement, RawValue};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// An immutable value as bytes, cheap to put into many documents.
+/// An immutable encoded value that is cheap to clone into many documents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TreeValue {
     tag: u8,
@@ -27,7 +27,7 @@ impl TreeValue {
         TreeValue::held_by(&holder.finish())
     }
 
-    /// An array of values.
+    /// Builds an array of values.
     pub(super) fn array(items: &[TreeValue]) -> TreeValue {
         let mut holder = DocBuilder::new();
         holder.append_array("", |array| {
@@ -54,7 +54,7 @@ impl TreeValue {
     }
 }
 
-/// One value of the document.
+/// A value in the document being updated, either raw or expanded.
 #[derive(Clone, Debug)]
 pub(super) enum Tree<'a> {
     Raw { tag: u8, bytes: &'a [u8] },
@@ -63,12 +63,12 @@ pub(super) enum Tree<'a> {
     Array(Vec<Tree<'a>>),
 }
 
-/// The fields of a document.
+/// The partially expanded fields of a document.
 #[derive(Clone, Debug)]
 pub(super) struct TreeFields<'a> {
     /// A removed field leaves `None`, so that positions stay valid.
     opened: Vec<Option<TreeField<'a>>>,
-    /// Those behind them.
+    /// The remaining fields, not yet expanded.
     rest: Elements<'a>,
     /// The first position of each name, built once an update has looked up many fields.
     index: Option<Box<FieldIndex<'a>>>,
@@ -90,7 +90,8 @@ impl<'a> TreeFields<'a> {
         TreeFields { opened, rest, index: None, lookups: 0 }
     }
 
-    /// The position of the first field of this name. Opens fields up to it, or all if there is none.
+    /// Returns the position of the first field with this name, expanding fields up to it, or all of
+    /// them if it is absent.
     pub(super) fn position(&mut self, name: &str) -> Option<usize> {
         if let Some(at) = self.position_in_opened(name) {
             return Some(at);
@@ -137,14 +138,14 @@ impl<'a> TreeFields<'a> {
     }
 }
 
-/// One named value.
+/// A field name and its value.
 #[derive(Clone, Debug)]
 pub(super) struct TreeField<'a> {
     pub(super) name: Cow<'a, str>,
     pub(super) value: Tree<'a>,
 }
 
-/// An element has a type and the end of its name besides its value.
+/// Minimum overhead of a BSON element: its type tag and the name's terminator.
 const ELEMENT_BYTES_MIN: usize = 2;
 
 const DOCUMENT: u8 = 0x03;
@@ -153,12 +154,12 @@ const ARRAY: u8 = 0x04;
 impl<'a> Tree<'a> {
     pub(super) const NULL: Tree<'static> = Tree::Raw { tag: 0x0A, bytes: &[] };
 
-    /// A whole document, of which no field is opened yet.
+    /// Wraps a document without expanding any field.
     pub(super) fn of_document(doc: RawDoc<'a>) -> Tree<'a> {
         Tree::Document(TreeFields::new(Vec::new(), doc.iter()))
     }
 
-    /// A document of new fields.
+    /// Builds a document from new fields.
     pub(super) fn of_fields(opened: Vec<TreeField<'a>>) -> Tree<'a> {
         Tree::Document(TreeFields::new(
             opened.into_iter().map(Some).collect(),
@@ -170,7 +171,7 @@ impl<'a> Tree<'a> {
         Tree::Raw { tag: element.tag(), bytes: element.value_bytes() }
     }
 
-    /// The BSON type.
+    /// Returns the BSON type tag.
     pub(super) fn tag(&self) -> u8 {
         match self {
             Tree::Raw { tag, .. } => *tag,
@@ -184,17 +185,17 @@ impl<'a> Tree<'a> {
         self.tag() == ARRAY
     }
 
-    /// A document or an array.
+    /// Returns whether the value is a document or an array.
     pub(super) fn is_nested(&self) -> bool {
         matches!(self.tag(), DOCUMENT | ARRAY)
     }
 
-    /// MongoDB's name of the type.
+    /// Returns MongoDB's name for the value's type.
     pub(super) fn type_name(&self) -> &'static str {
         self.with_value(|value| value.type_name())
     }
 
-    /// The value's bytes; those of an opened value are written anew.
+    /// Returns the value's bytes, re-encoding it if it has been expanded.
     fn bytes(&self) -> Cow<'_, [u8]> {
         match self {
             Tree::Raw { bytes, .. } => Cow::Borrowed(bytes),
@@ -208,7 +209,7 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// How many bytes it takes at least. Names are left aside, and the fields that nobody asked for.
+    /// Returns a lower bound on the encoded size, ignoring names and unexpanded fields.
     pub(super) fn least_bytes(&self) -> usize {
         let of_all = |sum: usize, value: &Tree<'_>| {
             sum.saturating_add(value.least_bytes()).saturating_add(ELEMENT_BYTES_MIN)
@@ -223,17 +224,17 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Looks at the value as a borrowed one.
+    /// Calls `look` with the value as a `RawValue`.
     pub(super) fn with_value<R>(&self, look: impl FnOnce(RawValue<'_>) -> R) -> R {
         look(RawValue::decode(self.tag(), &self.bytes()))
     }
 
-    /// True when the value has the same type and bytes.
+    /// Returns whether the value has the same type and bytes as `value`.
     pub(super) fn is_identical(&self, value: &TreeValue) -> bool {
         self.tag() == value.tag && *self.bytes() == *value.bytes
     }
 
-    /// The fields of a document; `None` for every other type.
+    /// Returns the fields of a document, or `None` for other types.
     pub(super) fn fields_mut(&mut self) -> Option<&mut TreeFields<'a>> {
         let opened = match self {
             Tree::Raw { tag: DOCUMENT, bytes } => {
@@ -251,7 +252,7 @@ impl<'a> Tree<'a> {
         if let Tree::Document(fields) = self { Some(fields) } else { None }
     }
 
-    /// The items of an array, opened; `None` for every other type.
+    /// Expands and returns the elements of an array, or `None` for other types.
     pub(super) fn items_mut(&mut self) -> Option<&mut Vec<Tree<'a>>> {
         let opened = match self {
             Tree::Raw { tag: ARRAY, bytes } => {
@@ -271,8 +272,8 @@ impl<'a> Tree<'a> {
         if let Tree::Array(items) = self { Some(items) } else { None }
     }
 
-    /// The whole as a document of its own, for which about `bytes` are reserved; anything but a
-    /// document gives an empty one.
+    /// Encodes the tree as a document, reserving `bytes` of capacity. A non-document yields an
+    /// empty document.
     pub(super) fn into_document(self, bytes: usize) -> DocBuf {
         match self {
             Tree::Document(fields) => document_bytes(&fields, bytes),

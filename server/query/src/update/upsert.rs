@@ -1,13 +1,14 @@
-//! The document from which an upsert starts: what the filter says a match must equal.
+//! Builds the initial document of an upsert from the filter's equality predicates.
 
 use crate::filter::Filter;
 use quire_bson::{Bson, DocBuf, DocBuilder, Document};
 use quire_errors::{Code, CommandError, Result};
 
-/// The fields that `filter` pins, dotted paths made into documents, `_id` first.
+/// Builds a document from the equalities in `filter`, expanding dotted paths and putting `_id`
+/// first.
 pub(super) fn base(filter: &Filter) -> Result<DocBuf> {
     let mut equalities = filter.equalities();
-    // Stable, so all but `_id` keep the order of the filter.
+    // The sort is stable, so the other fields keep their order.
     equalities.sort_by_key(|(path, _)| path != "_id");
     refuse_conflicts(&equalities)?;
     let mut base = Document::new();
@@ -17,7 +18,7 @@ pub(super) fn base(filter: &Filter) -> Result<DocBuf> {
     Ok(DocBuf::from(&base))
 }
 
-/// The same for a replacement, which takes only `_id` from the filter.
+/// Builds the initial document for a replacement upsert, which takes only `_id` from the filter.
 pub(super) fn base_for_replacement(filter: &Filter) -> Result<DocBuf> {
     let equalities = filter.equalities();
     let mut ids = equalities.iter().filter(|(path, _)| path == "_id" || path.starts_with("_id."));
@@ -44,7 +45,7 @@ fn refuse_partial_id(path: &str) -> Result<()> {
 
 fn refuse_conflicts(equalities: &[(String, Bson)]) -> Result<()> {
     let mut paths: Vec<&str> = equalities.iter().map(|(path, _)| path.as_str()).collect();
-    // By components, so that a path stands right before those below it.
+    // Sort by component, so that a path directly precedes its subpaths.
     paths.sort_by(|a, b| a.split('.').cmp(b.split('.')));
     for pair in paths.windows(2) {
         let [above, path] = pair else {
@@ -73,7 +74,8 @@ fn matched_twice(path: &str) -> CommandError {
     )
 }
 
-/// Puts a value at a dotted path. No two paths conflict, so every level on the way is a document.
+/// Sets a value at a dotted path. Paths are conflict-free, so every intermediate level is a
+/// document.
 fn put(doc: &mut Document, path: &str, value: Bson) {
     match path.split_once('.') {
         None => {

@@ -6,7 +6,8 @@ use quire_bson::{Bson, DateTime, Document, ObjectId, Timestamp, bson, doc};
 
 const BEGAN: i64 = 1_700_000_000_000;
 
-/// Compares replies to the same command one after another. Gives where the last one differs, and how.
+/// Compares pairs of replies to one command in order, and returns the path and values of the last
+/// pair's difference.
 fn compare(command: &Document, replies: &[(Document, Document)]) -> Option<[String; 3]> {
     let mut names = Correspondence::default();
     let runs =
@@ -34,7 +35,7 @@ fn id(number: u8) -> ObjectId {
 }
 
 #[test]
-fn what_servers_name_and_date_themselves_is_the_same() {
+fn generated_ids_and_times_compare_equal() {
     let reply = |later: i64, name: u8, cursor: i64| {
         let at = DateTime::from_millis(BEGAN + later);
         let time = Timestamp { time: u32::try_from((BEGAN + later) / 1000).unwrap(), increment: 1 };
@@ -43,20 +44,20 @@ fn what_servers_name_and_date_themselves_is_the_same() {
         reply
     };
     let mut found = reply(86_400_009, 2, 88);
-    // Not in a recording.
+    // `$clusterTime` is not recorded.
     found.insert("$clusterTime", doc! { "signature": { "keyId": 1_i64 } });
     assert_eq!(find(reply(5, 1, 77), found), None);
-    // One document has become two.
+    // The id mapping must be one-to-one.
     let twice = |name: u8, other: u8| batch(0, bson!([{ "_id": id(name) }, { "_id": id(other) }]));
     assert!(find(twice(1, 2), twice(3, 4)).is_none() && find(twice(1, 1), twice(3, 4)).is_some());
     assert!(find(twice(1, 2), twice(3, 3)).is_some());
-    // A name of another kind is no name for it.
+    // Ids of different types never match.
     let number = batch(0, bson!([{ "_id": 5_i64 }, { "_id": id(2) }]));
     assert!(find(twice(1, 2), number).is_some());
 }
 
 #[test]
-fn a_stream_has_a_new_token_whenever_time_has_passed() {
+fn resume_tokens_need_no_unique_mapping() {
     let token = |text: &str| {
         doc! { "cursor": { "postBatchResumeToken": { "_data": text }, "id": 7_i64 }, "ok": 1.0 }
     };
@@ -65,7 +66,7 @@ fn a_stream_has_a_new_token_whenever_time_has_passed() {
 }
 
 #[test]
-fn the_first_difference_is_told_with_its_place() {
+fn first_difference_is_reported_with_path() {
     let place = |difference: Option<[String; 3]>, wanted: [&str; 3]| {
         assert_eq!(difference, Some(wanted.map(str::to_owned)));
     };
@@ -84,7 +85,7 @@ fn the_first_difference_is_told_with_its_place() {
 }
 
 #[test]
-fn errors_are_the_same_whatever_numbers_they_quote() {
+fn numbers_in_error_messages_are_ignored() {
     let failed = |code: i32, text: &str| doc! { "ok": 0.0, "code": code, "errmsg": text };
     let of_cursor = |id: i64| failed(43, &format!("cursor id {id} not found"));
     assert_eq!(find(of_cursor(77), of_cursor(88)), None);
@@ -94,7 +95,7 @@ fn errors_are_the_same_whatever_numbers_they_quote() {
 }
 
 #[test]
-fn what_tells_of_the_server_has_only_to_be_answered() {
+fn diagnostic_replies_compare_only_success() {
     let status = |uptime: i32| doc! { "uptime": uptime, "ok": 1.0 };
     for command in [doc! { "serverStatus": 1 }, doc! { "buildinfo": 1 }] {
         assert_eq!(compare(&command, &[(status(1), status(2))]), None, "{command}");
@@ -114,14 +115,14 @@ fn what_tells_of_the_server_has_only_to_be_answered() {
 }
 
 #[test]
-fn a_connection_that_ends_is_no_answer() {
+fn closed_connection_differs_from_reply() {
     let mut names = Correspondence::default();
     let runs = [RunTime { began: 0, now: 0 }; 2];
     let mut comparison = Comparison { names: &mut names, runs };
     let command = doc! { "ping": 1 };
     let reply = Answered::Reply(doc! { "ok": 1.0 });
     let found = comparison.answers(&command, &reply, &Answered::HangUp).unwrap_err();
-    assert_eq!((&*found.expected, &*found.found), ("ok", "no answer"));
+    assert_eq!((&*found.expected, &*found.found), ("ok", "no reply"));
     for (expected, found) in [(Answered::HangUp, Answered::HangUp), (Answered::Silence, reply)] {
         assert_eq!(comparison.answers(&command, &expected, &found), Ok(()));
     }

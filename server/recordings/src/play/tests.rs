@@ -6,7 +6,7 @@ use quire_bson::{DocBuf, Document, ObjectId, doc};
 use quire_protocol::{DecodeLimits, MessageFlags, MsgRequest, decode};
 use std::io;
 
-/// A server that makes an id for each document and finds it again, as long as it is asked for by that.
+/// A fake server that generates its own document id and finds the document only by that id.
 struct FakeServer {
     version: &'static str,
     id: u8,
@@ -41,7 +41,7 @@ impl AnsweringServer for &mut FakeServer {
     }
 }
 
-/// A recording of these commands, each with its reply.
+/// Builds a recording from pairs of command and reply.
 fn recording(exchanges: &[(Document, Document)]) -> Vec<u8> {
     let start = RecordingStart { version: "8.0".to_owned(), at_millis: 0 };
     let mut file = start.to_bytes();
@@ -66,7 +66,7 @@ fn find(filter: Document) -> Document {
     doc! { "find": "c", "filter": filter }
 }
 
-/// Something is made under the id of the recorded server, looked for by it, and by null.
+/// Builds a recording that creates a document, then queries it by its generated id and by null.
 fn questions() -> Vec<u8> {
     let id = FakeServer::new("8.0", 1).id();
     let found = || doc! { "found": [{ "_id": id }], "ok": 1.0 };
@@ -79,7 +79,7 @@ fn questions() -> Vec<u8> {
 }
 
 #[test]
-fn a_server_is_asked_in_its_own_names() {
+fn replay_translates_generated_ids() {
     let mut server = FakeServer::new("8.0", 2);
     let file = questions();
     let mut recording = RecordingReader::open(file.as_slice()).unwrap();
@@ -90,7 +90,7 @@ fn a_server_is_asked_in_its_own_names() {
 }
 
 #[test]
-fn what_another_version_answers_is_told() {
+fn version_differences_are_reported() {
     let (mut first, mut same, mut newer) =
         (FakeServer::new("8.0", 2), FakeServer::new("8.0", 3), FakeServer::new("9.0", 4));
     let file = questions();

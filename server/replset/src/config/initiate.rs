@@ -1,25 +1,25 @@
-//! The first configuration of a set.
+//! Builds and validates the initial configuration for `replSetInitiate`.
 
 use super::{MemberConfig, NewlyAdded, ReplicaSetConfig, find_self_electable, invalid, validate};
 use crate::host_port::HostPort;
 use quire_bson::{Document, ObjectId, RawDoc};
 use quire_errors::{Code, CommandError, Result};
 
-/// The term of a first configuration, before there is any primary.
+/// The term of the initial configuration, before any primary exists.
 pub const TERM_INITIAL: i64 = 0;
 
-/// What a node needs to know to become a set.
+/// The node's context for validating a `replSetInitiate` configuration.
 pub struct Initiate<'a> {
-    /// The name the node was started with.
+    /// The replica set name given by `--replSet`.
     pub set_name: &'a str,
     pub is_self: &'a (dyn Fn(&HostPort) -> bool + Sync),
-    /// A fresh one.
+    /// A newly generated replica set id.
     pub replica_set_id: ObjectId,
     pub allow_multiple_arbiters: bool,
 }
 
-/// The configuration of a node that was asked to initiate and given none: itself, then the hosts
-/// that were named when it was started.
+/// Builds the configuration for `replSetInitiate` without an argument: this node, followed by the
+/// seed hosts from the command line.
 pub fn default_document(
     set_name: &str,
     own: &HostPort,
@@ -41,9 +41,9 @@ pub fn default_document(
 }
 
 impl Initiate<'_> {
-    /// Makes a configuration a set may begin with. Answers also which member this node is.
+    /// Validates an initial configuration and returns it with this node's member index.
     ///
-    /// Whatever is wrong with it has the one code of an invalid configuration.
+    /// All failures are reported as `InvalidReplicaSetConfig`.
     pub fn check(&self, proposed: RawDoc<'_>) -> Result<(ReplicaSetConfig, usize)> {
         self.try_check(proposed).map_err(|error| invalid(error.message()))
     }

@@ -1,13 +1,13 @@
-//! Which member of a configuration this node is.
+//! Finds this node among the members of a replica set configuration.
 
 use super::ReplicaSetConfig;
 use crate::host_port::HostPort;
 use quire_errors::{Code, CommandError, Result};
 
-/// What a node says that finds itself in no member.
+/// The error message of a node that is not in its configuration.
 pub const NO_LONGER_MEMBER: &str = "Our replica set config is invalid or we are not a member of it";
 
-/// The position of the one member that is this node.
+/// Returns the index of the member that is this node. Fails unless exactly one matches.
 pub fn find_self(config: &ReplicaSetConfig, is_self: &dyn Fn(&HostPort) -> bool) -> Result<usize> {
     let mut own = config.members.iter().enumerate().filter(|(_, m)| is_self(&m.host));
     let which = format!("{} for replica set {}", config.version_and_term(), config.name);
@@ -29,7 +29,7 @@ pub fn find_self(config: &ReplicaSetConfig, is_self: &dyn Fn(&HostPort) -> bool)
     Ok(position)
 }
 
-/// The same, for a node that must be able to be primary under the configuration.
+/// Like [`find_self`], but also requires this node to be electable.
 pub fn find_self_electable(
     config: &ReplicaSetConfig,
     is_self: &dyn Fn(&HostPort) -> bool,

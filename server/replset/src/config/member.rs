@@ -1,6 +1,5 @@
-//! One member of a configuration: its address, its weight in elections, and what it holds.
-//!
-//! Owns the rules that concern a single member; those between members stand in `validate`.
+//! The configuration of one replica set member, and the validation rules that involve only that
+//! member.
 
 use super::NewlyAdded;
 use crate::host_port::HostPort;
@@ -8,52 +7,50 @@ use quire_bson::{Bson, Document, FieldReader, RawDoc, doc, fields};
 use quire_errors::{CommandError, Result};
 use std::collections::HashSet;
 
-/// The `_id` of a member, by which it is known for as long as it is in the set.
+/// A member's `_id`, which is stable for as long as it belongs to the replica set.
 pub type MemberId = i32;
 
 const ID_MAX: i64 = 255;
 const PRIORITY_MAX: f64 = 1000.0;
-/// A leap year.
+/// Maximum `secondaryDelaySecs`: 366 days.
 const DELAY_SECS_MAX: i64 = 3600 * 24 * 366;
 
-/// A property of a member that write concerns and read preferences may ask for.
+/// A member tag, used by custom write concerns and read preferences.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tag {
     pub key: String,
     pub value: String,
 }
 
-/// The address of a member as seen from another network.
+/// A split-horizon address: the member's address as seen from another network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SplitHorizon {
     pub name: String,
     pub address: HostPort,
 }
 
-/// The configuration of one member.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberConfig {
     pub id: MemberId,
     pub host: HostPort,
-    /// Votes and holds no data.
+    /// Whether the member is an arbiter, which votes but holds no data.
     pub arbiter_only: bool,
     pub build_indexes: bool,
-    /// Not shown to clients.
+    /// Whether the member is hidden from clients.
     pub hidden: bool,
-    /// As configured; what counts is [`MemberConfig::effective_priority`].
+    /// The configured priority. Elections use [`MemberConfig::effective_priority`].
     pub priority: f64,
     pub tags: Vec<Tag>,
     pub horizons: Vec<SplitHorizon>,
-    /// How long it waits before it applies what it has received.
+    /// `secondaryDelaySecs`: how long the member waits before applying replicated writes.
     pub delay_secs: i64,
-    /// As configured; whether its vote counts yet says [`MemberConfig::is_voter`].
+    /// Whether `votes` is 1. See [`MemberConfig::is_voter`] for whether the vote counts yet.
     pub has_vote: bool,
-    /// Has no vote until it has caught up.
+    /// Set on a new member, which does not vote until it has caught up.
     pub newly_added: bool,
 }
 
 impl MemberConfig {
-    /// A member with every setting at its default.
     pub fn new(id: MemberId, host: HostPort) -> MemberConfig {
         MemberConfig {
             id,
@@ -92,10 +89,11 @@ impl MemberConfig {
         Ok(member)
     }
 
-    /// Holds the settings of one member against one another.
+    /// Checks that the member's options are consistent, and defaults an arbiter's priority to zero.
     fn settle(&mut self) -> Result<()> {
         if self.arbiter_only {
-            // An arbiter never stands; the default that others have is not held against it.
+            // Arbiters are never electable, so the default priority is treated as zero rather than
+            // rejected.
             if self.priority == 1.0 {
                 self.priority = 0.0;
             }
@@ -154,22 +152,22 @@ impl MemberConfig {
         doc
     }
 
-    /// Whether its vote counts.
+    /// Returns whether the member has a vote and is not `newlyAdded`.
     pub fn is_voter(&self) -> bool {
         self.has_vote && !self.newly_added
     }
 
-    /// Whether it holds documents, so that it counts for write concerns.
+    /// Returns whether the member stores data and so counts towards write concerns.
     pub fn is_data_bearing(&self) -> bool {
         !self.arbiter_only
     }
 
-    /// Its weight in elections: none while it waits for its vote.
+    /// Returns the election priority, which is zero while the member is `newlyAdded`.
     pub fn effective_priority(&self) -> f64 {
         if self.newly_added { 0.0 } else { self.priority }
     }
 
-    /// Whether it may ever become primary.
+    /// Returns whether the member can become primary.
     pub fn is_electable(&self) -> bool {
         !self.arbiter_only && self.is_voter() && self.effective_priority() > 0.0
     }

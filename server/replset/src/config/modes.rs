@@ -1,21 +1,21 @@
-//! Named write concerns over tags: `settings.getLastErrorModes`.
+//! Custom tag-based write concerns (`settings.getLastErrorModes`).
 //!
-//! A mode asks, for each of its tag keys, for so many different values among the members that have
-//! the write. Owns reading, writing and counting them.
+//! For each tag key, a mode requires a minimum number of distinct values among the members that
+//! have the write.
 
 use super::MemberConfig;
 use quire_bson::{Bson, Document, Number, RawDoc};
 use quire_errors::{CommandError, Result};
 use std::collections::HashSet;
 
-/// So many different values of one tag.
+/// Requires a minimum number of distinct values of one tag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Constraint {
     pub key: String,
     pub values_min: i32,
 }
 
-/// A named write concern.
+/// A custom write concern defined in `settings.getLastErrorModes`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteMode {
     pub name: String,
@@ -69,7 +69,7 @@ fn parse_constraints(mode: &str, doc: RawDoc<'_>) -> Result<Vec<Constraint>> {
             )));
         }
         if !keys.insert(element.key()) {
-            return Err(CommandError::bad_value(format!("{path} is there more than once")));
+            return Err(CommandError::bad_value(format!("{path} is specified more than once")));
         }
         let values_min = i32::try_from(count).unwrap_or(i32::MAX);
         constraints.push(Constraint { key: element.key().to_owned(), values_min });
@@ -78,7 +78,7 @@ fn parse_constraints(mode: &str, doc: RawDoc<'_>) -> Result<Vec<Constraint>> {
 }
 
 impl Constraint {
-    /// Whether these members have enough different values of the tag between them.
+    /// Returns whether these members have enough distinct values of the tag.
     pub fn is_met_by<'a>(&self, members: impl Iterator<Item = &'a MemberConfig>) -> bool {
         let mut seen: Vec<&str> = Vec::new();
         for tag in members.flat_map(|member| &member.tags) {

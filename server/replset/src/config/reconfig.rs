@@ -1,8 +1,8 @@
-//! Which configuration may follow another.
+//! Validation of `replSetReconfig`: which configuration may replace the current one.
 //!
-//! A safe change moves at most one vote, so that every majority of the old configuration meets every
-//! majority of the new one. A forced change asks nobody: it is for a set that has lost its majority,
-//! and says so with a version nobody else can have drawn.
+//! A safe reconfiguration adds or removes at most one vote, so that every old majority intersects
+//! every new one. A forced reconfiguration, meant for a replica set that has lost its majority,
+//! skips these checks and raises the version by a large random amount to keep it unique.
 
 use super::{
     MemberConfig, ReplicaSetConfig, TERM_UNINITIALIZED, find_self, find_self_electable, invalid,
@@ -12,33 +12,34 @@ use crate::host_port::HostPort;
 use quire_bson::RawDoc;
 use quire_errors::{Code, CommandError, Result};
 
-/// A forced version is at least so far ahead, and drawn from a span so wide.
+/// A forced reconfiguration raises the version by this minimum plus a random amount within the
+/// span.
 const FORCED_JUMP_MIN: i64 = 10_000;
 const FORCED_JUMP_SPAN: u32 = 100_000;
 
-/// How much of the old configuration a change must respect.
+/// Whether a reconfiguration is safe or forced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Force {
     Safe,
-    /// With random bits for the version.
+    /// Carries random bits for the version increment.
     Forced(u32),
 }
 
-/// What is known where the change is asked for.
+/// The node's context for validating a `replSetReconfig` configuration.
 pub struct Reconfig<'a> {
     pub current: &'a ReplicaSetConfig,
     pub is_self: &'a (dyn Fn(&HostPort) -> bool + Sync),
-    /// The term of the primary that installs it.
+    /// The term of the primary that installs the configuration.
     pub term: i64,
     pub force: Force,
     pub allow_multiple_arbiters: bool,
-    /// Whether `setDefaultRWConcern` has set a write concern for the whole set.
+    /// Whether `setDefaultRWConcern` has set a cluster-wide write concern.
     pub has_default_write_concern: bool,
 }
 
 impl Reconfig<'_> {
-    /// Makes the configuration that follows, with its new voters waiting for their votes. Answers
-    /// also which member this node is.
+    /// Validates the proposed configuration and marks new voters as `newlyAdded`. Returns it with
+    /// this node's member index.
     pub fn check(&self, proposed: RawDoc<'_>) -> Result<(ReplicaSetConfig, usize)> {
         let mut next =
             ReplicaSetConfig::parse(proposed).map_err(|error| invalid(error.message()))?;
@@ -52,7 +53,8 @@ impl Reconfig<'_> {
         Ok((next, own))
     }
 
-    /// Fills in what the one who asks does not decide.
+    /// Fills in the server-controlled fields: replica set id, term, forced version and
+    /// `newlyAdded`.
     fn complete(&self, next: &mut ReplicaSetConfig) {
         let settings = &mut next.settings;
         settings.replica_set_id = settings.replica_set_id.or(self.current.settings.replica_set_id);
@@ -66,12 +68,13 @@ impl Reconfig<'_> {
             }
         }
         for member in &mut next.members {
-            // A new address is no new member: if another node answers there, binding it shows that.
+            // Members are matched by `_id`. If a new address leads to a different node, binding
+            // detects that later.
             let old = self.current.member(member.id);
             let waits = match (old, self.force) {
                 (Some(old), _) => old.newly_added,
                 (None, Force::Safe) => true,
-                // A forced change is for when there is nobody left to wait for.
+                // A forced reconfiguration has no majority to wait for, so votes count immediately.
                 (None, Force::Forced(_)) => false,
             };
             member.newly_added = waits && member.has_vote && !member.arbiter_only;
@@ -90,7 +93,8 @@ impl Reconfig<'_> {
         find_self_electable(next, self.is_self)
     }
 
-    /// What an unadorned write waits for may not change behind its author's back.
+    /// Rejects a change of the implicit default write concern, unless a cluster-wide default is
+    /// set.
     fn check_default_write_concern(&self, next: &ReplicaSetConfig) -> Result<()> {
         let before = self.current.implicit_default_is_majority();
         if self.has_default_write_concern || before == next.implicit_default_is_majority() {
@@ -108,7 +112,7 @@ fn incompatible(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::NewReplicaSetConfigurationIncompatible, message)
 }
 
-/// Rules that hold for forced changes too.
+/// Checks the rules that apply to both safe and forced reconfigurations.
 fn check_compatible(old: &ReplicaSetConfig, new: &ReplicaSetConfig) -> Result<()> {
     if old.name != new.name {
         return Err(incompatible(format!(
@@ -164,7 +168,7 @@ fn check_member(set: &str, old: &MemberConfig, new: &MemberConfig) -> Result<()>
     }
 }
 
-/// At most one vote comes or goes. A vote that still waits for its owner counts like any other.
+/// Checks that at most one vote is added or removed, counting `newlyAdded` members as voters.
 fn check_single_vote(old: &ReplicaSetConfig, new: &ReplicaSetConfig) -> Result<()> {
     let votes_in = |config: &ReplicaSetConfig, member: &MemberConfig| {
         config.members.iter().any(|other| other.id == member.id && other.has_vote)
@@ -180,8 +184,8 @@ fn check_single_vote(old: &ReplicaSetConfig, new: &ReplicaSetConfig) -> Result<(
     Ok(())
 }
 
-/// A set of primary, secondary and arbiter must come about through its secondary first: an electable
-/// one that joins beside the arbiter could win an election without the data.
+/// Rejects adding an electable secondary to a primary-arbiter pair (PSA), because it could win an
+/// election with the arbiter's vote before it has the data.
 fn check_arbiter_topology(old: &ReplicaSetConfig, new: &ReplicaSetConfig) -> Result<()> {
     let mut voting = new.members.iter().filter(|member| member.has_vote);
     let is_psa = voting.clone().count() == 3

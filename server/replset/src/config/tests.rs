@@ -7,12 +7,12 @@ mod parse;
 mod reconfig;
 mod validate;
 
-/// A configuration that must be readable.
+/// Parses a configuration, panicking on error.
 pub(crate) fn parsed(doc: Document) -> ReplicaSetConfig {
     ReplicaSetConfig::parse(DocBuf::from(&doc).as_raw()).unwrap()
 }
 
-/// Version 1 of `rs0`, with the members h0:1, h1:1, … and these settings of theirs.
+/// Builds version 1 of `rs0` with hosts `h0:1`, `h1:1`, … and the given member options.
 pub(crate) fn with_members(members: &[Document]) -> Document {
     let members: Vec<Document> = members
         .iter()
@@ -26,7 +26,7 @@ pub(crate) fn with_members(members: &[Document]) -> Document {
     doc! { "_id": "rs0", "version": 1, "members": members }
 }
 
-/// Tells whether a host is the one of this name, whatever its port.
+/// Returns a predicate that matches a host name on any port.
 fn named(name: &'static str) -> impl Fn(&HostPort) -> bool {
     move |host| host.host() == name
 }

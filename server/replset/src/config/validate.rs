@@ -1,4 +1,4 @@
-//! Which configurations make sense as a whole.
+//! Validation of a replica set configuration as a whole.
 
 use super::{MemberConfig, ReplicaSetConfig};
 use quire_errors::{Code, CommandError, Result};
@@ -6,7 +6,7 @@ use quire_errors::{Code, CommandError, Result};
 pub const MEMBERS_MAX: usize = 50;
 pub const VOTERS_MAX: usize = 7;
 
-/// Refuses a configuration that no set could live with.
+/// Checks the configuration rules that span several members or settings.
 pub fn validate(config: &ReplicaSetConfig, allow_multiple_arbiters: bool) -> Result<()> {
     if config.name.is_empty() {
         return refuse("Replica set configuration must have non-empty _id field");
@@ -34,7 +34,7 @@ fn refuse<T>(message: impl Into<String>) -> Result<T> {
     Err(CommandError::bad_value(message))
 }
 
-/// No two members share an `_id` or a host.
+/// Checks that no two members share an `_id` or a host.
 fn check_pairs(members: &[MemberConfig]) -> Result<()> {
     for (i, a) in members.iter().enumerate() {
         for (j, b) in members.iter().enumerate().skip(i + 1) {
@@ -57,7 +57,7 @@ fn check_pairs(members: &[MemberConfig]) -> Result<()> {
     Ok(())
 }
 
-/// Clients of a horizon must find every member in it, each under an address of its own.
+/// Checks that all members define the same split horizons, with distinct addresses.
 fn check_horizons(members: &[MemberConfig]) -> Result<()> {
     let names = |member: &MemberConfig| {
         let mut names: Vec<String> = member.horizons.iter().map(|h| h.name.clone()).collect();
@@ -102,7 +102,7 @@ fn check_counts(config: &ReplicaSetConfig, allow_multiple_arbiters: bool) -> Res
             members.len()
         ));
     }
-    // A vote that still waits for its owner to catch up counts here, or it could never be given.
+    // `newlyAdded` members count towards the limit, because they will get their vote automatically.
     let votes = members.iter().filter(|member| member.has_vote).count();
     if votes == 0 || votes > VOTERS_MAX {
         return refuse(format!(
@@ -126,7 +126,7 @@ fn check_counts(config: &ReplicaSetConfig, allow_multiple_arbiters: bool) -> Res
     Ok(())
 }
 
-/// A mode that asks for a tag nobody has could never be satisfied.
+/// Rejects a custom write concern that refers to a tag that no member has.
 fn check_modes(config: &ReplicaSetConfig) -> Result<()> {
     for mode in &config.settings.write_modes {
         for constraint in &mode.constraints {

@@ -1,8 +1,9 @@
-//! Who of several members of equal priority stands first, where a test decides it and not chance.
+//! A deterministic election order among members of equal priority, for tests.
 
 use crate::config::{MemberConfig, MemberId, ReplicaSetConfig};
 
-/// An order of a set's electable members. Each seed gives one: 0 to 5 give all that three members have.
+/// A permutation of the electable members, selected by a seed. Seeds 0 to 5 cover all orders of
+/// three members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CandidateOrder {
     seed: u64,
@@ -13,7 +14,7 @@ impl CandidateOrder {
         CandidateOrder { seed }
     }
 
-    /// How many members of the same priority that are up come before this one.
+    /// Returns the number of live members of equal priority that precede `own`.
     pub fn rank(
         self,
         config: &ReplicaSetConfig,
@@ -31,7 +32,7 @@ impl CandidateOrder {
         u32::try_from(before.count()).unwrap_or(u32::MAX)
     }
 
-    /// The seed says who is first, what is left of it who follows, and so on.
+    /// Decodes the seed as a permutation, using the factorial number system.
     fn members(self, config: &ReplicaSetConfig) -> Vec<MemberId> {
         let electable = config.members.iter().filter(|member| member.is_electable());
         let mut left: Vec<MemberId> = electable.map(|member| member.id).collect();
@@ -60,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn seeds_give_three_equal_members_each_of_their_orders() {
+    fn seeds_cover_all_orders_of_three() {
         let config = parsed(with_members(&[doc! {}, doc! {}, doc! {}]));
         let all: BTreeSet<Vec<u32>> = (0..6).map(|seed| ranks(&config, seed, |_| true)).collect();
         assert_eq!(all.len(), 6);
@@ -71,14 +72,14 @@ mod tests {
     }
 
     #[test]
-    fn who_is_down_is_not_waited_for() {
+    fn down_members_do_not_affect_rank() {
         let config = parsed(with_members(&[doc! {}, doc! {}, doc! {}]));
         assert_eq!(ranks(&config, 0, |_| true), [0, 1, 2]);
         assert_eq!(ranks(&config, 0, |member| member != 0), [0, 0, 1]);
     }
 
     #[test]
-    fn only_equals_wait_for_each_other() {
+    fn order_applies_only_within_equal_priority() {
         let config = parsed(with_members(&[
             doc! { "priority": 2 },
             doc! { "priority": 5 },

@@ -7,7 +7,8 @@ use crate::config::{MemberId, ReplicaSetConfig};
 use crate::state::MemberState;
 use quire_bson::doc;
 
-/// Priorities 5, 2, 2, 0, a member that waits for its vote, an arbiter, one without a vote.
+/// Returns a configuration with priorities 5, 2, 2 and 0, a `newlyAdded` member, an arbiter and a
+/// non-voter.
 fn config() -> ReplicaSetConfig {
     parsed(with_members(&[
         doc! { "priority": 5 },
@@ -27,7 +28,7 @@ fn local_status(config: &ReplicaSetConfig, member: usize) -> CandidateStatus<'_>
 }
 
 #[test]
-fn electable_secondaries_stand_and_others_tell_why_not() {
+fn only_electable_secondaries_stand() {
     let config = config();
     let table = [
         (0, Ok(Stand::Openly)),
@@ -43,7 +44,7 @@ fn electable_secondaries_stand_and_others_tell_why_not() {
 }
 
 #[test]
-fn nobody_stands_who_is_frozen_in_maintenance_or_no_secondary() {
+fn frozen_maintenance_and_non_secondary_abstain() {
     let config = config();
     let at = local_status(&config, 0);
     assert_eq!(CandidateStatus { is_frozen: true, ..at }.decide(), Err(Abstention::Frozen));
@@ -60,7 +61,7 @@ fn nobody_stands_who_is_frozen_in_maintenance_or_no_secondary() {
 }
 
 #[test]
-fn who_is_not_meant_to_lead_stands_silently_after_two_elections_without_a_winner() {
+fn unelectable_voter_stands_after_failed_elections() {
     let config = config();
     for member in [3, 5] {
         let at = local_status(&config, member);
@@ -74,7 +75,7 @@ fn who_is_not_meant_to_lead_stands_silently_after_two_elections_without_a_winner
 }
 
 #[test]
-fn the_rank_counts_electable_members_of_higher_priority_that_are_up() {
+fn rank_counts_live_higher_priority_members() {
     let config = config();
     let ranks = |is_up: fn(MemberId) -> bool| -> Vec<u32> {
         config.members.iter().map(|own| rank(&config, own, is_up)).collect()
@@ -84,7 +85,7 @@ fn the_rank_counts_electable_members_of_higher_priority_that_are_up() {
 }
 
 #[test]
-fn members_of_equal_priority_wait_equally_long() {
+fn equal_priorities_have_equal_timeouts() {
     let config = parsed(with_members(&[doc! {}, doc! {}, doc! {}]));
     for own in &config.members {
         assert_eq!(timeout_millis(&config, rank(&config, own, |_| true)), 1000);
@@ -92,7 +93,7 @@ fn members_of_equal_priority_wait_equally_long() {
 }
 
 #[test]
-fn each_rank_waits_longer_than_the_jitter_of_the_one_before() {
+fn rank_step_exceeds_jitter() {
     let config = config();
     let waits: Vec<u64> = (0..6).map(|rank| timeout_millis(&config, rank)).collect();
     assert_eq!(waits, [1000, 1250, 1500, 1750, 2000, 2250]);
@@ -103,7 +104,7 @@ fn each_rank_waits_longer_than_the_jitter_of_the_one_before() {
 }
 
 #[test]
-fn only_a_better_member_takes_over_and_the_best_comes_first() {
+fn takeover_delay_follows_priority() {
     let config = config();
     let delay = |own: usize, primary: usize| {
         takeover_delay_millis(&config, &config.members[own], &config.members[primary])
@@ -122,7 +123,7 @@ fn follower(member: MemberId, matched: u64, applied: u64) -> Follower {
 }
 
 #[test]
-fn the_successor_is_the_best_of_those_that_have_everything() {
+fn successor_is_best_caught_up_member() {
     let config = config();
     let choose = |followers: &[Follower]| successor(&config, 0, followers, 10);
     assert_eq!(choose(&[follower(1, 10, 8), follower(2, 10, 9)]), Some(2));
@@ -134,7 +135,7 @@ fn the_successor_is_the_best_of_those_that_have_everything() {
 }
 
 #[test]
-fn nobody_hands_over_to_who_cannot_lead() {
+fn unelectable_members_are_never_successors() {
     let config = config();
     for member in [0, 3, 4, 5, 6, 77] {
         assert_eq!(successor(&config, 0, &[follower(member, 10, 10)], 10), None, "{member}");
@@ -146,7 +147,7 @@ fn nobody_hands_over_to_who_cannot_lead() {
 }
 
 #[test]
-fn reasons_have_the_names_that_status_shows() {
+fn election_reasons_use_mongodb_names() {
     let all = [
         ElectionReason::ElectionTimeout,
         ElectionReason::PriorityTakeover,

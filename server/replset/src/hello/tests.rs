@@ -39,7 +39,7 @@ fn config() -> ReplicaSetConfig {
 }
 
 #[test]
-fn the_primary_names_the_set_itself_and_its_election() {
+fn primary_reports_topology_and_election_id() {
     let config = config();
     let hello = Hello::Member(member(&config, 0, MemberState::Primary));
     let wanted = doc! {
@@ -64,7 +64,7 @@ fn the_primary_names_the_set_itself_and_its_election() {
 }
 
 #[test]
-fn clients_from_another_network_are_told_addresses_that_they_can_reach() {
+fn split_horizon_selects_addresses() {
     let config = parsed(doc! {
         "_id": "rs0",
         "version": 1,
@@ -93,7 +93,7 @@ fn clients_from_another_network_are_told_addresses_that_they_can_reach() {
 }
 
 #[test]
-fn a_member_says_what_it_is_to_clients() {
+fn members_report_their_role_flags() {
     let config = config();
     let table: [(usize, MemberState, Document); 5] = [
         (1, MemberState::Secondary, doc! {"secondary": true, "tags": {"dc": "east", "rack": "7"}}),
@@ -124,7 +124,7 @@ fn a_member_says_what_it_is_to_clients() {
 }
 
 #[test]
-fn a_leader_that_takes_no_writes_yet_looks_like_a_secondary() {
+fn unwritable_leader_reports_as_secondary() {
     let config = config();
     let mut member = member(&config, 0, MemberState::Primary);
     member.is_writable = false;
@@ -136,7 +136,7 @@ fn a_leader_that_takes_no_writes_yet_looks_like_a_secondary() {
 }
 
 #[test]
-fn a_node_without_a_configuration_shows_nothing_of_a_set() {
+fn unconfigured_node_reports_no_topology() {
     let wanted = doc! {
         "isWritablePrimary": false,
         "secondary": false,
@@ -147,7 +147,7 @@ fn a_node_without_a_configuration_shows_nothing_of_a_set() {
 }
 
 #[test]
-fn the_older_spelling_has_the_older_names() {
+fn is_master_uses_legacy_field_names() {
     let config = config();
     let all =
         shown(&Hello::Member(member(&config, 4, MemberState::Primary)), HelloSpelling::IsMaster);
@@ -159,7 +159,7 @@ fn the_older_spelling_has_the_older_names() {
 }
 
 #[test]
-fn a_member_that_waits_for_its_vote_is_passive() {
+fn newly_added_member_is_passive() {
     let mut config = config();
     config.members[1].newly_added = true;
     let all =
@@ -170,7 +170,7 @@ fn a_member_that_waits_for_its_vote_is_passive() {
 }
 
 #[test]
-fn later_elections_have_greater_ids() {
+fn election_ids_increase_with_term() {
     let ids: Vec<ObjectId> = [1, 2, 255, 256, 1 << 40].map(election_id).into();
     assert!(ids.windows(2).all(|pair| pair[0].bytes() < pair[1].bytes()));
     assert_eq!(ids[0].to_hex(), "7fffffff0000000000000001");

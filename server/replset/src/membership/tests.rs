@@ -7,7 +7,7 @@ fn set(nodes: &[RaftId]) -> BTreeSet<RaftId> {
     nodes.iter().copied().collect()
 }
 
-/// Members 0, 1, … on nodes 100, 101, …
+/// Builds a configuration with members 0, 1, … bound to nodes 100, 101, …
 fn detail(members: &[Document]) -> BoundConfig {
     let config = parsed(with_members(members));
     let nodes = config.members.iter().zip(100..).map(|(m, node)| (m.id, node)).collect();
@@ -15,7 +15,7 @@ fn detail(members: &[Document]) -> BoundConfig {
 }
 
 #[test]
-fn a_detail_survives_being_written() {
+fn bound_config_round_trips() {
     let mut original =
         detail(&[doc! {}, doc! {"tags": {"a": "b"}}, doc! {"votes": 0, "priority": 0}]);
     original.config.members[1].newly_added = true;
@@ -25,7 +25,7 @@ fn a_detail_survives_being_written() {
 }
 
 #[test]
-fn bytes_that_are_no_detail_are_refused() {
+fn malformed_bound_config_is_rejected() {
     let good = detail(&[doc! {}]).encode();
     assert!(BoundConfig::decode(&good[..good.len() - 1]).is_err());
     for bad in [
@@ -40,7 +40,7 @@ fn bytes_that_are_no_detail_are_refused() {
 }
 
 #[test]
-fn settled_sets_follow_the_votes_and_arbiters_have_one() {
+fn target_voters_include_arbiters_not_newly_added() {
     let mut d =
         detail(&[doc! {}, doc! {"arbiterOnly": true}, doc! {"votes": 0, "priority": 0}, doc! {}]);
     d.config.members[3].newly_added = true;
@@ -49,7 +49,7 @@ fn settled_sets_follow_the_votes_and_arbiters_have_one() {
 }
 
 #[test]
-fn a_set_begins_with_one_voter_and_its_configuration_does_not_change_while_others_catch_up() {
+fn initial_members_are_promoted_without_version_change() {
     let d = detail(&[doc! {}, doc! {}, doc! {"arbiterOnly": true}]);
     let sets = d.founding_sets(100);
     assert_eq!((&sets.voters, &sets.learners), (&set(&[100]), &set(&[101, 102])));
@@ -63,13 +63,13 @@ fn a_set_begins_with_one_voter_and_its_configuration_does_not_change_while_other
 }
 
 #[test]
-fn a_member_without_a_vote_is_never_promoted() {
+fn non_voting_member_is_never_promoted() {
     let d = detail(&[doc! {}, doc! {"votes": 0, "priority": 0}]);
     assert_eq!(d.promotion(&set(&[100]), |_| true), None);
 }
 
 #[test]
-fn who_waits_for_a_vote_gets_it_with_a_new_version() {
+fn promoting_newly_added_member_increments_version() {
     let mut d = detail(&[doc! {}, doc! {}]);
     d.config.members[1].newly_added = true;
     let (next, sets) = d.promotion(&set(&[100]), |_| true).unwrap();
@@ -79,7 +79,7 @@ fn who_waits_for_a_vote_gets_it_with_a_new_version() {
 }
 
 #[test]
-fn a_new_configuration_takes_votes_at_once_and_gives_none() {
+fn reconfig_removes_votes_immediately_but_adds_later() {
     let old = detail(&[doc! {}, doc! {}, doc! {"votes": 0, "priority": 0}]);
     let config = detail(&[doc! {}, doc! {"votes": 0, "priority": 0}, doc! {}]).config;
     let next = old.with_config(config);
@@ -88,7 +88,7 @@ fn a_new_configuration_takes_votes_at_once_and_gives_none() {
 }
 
 #[test]
-fn who_left_the_configuration_is_no_node_of_it() {
+fn removed_member_loses_binding() {
     let old = detail(&[doc! {}, doc! {}]);
     let next = old.with_config(detail(&[doc! {}]).config);
     assert_eq!(next.nodes.keys().copied().collect::<Vec<_>>(), [0]);
@@ -96,14 +96,14 @@ fn who_left_the_configuration_is_no_node_of_it() {
 }
 
 #[test]
-fn a_member_keeps_its_node_under_a_new_address() {
+fn binding_survives_address_change() {
     let old = detail(&[doc! {}, doc! {}]);
     let config = detail(&[doc! {}, doc! {"host": "elsewhere:1"}]).config;
     assert_eq!(old.with_config(config).node_of(1), Some(101));
 }
 
 #[test]
-fn the_first_node_of_a_member_is_taken_as_it_is() {
+fn first_binding_leaves_config_unchanged() {
     let mut d = detail(&[doc! {}, doc! {}]);
     d.nodes.remove(&1);
     let (next, sets) = d.bound(1, 7, &set(&[100])).unwrap().unwrap();
@@ -113,7 +113,7 @@ fn the_first_node_of_a_member_is_taken_as_it_is() {
 }
 
 #[test]
-fn a_wiped_node_loses_the_vote_of_its_predecessor() {
+fn wiped_node_loses_vote() {
     let d = detail(&[doc! {}, doc! {}, doc! {}]);
     let (next, sets) = d.bound(1, 7, &set(&[100, 101, 102])).unwrap().unwrap();
     assert!(next.config.members[1].newly_added);
@@ -125,7 +125,7 @@ fn a_wiped_node_loses_the_vote_of_its_predecessor() {
 }
 
 #[test]
-fn a_wiped_arbiter_waits_below_only() {
+fn wiped_arbiter_rejoins_as_learner() {
     let d = detail(&[doc! {}, doc! {"arbiterOnly": true}]);
     let (next, sets) = d.bound(1, 7, &set(&[100, 101])).unwrap().unwrap();
     assert_eq!(next.config, d.config);
@@ -134,7 +134,7 @@ fn a_wiped_arbiter_waits_below_only() {
 }
 
 #[test]
-fn impossible_bindings_are_refused() {
+fn invalid_bindings_are_rejected() {
     let d = detail(&[doc! {}, doc! {}]);
     let voters = set(&[100, 101]);
     assert_eq!(d.bound(1, 101, &voters), Ok(None));

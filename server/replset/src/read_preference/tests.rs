@@ -8,7 +8,7 @@ fn parse(doc: &Document) -> Result<ReadPreference> {
 }
 
 #[test]
-fn every_mode_is_known() {
+fn all_modes_are_parsed() {
     let table = [
         (doc! { "mode": "primary" }, ReadPreferenceMode::Primary),
         (
@@ -37,7 +37,7 @@ fn every_mode_is_known() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_read_preferences_are_rejected() {
     let table = [
         (doc! {}, 40414, "BSON field '$readPreference.mode' is missing"),
         (doc! { "mode": 1 }, 14, "BSON field '$readPreference.mode' is the wrong type 'int'"),
@@ -74,11 +74,11 @@ fn what_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn a_member_serves_what_its_state_allows() {
+fn member_state_determines_allowed_commands() {
     use MemberState::{Arbiter, Primary, Recovering, Secondary, Startup, Startup2};
     let primary = ReadPreference::default();
     let nearest = ReadPreference { mode: ReadPreferenceMode::Nearest };
-    // where, preference, state, whether it takes writes, the refusal's code
+    // Columns: requirement, read preference, state, writable, expected error code.
     let table = [
         (CommandPlace::Primary, primary, Primary, true, None),
         (CommandPlace::Primary, primary, Primary, false, Some(10107)),

@@ -1,35 +1,36 @@
-//! What an operator should know of a member that is not as it should be.
-//!
-//! Owns the words that stand in `replSetGetStatus` as the member's `infoMessage`.
+//! Operator guidance for an unhealthy member, shown as `infoMessage` in `replSetGetStatus`.
 
 use quire_consensus::MemberView;
 use quire_log::Gap;
 
-/// Nothing for a member that needs none.
+/// Returns the `infoMessage` for a member, which is empty if it is healthy.
 pub(super) fn advice(view: &MemberView) -> String {
     if let Some(reason) = &view.corruption {
         return format!(
-            "This member cannot apply the log ({reason}). It copies the data from a primary that has \
-             applied the entry. If no member can, see 'A log entry cannot be applied' in the runbook"
+            "This member cannot apply the log ({reason}). It will resync from a primary that has \
+             applied the entry. If no member can apply it, see 'A log entry cannot be applied' in \
+             the runbook"
         );
     }
     if view.contradicted {
-        return "The primary has committed another history than this member. It gets a copy of the \
-                primary's data; what its log holds of its own is kept in the directory 'discarded'"
+        return "This member's history has diverged from the primary's. It will resync from the \
+             primary; its divergent log entries are saved in the 'discarded' directory"
             .to_owned();
     }
     let Some(gap) = view.missing else { return String::new() };
     if gap == Gap::UNKNOWN {
-        return "This member cannot tell what it had acknowledged: its data directory is a copy, or the \
-                file 'log.acknowledged' is gone. It takes no part before it has heard from more of the \
-                others. If they are gone for good, replSetReconfig with force goes on without them"
+        return "This member cannot determine which writes it acknowledged: its data directory is a \
+             copy, or the file 'log.acknowledged' is missing. It will not vote or replicate until \
+             enough other members respond. If they are permanently lost, run replSetReconfig with \
+             force: true"
             .to_owned();
     }
     let Gap { through, term } = gap;
     format!(
-        "A part of this member's log is lost: entries up to {through} of term {term} were acknowledged. \
-         Until a primary has sent them again it does not stand for election, and votes for nobody who may \
-         lack them. If no member that is left has them, replSetReconfig with force goes on without them"
+        "This member has lost part of its log: entries up to {through} of term {term} were \
+         acknowledged. Until a primary resends them, it will not stand for election or vote for a \
+         member that may lack them. If no remaining member has them, run replSetReconfig with \
+         force: true"
     )
 }
 
@@ -39,13 +40,13 @@ mod tests {
     use quire_log::{LogIndex, Term};
 
     #[test]
-    fn only_a_member_that_lacks_something_is_told_of() {
+    fn info_message_describes_unhealthy_states() {
         assert_eq!(advice(&MemberView::default()), "");
         let gap = Gap { through: LogIndex(31), term: Term(4) };
         let known = advice(&MemberView { missing: Some(gap), ..MemberView::default() });
         assert!(known.contains("up to 31 of term 4"), "{known}");
         let unknown = MemberView { missing: Some(Gap::UNKNOWN), ..MemberView::default() };
-        assert!(advice(&unknown).contains("cannot tell"));
+        assert!(advice(&unknown).contains("cannot determine"));
         let other = MemberView { contradicted: true, ..MemberView::default() };
         assert!(advice(&other).contains("discarded"));
     }

@@ -1,7 +1,7 @@
-//! Making a set without an operator, where the members were named at the start.
+//! Automatic replica set initiation from a host list given at startup.
 //!
-//! Owns when the first of them may begin. It has no rule of its own for what is safe: it asks for what
-//! an operator would ask for, and is refused what an operator would be refused.
+//! The first host in the list retries an ordinary `replSetInitiate`, so the same safety checks
+//! apply as for an operator.
 
 use super::ReplicaSet;
 use super::quorum_check::ANSWER_PATIENCE;
@@ -12,16 +12,15 @@ use quire_errors::Code;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The time between two attempts.
+/// Delay between initiation attempts.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
 
-/// Each reason is told once, and no more than these.
+/// Maximum number of distinct failure reasons to log. Each is logged once.
 const REASONS_MAX: usize = 64;
 
 impl ReplicaSet {
-    /// Makes a set of these hosts if this process is the first of them, as soon as all of them answer.
-    /// Returns when there is nothing left to do here: this member has a configuration, or somebody
-    /// else is the first.
+    /// Initiates a replica set of `hosts` once all of them respond, if this server is the first.
+    /// Returns when this member has a configuration or another server is the first host.
     pub async fn initiate_unasked(&self, hosts: &[HostPort]) {
         let Some(first) = hosts.first() else { return };
         let config = default_document(self.name(), first, hosts, &|_| false);
@@ -30,7 +29,7 @@ impl ReplicaSet {
         while self.detail().is_none() {
             let reason = match self.outside.probe(first, ANSWER_PATIENCE).await {
                 Ok(identity) if identity.process != self.founding.process => return,
-                Err(reason) => format!("{first} does not answer: {reason}"),
+                Err(reason) => format!("{first} is not reachable: {reason}"),
                 Ok(_) => match self.initiate(Some(config.as_raw())).await {
                     Ok(_) => return note_success(first),
                     Err(error) if error.code() == Code::AlreadyInitialized => return,
@@ -50,7 +49,7 @@ fn note_success(first: &HostPort) {
         target: "REPL",
         id = 7_200_050,
         first = %first,
-        "The set was initiated with the members that were named at the start"
+        "Initiated the replica set with the members configured at startup"
     );
 }
 
@@ -59,7 +58,7 @@ fn note_failure(reason: &str) {
         target: "REPL",
         id = 7_200_051,
         reason,
-        "The set cannot be initiated yet; trying again"
+        "Cannot initiate the replica set yet; will retry"
     );
 }
 

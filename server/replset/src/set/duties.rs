@@ -1,7 +1,7 @@
-//! What a member does unasked, a little with every beat.
+//! Periodic replica set maintenance.
 //!
-//! Owns the periodic decisions: telling others how it is, giving votes to those who caught up,
-//! finding members that came back on another disk, and handing over to a better member.
+//! Sends gossip, promotes members that have caught up, rebinds members whose disk was replaced, and
+//! performs priority takeover.
 
 use super::ReplicaSet;
 use super::quorum_check::ANSWER_PATIENCE;
@@ -11,17 +11,17 @@ use quire_consensus::Role;
 use quire_errors::Result;
 use std::time::{Duration, Instant};
 
-/// How often [`ReplicaSet::beat`] is to be called.
+/// The interval at which the periodic maintenance task must be run.
 pub const BEAT_EVERY: Duration = Duration::from_millis(50);
 
-/// How often the addresses of members that are away are asked who answers there.
+/// Interval between identity probes of unreachable members.
 const PROBE_EVERY: Duration = Duration::from_millis(1_000);
 
-/// A member has caught up when it lacks no more entries than this.
+/// Maximum lag, in entries, at which a member counts as caught up.
 const LAG_MAX: u64 = 1_000;
 
 impl ReplicaSet {
-    /// One round of everything.
+    /// Runs one round of periodic maintenance.
     pub async fn beat(&self) {
         self.spread_gossip();
         self.count_elections();
@@ -34,14 +34,14 @@ impl ReplicaSet {
         }
         let outcome = self.lead(&detail, view.stalled).await;
         if let Err(error) = outcome {
-            tracing::debug!(target: "REPL", id = 7_200_041, error = %error, "A beat was cut short");
+            tracing::debug!(target: "REPL", id = 7_200_041, error = %error, "Periodic primary task failed");
         }
     }
 
     async fn lead(&self, detail: &BoundConfig, stalled: bool) -> Result<()> {
         let local_status = self.local_status();
         if stalled || local_status.state != MemberState::Primary {
-            // It cannot serve, or was not meant to: somebody else should.
+            // This leader cannot serve or is not electable, so hand over leadership.
             if let Some(node) = self.successor() {
                 self.parts()?.replica.transfer(node);
             } else if stalled {
@@ -57,15 +57,15 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Members of higher priority wait until those of lower priority had their chance to see that
-    /// nobody of them can win.
+    /// Estimates the number of failed elections from the time without a leader. After enough of
+    /// them, unelectable voters may stand.
     fn count_elections(&self) {
         let mut inner = self.inner.lock();
         let Some(detail) = inner.detail.clone() else { return };
         let timeout = detail.config.settings.election_timeout_millis.max(1);
         let timeout = Duration::from_millis(u64::try_from(timeout).unwrap_or(1_000));
         let waited = inner.leaderless_since.map_or(Duration::ZERO, |since| since.elapsed());
-        // Each round takes one to two timeouts.
+        // An election round takes one to two timeouts.
         let rounds = waited.as_millis() / (timeout.as_millis().max(1) * 2);
         inner.failed_elections = u32::try_from(rounds).unwrap_or(u32::MAX);
     }
@@ -85,7 +85,8 @@ impl ReplicaSet {
         let has_caught_up = |node: RaftId| {
             let peer = peers.iter().find(|peer| peer.node == node);
             peer.is_some_and(|peer| {
-                // Whoever has taken nothing from this leader may still follow another history.
+                // A peer that has accepted nothing from this leader may still have a different
+                // history.
                 peer.active
                     && !peer.needs_copy
                     && peer.durable.0 > 0
@@ -97,7 +98,7 @@ impl ReplicaSet {
                 target: "REPL",
                 id = 7_200_042,
                 voters = sets.voters.len(),
-                "Members have caught up and get their votes"
+                "Promoting caught-up members to voters"
             );
             return self.configure(&next, sets).await;
         }
@@ -109,7 +110,8 @@ impl ReplicaSet {
         self.install(next, sets).await
     }
 
-    /// Finds members that were never reached, and those that came back as another node.
+    /// Probes unreachable members and binds those that respond for the first time or with a new
+    /// node id.
     async fn look_for_strangers(&self, detail: &BoundConfig) -> Result<()> {
         let away = {
             let mut inner = self.inner.lock();
@@ -146,7 +148,8 @@ impl ReplicaSet {
                     target: "REPL",
                     id = 7_200_043,
                     host = host.to_string(),
-                    "Another disk answers at a member's address: it is taken in as a new one"
+                    "A new node responded at a member's address; adding it as a learner until it \
+                     catches up"
                 );
                 return self.configure(&next, sets).await;
             }
@@ -154,7 +157,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// A member of higher priority that is ready for long enough gets the lead.
+    /// Priority takeover: steps down once a higher-priority member has been ready for its takeover
+    /// delay.
     async fn take_over_by_priority(&self, detail: &BoundConfig) {
         let Some(own) = detail.member_of(self.founding.node) else { return };
         let Some(parts) = self.parts.get() else { return };
@@ -180,7 +184,7 @@ impl ReplicaSet {
             target: "REPL",
             id = 7_200_044,
             member,
-            "Handing over to a member of higher priority"
+            "Stepping down in favour of a member with higher priority"
         );
         let order = super::StepDownOptions { seconds: 1, catch_up_seconds: 2, force: false };
         let _ = self.step_down(order).await;

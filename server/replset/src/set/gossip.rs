@@ -1,8 +1,7 @@
-//! What members tell each other beside the log.
+//! Gossip: best-effort state exchange between members, outside the Raft log.
 //!
-//! Owns the message by which every member knows the others' states, for status and for deciding who
-//! is fit to take over. Nothing that safety needs is in it, and it may be lost. A member whose state
-//! is still on its way learns the configuration from it too, to have something to show.
+//! It feeds `replSetGetStatus` and the choice of a successor; safety does not depend on it. A
+//! member in initial sync also learns the configuration from it, for status reporting.
 
 use super::{Heard, Notice, ReplicaSet};
 use crate::{BoundConfig, MemberId, MemberState, OpTime, RaftId};
@@ -10,7 +9,7 @@ use quire_bson::{Binary, BinarySubtype, DocBuf, DocumentLimits, RawValue, Timest
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A member of itself.
+/// A member's report of its own state.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Gossip {
     pub(super) set_name: String,
@@ -22,9 +21,9 @@ pub(super) struct Gossip {
     pub(super) applied_index: i64,
     pub(super) frozen: bool,
     pub(super) elected_millis: i64,
-    /// The sender wants to hear how the receiver is.
+    /// Whether the sender requests the receiver's state in reply.
     pub(super) asks: bool,
-    /// The configuration, for a receiver that has none; empty for others.
+    /// The encoded configuration if the receiver has none; otherwise empty.
     pub(super) detail: Vec<u8>,
 }
 
@@ -80,7 +79,7 @@ impl Gossip {
 }
 
 impl super::Inner {
-    /// Whether a member has been heard of lately.
+    /// Returns whether a member has sent gossip within the last 2.5 heartbeat intervals.
     pub(super) fn is_up(&self, member: MemberId) -> bool {
         let Some(detail) = &self.detail else { return false };
         let silence = detail.config.settings.heartbeat_interval_millis.max(1) * 5 / 2;
@@ -92,12 +91,12 @@ impl super::Inner {
 }
 
 impl ReplicaSet {
-    /// Whether this member would not take over if it were asked to.
+    /// Returns whether this member would decline a leadership transfer.
     fn keeps_out(&self, inner: &super::Inner) -> bool {
         self.is_kept_from_standing(inner) || inner.maintenance > 0
     }
 
-    /// What this member says of itself.
+    /// Builds this member's gossip message.
     fn gossip_of(&self, asks: bool) -> Option<Gossip> {
         let parts = self.parts.get()?;
         let applied = parts.replica.applied();
@@ -119,7 +118,7 @@ impl ReplicaSet {
         })
     }
 
-    /// Tells everybody how this member is, when it is time or something changed.
+    /// Sends gossip to all peers if the heartbeat interval has elapsed or the state has changed.
     pub(super) fn spread_gossip(&self) {
         let (nodes, was_regular) = {
             let mut inner = self.inner.lock();
@@ -127,7 +126,8 @@ impl ReplicaSet {
             let interval = detail.config.settings.heartbeat_interval_millis.max(1);
             let interval = Duration::from_millis(u64::try_from(interval).unwrap_or(2_000));
             let regular = inner.last_gossip.is_none_or(|at| at.elapsed() >= interval);
-            // A primary that steps down hands over to nobody whom it believes to keep out.
+            // Report eligibility changes immediately, because a primary uses them to choose its
+            // successor.
             let keeps_out = self.keeps_out(&inner);
             inner.gossip_is_due |= keeps_out != inner.told_to_keep_out;
             inner.told_to_keep_out = keeps_out;
@@ -183,14 +183,15 @@ impl ReplicaSet {
         self.progressed.notify();
     }
 
-    /// Shows a leader that its configuration is not known here.
+    /// Sends gossip to the leader, which replies with the configuration because this member has
+    /// none.
     pub(super) fn ask_for_configuration(&self, leader: RaftId) {
         if let Some(gossip) = self.gossip_of(false) {
             self.outside.tell(leader, gossip.encode());
         }
     }
 
-    /// Tells a member of the configuration that it waits for.
+    /// Sends the configuration to a member that has none.
     fn tell_configuration(&self, to: RaftId) {
         let detail = self.inner.lock().known_detail().map(|detail| detail.encode());
         if let (Some(detail), Some(gossip)) = (detail, self.gossip_of(false)) {
@@ -198,7 +199,7 @@ impl ReplicaSet {
         }
     }
 
-    /// Shows what others say the configuration is, until the log says it.
+    /// Adopts a gossiped configuration for status reporting, until one arrives through the log.
     fn note_hearsay(&self, detail: &[u8]) {
         if detail.is_empty() {
             return;
@@ -225,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gossip_comes_back_as_it_was_told() {
+    fn gossip_round_trips() {
         let gossip = Gossip {
             set_name: "rs".to_owned(),
             state: MemberState::Secondary,

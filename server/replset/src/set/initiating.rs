@@ -1,4 +1,4 @@
-//! Making a set of nodes that belong to none.
+//! Replica set initiation (`replSetInitiate`) and installation of configurations.
 
 use super::ReplicaSet;
 use super::quorum_check::{ANSWER_PATIENCE, QUORUM_PATIENCE};
@@ -9,29 +9,28 @@ use quire_consensus::Membership;
 use quire_errors::{Code, CommandError, Result};
 use std::time::Duration;
 
-/// How long an election among one may take.
+/// Timeout for a single voter to elect itself.
 pub(super) const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The replica's own standing changes without a notice that could not be missed.
+/// Polling interval for replica state changes, which have no reliable notification.
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
-/// What came of it.
+/// The result of `replSetInitiate`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Initiated {
-    /// No configuration was given, so one was made.
+    /// Whether a default configuration was generated because none was given.
     pub used_default: bool,
     pub own: HostPort,
 }
 
 impl ReplicaSet {
-    /// Becomes the first member of a set of this configuration, or of one made of the hosts that
-    /// were named at the start.
+    /// Initiates a replica set with `config`, or with a default built from the seed hosts.
     pub async fn initiate(&self, config: Option<RawDoc<'_>>) -> Result<Initiated> {
         let _turn = self.begin_configuring(true)?;
         self.try_initiate(config).await
     }
 
-    /// One configuration at a time.
+    /// Acquires the exclusive right to change the configuration.
     pub(super) fn begin_configuring(&self, is_first: bool) -> Result<Configuring<'_>> {
         let mut inner = self.inner.lock();
         if is_first && inner.detail.is_some() {
@@ -73,13 +72,13 @@ impl ReplicaSet {
         }
         let parts = self.parts()?;
         parts.replica.bootstrap().map_err(|error| {
-            CommandError::new(Code::InternalError, format!("the set could not begin: {error}"))
+            CommandError::new(Code::InternalError, format!("failed to bootstrap the replica set: {error}"))
         })?;
         let is_writable = || parts.replica.is_writable();
         if !self.wait_until(ELECTION_PATIENCE, LOOK_AGAIN, is_writable).await {
             return Err(CommandError::new(
                 Code::InternalError,
-                "the first member could not elect itself; see the server's log",
+                "the initiating member failed to elect itself; see the server log",
             ));
         }
         config.term = self.local_status().term;
@@ -96,10 +95,10 @@ impl ReplicaSet {
     async fn default_configuration(&self) -> DocBuf {
         let founding = &self.founding;
         let local = HostPort::new("127.0.0.1", founding.address.port());
-        // A seed that leads here is how others know this process. A host name may lead elsewhere: a
-        // server that listens on this machine only is not found by it.
+        // Prefer a seed that resolves to this process, since peers use that name. The host name may
+        // not work if the server listens only on localhost.
         let seeds_are_local = founding.seeds.iter().any(HostPort::is_localhost);
-        // All members go by names of this machine alone, or none does.
+        // Either all members use localhost addresses, or none does.
         let names = match seeds_are_local {
             true => [&local, &founding.address],
             false => [&founding.address, &local],
@@ -111,8 +110,8 @@ impl ReplicaSet {
         DocBuf::from(&default_document(&founding.name, own, &founding.seeds, &is_self))
     }
 
-    /// Puts a configuration into the log and waits until it is in force, by way of two majorities
-    /// where more than one node changes its part.
+    /// Proposes a configuration and waits until it is applied. Uses joint consensus if more than
+    /// one node changes role.
     pub(super) async fn install(&self, detail: &BoundConfig, sets: RaftSets) -> Result<()> {
         let parts = self.parts()?;
         let current = parts.replica.view().membership;
@@ -132,21 +131,22 @@ impl ReplicaSet {
             let ticket = parts.sequencer.propose_membership(&next.settled())?;
             ticket.await.map_err(quire_execution::lost)?;
         }
-        // The replica tells of what it has applied a moment later; who has changed a configuration
-        // must not be shown the one before.
+        // The replica reports the change asynchronously. Wait, so that the caller never sees the
+        // old configuration.
         let installed = &detail.config;
         let is_shown = || self.detail().is_some_and(|shown| !shown.config.is_older_than(installed));
         self.wait_until(ELECTION_PATIENCE, LOOK_AGAIN, is_shown).await;
         Ok(())
     }
 
-    /// The nodes that vote below.
+    /// Returns the current Raft voters.
     pub(super) fn voters(&self) -> std::collections::BTreeSet<RaftId> {
         self.inner.lock().view.membership.voters.clone()
     }
 }
 
-/// The turn of one configuration, which ends also when whoever ordered it goes away.
+/// Guard for a configuration change in progress. Released on drop, including when the command is
+/// cancelled.
 pub(super) struct Configuring<'a>(&'a ReplicaSet);
 
 impl Drop for Configuring<'_> {
@@ -155,7 +155,7 @@ impl Drop for Configuring<'_> {
     }
 }
 
-/// The addresses a proposed configuration names, as far as they can be read.
+/// Returns the parsable host addresses of a proposed configuration.
 pub(super) fn hosts_of(config: RawDoc<'_>) -> Vec<HostPort> {
     let Some(members) = config.get("members").and_then(quire_bson::RawValue::as_array) else {
         return Vec::new();

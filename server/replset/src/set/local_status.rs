@@ -1,7 +1,5 @@
-//! Where this member stands, as clients and other members are told.
-//!
-//! Owns deriving a member's state from what the replica says of itself, and telling everybody when
-//! it changes.
+//! Derives this member's replica set state (primary, secondary, …) from its Raft status, and
+//! publishes changes.
 
 use super::{Elected, Inner, ReplicaSet};
 use crate::election::{self, Stand};
@@ -10,12 +8,12 @@ use quire_consensus::{Candidacy, ELECTION_TICKS, Membership, Observer, Role};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A member as it stands at one moment.
+/// A snapshot of this member's replica set status.
 #[derive(Clone, Debug)]
 pub struct LocalStatus {
     pub state: MemberState,
     pub is_writable: bool,
-    /// Positions in the configuration.
+    /// The primary's index in the configuration's members; `own` is this member's.
     pub primary: Option<usize>,
     pub own: Option<usize>,
     pub term: i64,
@@ -23,14 +21,14 @@ pub struct LocalStatus {
 }
 
 impl LocalStatus {
-    /// What `hello` shows of it.
+    /// Returns the parts of the status that `hello` exposes, for change detection.
     fn shown(&self) -> impl PartialEq {
         let detail = self.detail.as_ref();
         let version = detail.map(|detail| (detail.config.version, detail.config.term));
         (self.state, self.is_writable, self.primary, self.own, version)
     }
 
-    /// The member that this node is.
+    /// Returns this node's member configuration.
     pub fn own_member(&self) -> Option<&MemberConfig> {
         self.detail.as_ref()?.config.members.get(self.own?)
     }
@@ -93,12 +91,13 @@ impl Inner {
         MemberState::Secondary
     }
 
-    /// The configuration, unless it is only what others say.
+    /// Returns the configuration if it came from the log rather than from gossip.
     pub(super) fn known_detail(&self) -> Option<&Arc<BoundConfig>> {
         self.detail.as_ref().filter(|_| !self.view.membership.detail.is_empty())
     }
 
-    /// Whether clients may see this member as primary. Others lead in silence, to hand over.
+    /// Returns whether the member may appear as primary. Unelectable members lead only to hand
+    /// over, invisibly to clients.
     pub(super) fn may_lead(&self, position: Option<usize>) -> bool {
         let member = self.detail.as_ref().and_then(|detail| detail.config.members.get(position?));
         member.is_some_and(MemberConfig::is_electable)
@@ -118,7 +117,7 @@ impl ReplicaSet {
         self.inner.lock().local_status(self.founding.node)
     }
 
-    /// A member's process is known to be gone.
+    /// Reports that a peer's process has exited.
     pub fn peer_is_dead(&self, node: u64) {
         self.inner.lock().heard.remove(&node);
         if let Some(parts) = self.parts.get() {
@@ -126,8 +125,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Takes over what the replica says of itself. It is asked under the lock, so that nobody who was
-    /// held up puts back what was true before.
+    /// Refreshes the cached Raft status and publishes changes. The replica is read under the lock,
+    /// so that a delayed thread cannot store a stale view.
     pub(super) fn note_view(&self) {
         let Some(parts) = self.parts.get() else { return };
         let node = self.founding.node;
@@ -143,7 +142,7 @@ impl ReplicaSet {
             }
             inner.view = view;
             if membership_changed {
-                // New members are asked how they are at once.
+                // Gossip immediately, to learn the state of new members.
                 inner.last_gossip = None;
                 inner.detail = detail_of(&inner.view.membership).or_else(|| inner.detail.take());
             }
@@ -195,7 +194,7 @@ impl ReplicaSet {
         }
     }
 
-    /// Tells who may care of a difference between two moments.
+    /// Logs a status change and notifies the listener and waiting tasks.
     pub(super) fn announce(&self, before: &LocalStatus, now: &LocalStatus) {
         if before.shown() == now.shown() {
             self.progressed.notify();
@@ -236,8 +235,9 @@ impl ReplicaSet {
         let others = others.filter_map(|(member, node)| {
             Some((*node, detail.config.member(*member)?.host.clone()))
         });
-        // A new member replays configurations from before it was added. Their addresses may be dead, or
-        // belong to the set that a backup was taken from, so it only answers the members that contact it.
+        // A new member replays configurations from before it was added. Their addresses may be
+        // dead, or belong to the replica set that a backup was taken from, so it only answers the
+        // members that contact it.
         let others = if own.is_some() { others.collect() } else { Vec::new() };
         self.outside.set_members(own.as_ref(), others);
         if let Some(parts) = self.parts.get() {
@@ -249,7 +249,7 @@ impl ReplicaSet {
         }
     }
 
-    /// Whether and how eagerly this member should stand for election now.
+    /// Recomputes whether and how eagerly this member stands for election, and updates the replica.
     pub(super) fn refresh_candidacy(&self) {
         let Some(parts) = self.parts.get() else { return };
         let (number, candidacy) = {
@@ -263,11 +263,12 @@ impl ReplicaSet {
             inner.candidacy = (number, Some(candidacy));
             (number, candidacy)
         };
-        // Somebody who looked later may get there first.
+        // The version number lets the replica ignore this update if a newer one arrives first.
         parts.replica.set_candidacy(number, candidacy);
     }
 
-    /// Whether an order keeps this member from standing, or the world outside does.
+    /// Returns whether a freeze or the host environment prevents this member from standing for
+    /// election.
     pub(super) fn is_kept_from_standing(&self, inner: &Inner) -> bool {
         inner.is_frozen() || !self.outside.allows_standing()
     }
@@ -279,7 +280,7 @@ impl ReplicaSet {
         let state = inner.local_status(node).state;
         let local_status = election::CandidateStatus {
             own,
-            // A primary's timeout does not run; it stands again when it leads no more.
+            // Treat a primary as a secondary: its candidacy matters only after it loses leadership.
             state: if state == MemberState::Primary { MemberState::Secondary } else { state },
             is_frozen: self.is_kept_from_standing(inner) || inner.stepping_down,
             in_maintenance: inner.maintenance > 0,
@@ -293,7 +294,7 @@ impl ReplicaSet {
                 let among_equals = order.map_or(0, |order| order.rank(config, own, is_up));
                 let rank = election::rank(config, own, is_up).saturating_add(among_equals);
                 let ticks = u32::try_from(ELECTION_TICKS).unwrap_or(u32::MAX);
-                // A quarter of the timeout for everybody who should come first.
+                // Add a quarter of the election timeout for each member that should campaign first.
                 let delay_ticks = ticks.saturating_mul(rank) / 4;
                 Candidacy { stands: true, delay_ticks }
             }
@@ -302,7 +303,7 @@ impl ReplicaSet {
     }
 }
 
-/// How long a tick of the replica lasts under an election timeout.
+/// Returns the Raft tick duration for an election timeout.
 pub(super) fn tick(timeout_millis: i64) -> Duration {
     let timeout = Duration::from_millis(u64::try_from(timeout_millis).unwrap_or(1000));
     let ticks = u32::try_from(ELECTION_TICKS).unwrap_or(1);
@@ -320,7 +321,7 @@ fn detail_of(membership: &Membership) -> Option<Arc<BoundConfig>> {
                 target: "REPL",
                 id = 7_200_020,
                 error = %error,
-                "The configuration in the log cannot be read"
+                "Failed to decode the replica set configuration in the log"
             );
             None
         }

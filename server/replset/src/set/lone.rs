@@ -1,12 +1,11 @@
-//! A server that was started without a set, as a set of one.
+//! Presents a server started without `--replSet` as a single-node replica set.
 //!
-//! Owns what makes it one: a configuration that stands in no log, so that the same data may be a member's at the
-//! next start. Nobody joins it, and it never steps down.
+//! Its configuration is synthesised and never logged, so the same data can start as a replica set
+//! member later. No members can join, and it never steps down.
 //!
-//! And where its clients are told to find it. Drivers that look for the members of a set leave the address that
-//! they were given for the one that they are told, and never come back; so they are told one only where it leads
-//! here, and see a standalone elsewhere. That does the same for them, but some drivers do not ask a standalone for
-//! a transaction.
+//! Drivers abandon their seed address for the advertised one, so an address is advertised only if
+//! it is known to reach this server. Otherwise clients see a standalone, which behaves the same
+//! except that some drivers do not start transactions on it.
 
 use super::{Elected, Founding, Parts, ReplicaSet, ReplicaSetHost, time};
 use crate::{BoundConfig, HostPort, MemberConfig, ReplicaSetConfig, ReplicaSetSettings, status};
@@ -19,19 +18,20 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Where clients are told to find a server that is in no set.
+/// Which address a single-node replica set advertises to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Advertised {
-    /// At the address where each of them came in.
+    /// The address on which each client connected.
     AsReached,
-    /// At the server's own, as it was founded.
+    /// The server's configured address.
     AsFounded,
-    /// Nowhere: they see a standalone.
+    /// No address: clients see a standalone server.
     Nowhere,
 }
 
 impl ReplicaSet {
-    /// The set that a server is by itself. Its replica leads for as long as it lives.
+    /// Creates the single-node replica set of a standalone server, whose replica is always the
+    /// leader.
     pub fn of_one(
         founding: Founding,
         advertised: Advertised,
@@ -41,7 +41,8 @@ impl ReplicaSet {
     ) -> ReplicaSet {
         let (node, term) = (founding.node, replica.term());
         let elected_in = i64::try_from(term.0).unwrap_or(i64::MAX);
-        // Clients that knew the set go by its elections, of which this is the next.
+        // If the data came from a replica set, continue its configuration version so that drivers
+        // accept this primary.
         let before = BoundConfig::decode(&replica.view().membership.detail).ok();
         let config = ReplicaSetConfig {
             name: founding.name.clone(),
@@ -79,7 +80,8 @@ impl ReplicaSet {
         set
     }
 
-    /// Gives the log of new data a time: clients name it when they go on from what they have seen.
+    /// Writes a no-op entry to a new log, so that clients get a non-zero operation time to resume
+    /// from.
     pub async fn begin_time(&self) -> Result<()> {
         match self.operation_time().time {
             0 => self.write_note(doc! { "msg": "initiating set" }).await,
@@ -87,23 +89,24 @@ impl ReplicaSet {
         }
     }
 
-    /// Whether this is a server that was started without a set.
+    /// Returns whether this server was started without `--replSet`.
     pub fn is_lone(&self) -> bool {
         self.advertised.is_some()
     }
 
-    /// Whether its terms begin anew with every new directory, so that they tell clients nothing.
+    /// Returns whether terms restart with each new data directory and so must not be reported to
+    /// drivers.
     pub fn begins_anew(&self) -> bool {
         self.begins_anew
     }
 
-    /// Refuses what needs a configuration in the log, or another member.
+    /// Rejects operations that need a real replica set.
     pub(super) fn check_not_lone(&self) -> Result<()> {
         if self.is_lone() { Err(status::not_replicated()) } else { Ok(()) }
     }
 
-    /// Whether clients see a set that came in at this address of the server. Those that came by a socket file
-    /// have none, and may know the file by another path.
+    /// Returns whether a client that connected to `reached` sees a replica set. Unix socket clients
+    /// of a standalone server do not, since their socket path may differ.
     pub fn is_shown_at(&self, reached: Option<SocketAddr>) -> bool {
         match self.advertised {
             None => true,
@@ -112,7 +115,7 @@ impl ReplicaSet {
         }
     }
 
-    /// The configuration as those clients see it.
+    /// Returns the configuration as advertised to a client that connected to `reached`.
     pub fn config_shown_at<'a>(
         &self,
         config: &'a ReplicaSetConfig,

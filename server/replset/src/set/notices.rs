@@ -1,7 +1,6 @@
-//! What members tell each other of their clients, beside the log.
+//! Best-effort notices between members about snapshot reads and session activity.
 //!
-//! Owns these messages. Each may get lost and none is needed for anything to be right; they spare
-//! clients an error, or a wait.
+//! Correctness never depends on a notice; each only spares clients an error or a wait.
 
 use super::ReplicaSet;
 use crate::RaftId;
@@ -9,7 +8,7 @@ use quire_bson::{Binary, BinarySubtype, DocBuf, DocumentLimits, RawDoc, RawValue
 use quire_documents::SessionKey;
 use std::time::{Duration, Instant};
 
-/// Others are told so often of what goes on.
+/// Minimum interval between notices of ongoing snapshot reads.
 const REPEAT_EVERY: Duration = Duration::from_secs(1);
 
 /// After this long without a notice of snapshot reads, other members may have stopped retaining every state.
@@ -18,39 +17,39 @@ const SNAPSHOT_NOTICE_LIFETIME: Duration = Duration::from_secs(5);
 /// The time allowed for such a notice to arrive.
 const SNAPSHOT_NOTICE_DELAY: Duration = Duration::from_millis(25);
 
-/// A message to other members' servers.
+/// A best-effort notice to other members.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Notice {
-    /// A client reads the state of one moment here, and may do so elsewhere next.
+    /// A client is doing snapshot reads on the sender and may continue on another member.
     SnapshotReads,
     /// A client has read the state at this time, and its session may continue on another member.
     SnapshotPinned(Timestamp),
-    /// For the primary, which stores what all members know.
+    /// Session activity, sent to the primary, which persists it for all members.
     Sessions(SessionUses),
 }
 
-/// Sessions that clients used or ended since the last time.
+/// Sessions used or ended since the previous report.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SessionUses {
     pub used: Vec<SessionUse>,
     pub ended: Vec<SessionKey>,
 }
 
-/// When a session was used last.
+/// The last use of a logical session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionUse {
     pub session: SessionKey,
     pub at_millis: i64,
 }
 
-/// Sessions that one message tells of.
+/// Maximum number of sessions per message.
 const SESSIONS_MAX: usize = 1000;
 
 const SNAPSHOT_READS: &str = "readsOfMoments";
 const SNAPSHOT_PINNED: &str = "snapshotPinned";
 const SESSIONS: &str = "sessions";
 
-/// A session is its id and its user's digest, one that was used has a time behind.
+/// A session is encoded as its id and user digest, followed by the time of use for used sessions.
 const ID_BYTES: usize = 16;
 const KEY_BYTES: usize = ID_BYTES + 32;
 const USE_BYTES: usize = KEY_BYTES + 8;
@@ -112,7 +111,7 @@ impl Notice {
         DocBuf::from(&body).into_bytes()
     }
 
-    /// A notice of a member of this set.
+    /// Decodes a notice. Returns `None` if it is malformed or from another replica set.
     pub(super) fn decode(bytes: &[u8], set_name: &str) -> Option<Notice> {
         let doc = quire_bson::validate(bytes, DocumentLimits::default()).ok()?;
         if doc.get("set").and_then(RawValue::as_str) != Some(set_name) {
@@ -159,7 +158,8 @@ impl ReplicaSet {
         !nodes.is_empty()
     }
 
-    /// Tells the primary of sessions that clients use here. False when there is none to tell.
+    /// Reports local session activity to the primary. Returns false if no other member is known to
+    /// be primary.
     pub fn tell_of_sessions(&self, uses: &SessionUses) -> bool {
         let local_status = self.local_status();
         let member = local_status.primary.and_then(|position| {
@@ -179,7 +179,7 @@ impl ReplicaSet {
 }
 
 impl super::Inner {
-    /// The nodes of all members but this.
+    /// Returns the Raft ids of all other members.
     pub(super) fn other_nodes(&self, own: RaftId) -> Vec<RaftId> {
         let Some(detail) = &self.detail else { return Vec::new() };
         detail.nodes.values().copied().filter(|node| *node != own).collect()
@@ -192,7 +192,7 @@ mod tests {
     use quire_documents::SessionKey;
 
     #[test]
-    fn a_notice_comes_back_as_it_was_told_to_members_of_the_same_set() {
+    fn notices_round_trip_within_same_set() {
         let key = |n: u8| SessionKey { id: [n; 16], user: [n + 1; 32] };
         let uses = SessionUses {
             used: vec![

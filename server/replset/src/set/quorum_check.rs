@@ -1,4 +1,4 @@
-//! Asking the members of a proposed configuration whether they agree to it.
+//! Quorum check: probes the hosts of a proposed configuration.
 
 use super::{PeerIdentity, ReplicaSet};
 use crate::{HostPort, ReplicaSetConfig};
@@ -6,13 +6,13 @@ use quire_bson::ObjectId;
 use quire_errors::{Code, CommandError, Result};
 use std::time::Duration;
 
-/// How long a host may take to answer while others wait for what follows.
+/// Timeout for probes that other operations wait on.
 pub(super) const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
 
-/// How long it may take where all of them have to answer, as long as MongoDB waits for a heartbeat.
+/// Timeout for probes that every host must answer. Equals MongoDB's heartbeat timeout.
 pub(super) const QUORUM_PATIENCE: Duration = Duration::from_secs(10);
 
-/// What was found at the addresses of a configuration.
+/// The probe results for the hosts of a configuration.
 pub(super) struct QuorumAnswers {
     answers: Vec<(HostPort, std::result::Result<PeerIdentity, String>)>,
     process: ObjectId,
@@ -20,7 +20,7 @@ pub(super) struct QuorumAnswers {
 }
 
 impl ReplicaSet {
-    /// Asks every address who answers there.
+    /// Probes each distinct host for its identity.
     pub(super) async fn look_up(
         &self,
         hosts: impl IntoIterator<Item = HostPort>,
@@ -49,12 +49,13 @@ impl QuorumAnswers {
         answer.as_ref().ok()
     }
 
-    /// Whether this process answers at an address.
+    /// Returns whether a probe of `host` reached this process.
     pub(super) fn is_certainly_self(&self, host: &HostPort) -> bool {
         self.at(host).is_some_and(|identity| identity.process == self.process)
     }
 
-    /// Whether an address leads to this process, as far as anybody knows.
+    /// Returns whether `host` is this process, falling back to address comparison if the probe
+    /// failed.
     pub(super) fn is_self(&self, host: &HostPort) -> bool {
         match self.at(host) {
             Some(identity) => identity.process == self.process,
@@ -62,17 +63,18 @@ impl QuorumAnswers {
         }
     }
 
-    /// Everybody must answer, belong to a set of this name, and be new to it.
+    /// Checks that every other member responded, has the same replica set name, and has neither a
+    /// configuration nor data.
     pub(super) fn all_are_new(&self, config: &ReplicaSetConfig) -> Result<()> {
         let mut silent = Vec::new();
         for member in config.members.iter().filter(|member| !self.is_self(&member.host)) {
             let host = &member.host;
             let answer = self.answers.iter().find(|(known, _)| known == host);
             match answer.map(|(_, answer)| answer) {
-                // One that answers and must not be taken in counts for more than any that is silent.
+                // An incompatible member is reported in preference to unreachable ones.
                 Some(Ok(identity)) => is_new(identity, host, config)?,
                 Some(Err(reason)) => silent.push(format!("{host} failed with {reason}")),
-                None => silent.push(format!("{host} failed with it was not asked")),
+                None => silent.push(format!("{host} failed with no probe result")),
             }
         }
         if silent.is_empty() {

@@ -1,4 +1,4 @@
-//! Replacing the configuration in force.
+//! Replica set reconfiguration (`replSetReconfig`), both safe and forced.
 
 use super::ReplicaSet;
 use super::initiating::{Configuring, ELECTION_PATIENCE, LOOK_AGAIN, hosts_of};
@@ -11,11 +11,11 @@ use quire_consensus::Replica;
 use quire_errors::{Code, CommandError, Result};
 use std::time::{Duration, Instant};
 
-/// How long a change may wait for another one to end.
+/// How long a reconfiguration waits for another one to finish.
 const TURN_PATIENCE: Duration = Duration::from_secs(5);
 
 impl ReplicaSet {
-    /// Puts another configuration in force.
+    /// Validates and installs a new configuration.
     pub async fn reconfigure(&self, proposed: RawDoc<'_>, force: bool) -> Result<()> {
         self.check_not_lone()?;
         if self.inner.lock().known_detail().is_none() {
@@ -34,7 +34,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Gives members that get their votes, which nobody ordered, time to have them.
+    /// Acquires the right to reconfigure, waiting for any change in progress, such as an automatic
+    /// voter promotion.
     async fn wait_to_configure(&self) -> Result<Configuring<'_>> {
         let begun = Instant::now();
         loop {
@@ -54,7 +55,7 @@ impl ReplicaSet {
         self.install(&detail, sets).await
     }
 
-    /// The proposed configuration with the nodes of its members, if the rules allow it.
+    /// Validates the proposed configuration and binds its members to nodes.
     async fn check_next(&self, proposed: RawDoc<'_>, force: Force) -> Result<BoundConfig> {
         let current = self.detail().ok_or_else(crate::status::not_initialized)?;
         let found = self.look_up(hosts_of(proposed), ANSWER_PATIENCE).await;
@@ -77,20 +78,19 @@ impl ReplicaSet {
         Ok(detail)
     }
 
-    /// Goes on with this member's data, whatever a majority says: for a set that has lost it.
+    /// Forced reconfiguration: continues with this member's data without a majority.
     async fn force(&self, proposed: RawDoc<'_>) -> Result<()> {
         let force = Force::Forced(self.outside.random() as u32);
         let detail = self.check_next(proposed, force).await?;
         let parts = self.parts()?;
-        // Nothing may be acknowledged before the configuration stands in the log.
+        // No write may be acknowledged before the new configuration is in the log.
         let _refusal = Refusal::begin(&parts.replica);
         let term_before = parts.replica.view().term;
         parts
             .replica
             .force()
             .map_err(|error| CommandError::new(Code::InternalError, error.to_string()))?;
-        // It leads, though it takes no proposals yet.
-        // A member that was primary already shows the view of its previous term for a moment.
+        // Wait for leadership in the new term. A former primary briefly still reports its old term.
         let leads = || {
             let inner = self.inner.lock();
             inner.view.writable && inner.view.term > term_before
@@ -99,7 +99,8 @@ impl ReplicaSet {
         self.install(&detail, detail.founding_sets(self.founding.node)).await
     }
 
-    /// A new member must answer, so that its node can be bound; an old one may be away.
+    /// Binds unbound members to the nodes that responded at their addresses. Unreachable ones are
+    /// bound later.
     fn bind_new_members(
         &self,
         detail: &mut BoundConfig,
@@ -125,7 +126,7 @@ impl ReplicaSet {
                     target: "REPL",
                     id = 7_200_030,
                     host = host.to_string(),
-                    "A new member does not answer yet; it is taken in as soon as it does"
+                    "New member is not reachable yet; it will be added when it responds"
                 ),
                 None => {}
             }
@@ -133,7 +134,7 @@ impl ReplicaSet {
     }
 }
 
-/// A replica takes no proposals while this lives.
+/// Guard that pauses the replica's proposals until dropped.
 struct Refusal<'a>(&'a Replica);
 
 impl Refusal<'_> {

@@ -1,4 +1,4 @@
-//! What operators are told.
+//! Builds the `replSetGetStatus` reply and related status for operators.
 
 use super::{Heard, Inner, ReplicaSet};
 use crate::election::ElectionReason;
@@ -10,7 +10,7 @@ use quire_bson::{Document, Timestamp};
 use quire_errors::Result;
 
 impl ReplicaSet {
-    /// The answer of `replSetGetStatus`.
+    /// Returns the `replSetGetStatus` reply.
     pub fn status(&self) -> Result<Document> {
         let parts = self.parts()?;
         let applied = super::time::op_time(parts.replica.applied());
@@ -64,7 +64,7 @@ impl ReplicaSet {
         Ok(status.to_document())
     }
 
-    /// Whom this member receives from.
+    /// Returns the host from which this member replicates, which is always the primary.
     pub fn sync_source(&self) -> Option<HostPort> {
         let local_status = self.local_status();
         if local_status.primary == local_status.own {
@@ -73,12 +73,12 @@ impl ReplicaSet {
         local_status.primary_host().cloned()
     }
 
-    /// Whether a write concern was set for the whole set.
+    /// Returns whether a cluster-wide default write concern is set.
     pub(super) fn has_default_write_concern(&self) -> bool {
         self.has_default_concern.load(std::sync::atomic::Ordering::Relaxed)
     }
 
-    /// A write concern was set for the whole set, or taken back.
+    /// Records whether a cluster-wide default write concern is set.
     pub fn note_default_write_concern(&self, is_set: bool) {
         self.has_default_concern.store(is_set, std::sync::atomic::Ordering::Relaxed);
     }
@@ -130,7 +130,7 @@ impl Inner {
     }
 }
 
-/// How this member became primary, if it is.
+/// Returns `electionCandidateMetrics` if this member is primary.
 fn candidate(inner: &Inner, state: MemberState, own: &MemberConfig) -> Option<CandidateMetrics> {
     let elected = inner.elected.filter(|_| state == MemberState::Primary)?;
     let votes_needed = inner.detail.as_ref()?.config.majority_vote_count();

@@ -1,41 +1,42 @@
-//! The set in figures, for dashboards and the status page.
+//! Replica set statistics for metrics and the status page.
 
 use super::ReplicaSet;
 use crate::{HostPort, MemberState, OpTime};
 use quire_consensus::Role;
 
-/// A member as this one sees it.
+/// The state and replication progress of one member, as seen from this node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberStats {
     pub host: HostPort,
     pub is_self: bool,
     pub is_up: bool,
-    /// What it said last; [`MemberState::Down`] when it is silent.
+    /// The member's last reported state, or [`MemberState::Down`] if it is unreachable.
     pub state: MemberState,
-    /// Null where nothing is known.
+    /// The last applied optime, or null if unknown.
     pub op_time: OpTime,
-    /// Positions in the log, of others only on the leader: its copy on disk, and what is applied.
+    /// The last durable log index; `applied` is the last applied one. For peers, both are known
+    /// only on the leader.
     pub durable: Option<u64>,
     pub applied: Option<u64>,
 }
 
-/// All of it at one moment.
+/// A snapshot of replica set statistics.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicaSetStats {
     pub name: String,
     pub state: MemberState,
     pub is_writable: bool,
     pub term: i64,
-    /// Positions in this member's log.
+    /// This member's last log index; `committed` is its commit index.
     pub last: u64,
     pub committed: u64,
-    /// In the order of the configuration; none while there is no configuration.
+    /// In configuration order. Empty if there is no configuration.
     pub members: Vec<MemberStats>,
 }
 
 impl ReplicaSetStats {
-    /// How many seconds a member is behind the newest entry that this one has heard of; `None` for one
-    /// that is not heard of, or has no data.
+    /// Returns a member's replication lag in seconds relative to the most advanced member, or
+    /// `None` if it is unreachable or has no data.
     pub fn lag_seconds(&self, member: &MemberStats) -> Option<u32> {
         let newest = self.members.iter().map(|member| member.op_time.ts.time).max()?;
         let is_known = member.is_up && !member.op_time.is_null();

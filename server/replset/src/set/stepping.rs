@@ -1,7 +1,8 @@
-//! Handing leadership over and taking it, because somebody said so.
+//! Step-down, step-up, freeze and maintenance mode (`replSetStepDown`, `replSetStepUp`,
+//! `replSetFreeze`, `replSetMaintenance`).
 //!
-//! Owns the order of a step-down: no new writes, what runs comes to its end, somebody with all of it
-//! is told to take over. Client connections and open cursors stay.
+//! A step-down blocks new writes, lets in-flight ones finish, and transfers leadership to a
+//! caught-up member. Client connections and cursors stay open.
 
 use super::ReplicaSet;
 use super::waiting::not_primary;
@@ -12,20 +13,20 @@ use quire_consensus::Role;
 use quire_errors::{Code, CommandError, Result};
 use std::time::{Duration, Instant};
 
-/// How long a successor may take to be elected before another one is tried.
+/// How long to wait for a successor's election before retrying the transfer.
 const HANDOVER_PATIENCE: Duration = Duration::from_millis(800);
 
-/// How long an ordered election may take.
+/// Timeout for the election started by `replSetStepUp`.
 const STEP_UP_PATIENCE: Duration = Duration::from_secs(5);
 
-/// How an operator wants a primary to step down.
+/// The options of `replSetStepDown`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StepDownOptions {
-    /// For so long it does not stand for election.
+    /// How long the member does not stand for election afterwards.
     pub seconds: u32,
-    /// So long a successor may take to catch up.
+    /// How long to wait for a secondary to catch up (`secondaryCatchUpPeriodSecs`).
     pub catch_up_seconds: u32,
-    /// Step down even if nobody has caught up.
+    /// Step down even if no secondary has caught up.
     pub force: bool,
 }
 
@@ -57,7 +58,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// The standing as it would be shown now, and as it was shown before.
+    /// Returns the previous and current status to announce after a step-down. If the primary
+    /// resumed, it was previously unwritable.
     fn twice_standing(&self, resumed: bool) -> (super::LocalStatus, super::LocalStatus) {
         let now = self.local_status();
         let mut before = now.clone();
@@ -74,8 +76,8 @@ impl ReplicaSet {
         let mut told = None;
         loop {
             let seen = self.progressed.generation();
-            // Not what the core has decided, but what clients are told already: whoever asks after
-            // the answer must not find a primary here.
+            // Check the published role rather than the Raft core's, so that no client sees this
+            // member as primary after the reply.
             if self.inner.lock().view.role != Role::Leader {
                 return Ok(());
             }
@@ -83,7 +85,7 @@ impl ReplicaSet {
             let is_late = Instant::now() >= deadline;
             let is_waiting =
                 |told: Option<Instant>| told.is_some_and(|at| at.elapsed() < HANDOVER_PATIENCE);
-            // However little was granted for catching up, whoever has caught up is told once.
+            // Attempt at least one transfer to a caught-up member, even if the deadline has passed.
             if let Some(node) = successor
                 && !is_waiting(told)
                 && (!is_late || told.is_none())
@@ -103,13 +105,13 @@ impl ReplicaSet {
         }
     }
 
-    /// The node to hand over to, if anybody has everything.
+    /// Returns the best successor that has the entire log, if any.
     pub(super) fn successor(&self) -> Option<RaftId> {
         let (last, _) = self.log_position();
         self.successor_with(last.0)
     }
 
-    /// The node to hand over to among those that have the log up to there.
+    /// Returns the best successor that has the log up to index `last`.
     fn successor_with(&self, last: u64) -> Option<RaftId> {
         let detail = self.detail()?;
         let own = detail.member_of(self.founding.node)?.id;
@@ -117,7 +119,7 @@ impl ReplicaSet {
         detail.node_of(next)
     }
 
-    /// The other members as a primary knows them.
+    /// Returns the primary's view of the other members.
     pub(super) fn followers(&self) -> Vec<Follower> {
         let inner = self.inner.lock();
         let Some(detail) = inner.detail.clone() else { return Vec::new() };
@@ -140,7 +142,7 @@ impl ReplicaSet {
         detail.nodes.iter().filter_map(follower).collect()
     }
 
-    /// Stands for election at once, if this member could win.
+    /// Starts an election immediately if this member is eligible, and waits for the result.
     pub async fn step_up(&self) -> Result<()> {
         let local_status = self.local_status();
         if local_status.state == MemberState::Primary {
@@ -152,7 +154,7 @@ impl ReplicaSet {
         let electable = local_status.own_member().is_some_and(crate::MemberConfig::is_electable);
         let is_kept = self.is_kept_from_standing(&self.inner.lock());
         if local_status.state != MemberState::Secondary || !electable || is_kept {
-            return Err(failed("Election failed. The member may not stand for election now."));
+            return Err(failed("Election failed. This member is not currently eligible to stand for election."));
         }
         self.parts()?.replica.campaign();
         let is_primary = || self.local_status().state == MemberState::Primary;
@@ -162,7 +164,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Keeps this member from standing for election for so long; zero ends it. True when it ends one.
+    /// Prevents this member from standing for election for `seconds`. Zero unfreezes it, in which
+    /// case the result is true.
     pub fn freeze(&self, seconds: u32) -> Result<bool> {
         let local_status = self.local_status();
         if local_status.detail.is_none() {
@@ -184,7 +187,7 @@ impl ReplicaSet {
         Ok(seconds == 0)
     }
 
-    /// Takes this member out of service, as often as it is asked to, and back.
+    /// Enters or leaves maintenance mode. Calls nest, so each entry needs a matching exit.
     pub fn set_maintenance(&self, on: bool) -> Result<()> {
         let (before, now) = {
             let mut inner = self.inner.lock();
@@ -212,30 +215,30 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Has members of equal priority stand in an order that a seed gives, if all are told the same; by chance
-    /// without one.
+    /// Makes the election order among members of equal priority deterministic. All members need the
+    /// same seed; `None` restores random order.
     pub fn seed_elections(&self, seed: Option<u64>) {
         self.inner.lock().candidate_order = seed.map(CandidateOrder::of);
         self.refresh_candidacy();
     }
 
-    /// Hands over before this process ends, if it leads and somebody else can.
+    /// Transfers leadership before shutdown, if this member is primary.
     pub async fn leave(&self, patience: Duration) {
         if self.begin_step_down().is_err() {
             return;
         }
         let seconds = u32::try_from(patience.as_secs()).unwrap_or(u32::MAX).max(1);
-        // Nobody waits for arbiters, nor for members that are down.
+        // Wait for catch-up only if an electable member is available.
         let catch_up_seconds = self.successor_with(0).map_or(0, |_| seconds);
         let _ = self.hand_over(StepDownOptions { seconds, catch_up_seconds, force: true }).await;
     }
 }
 
-/// Ends a step-down, also one that is cut off because whoever ordered it has gone: a primary that
-/// took no writes for ever would be worse than none.
+/// Guard that ends a step-down, even if the command is cancelled, so that the primary never stays
+/// unwritable.
 struct EndOfStepDown<'a> {
     set: &'a ReplicaSet,
-    /// Until when it does not stand, if it has stepped down.
+    /// The end of the freeze period, set if the step-down succeeded.
     frozen_until: Option<Instant>,
 }
 

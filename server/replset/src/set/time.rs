@@ -1,7 +1,7 @@
-//! The set's logical time.
+//! Logical time for causal consistency.
 //!
-//! Owns `$clusterTime` and `operationTime`: the greatest stamp anybody spoke of, and that of the
-//! last entry applied here.
+//! `$clusterTime` is the highest timestamp seen from clients or in the log; `operationTime` is that
+//! of the last locally applied entry.
 
 use super::ReplicaSet;
 use crate::OpTime;
@@ -11,10 +11,10 @@ use quire_errors::{Code, CommandError, Result};
 use quire_log::AppliedPosition;
 use std::sync::atomic::Ordering;
 
-/// How far a client may be ahead of our clock: what MongoDB takes for a year.
+/// Maximum distance of a client's cluster time ahead of the wall clock: one year, as in MongoDB.
 const DRIFT_MAX_SECONDS: u64 = 365 * 24 * 60 * 60;
 
-/// The position of what is applied.
+/// Converts an applied position to an `OpTime`.
 pub(super) fn op_time(applied: AppliedPosition) -> OpTime {
     let (seconds, increment) = (applied.timestamp.seconds(), applied.timestamp.increment());
     if applied.index.0 == 0 {
@@ -32,19 +32,19 @@ fn from_bson(time: Timestamp) -> u64 {
 }
 
 impl ReplicaSet {
-    /// The greatest time seen, by clients or in the log.
+    /// Returns `$clusterTime`: the highest timestamp seen from clients or in the log.
     pub fn cluster_time(&self) -> Timestamp {
         self.cluster_time_at(self.operation_time())
     }
 
-    /// The same for who knows the time of the last entry already.
+    /// Returns `$clusterTime`, given an operation time that the caller has already read.
     pub fn cluster_time_at(&self, operation_time: Timestamp) -> Timestamp {
         to_bson(from_bson(operation_time).max(self.seen()))
     }
 
-    /// A client has seen this time.
+    /// Advances the cluster time to a value sent by a client.
     pub fn advance_cluster_time(&self, time: Timestamp) -> Result<()> {
-        // Every request brings one along, and most bring nothing new: those only read what all of them share.
+        // Fast path: most requests carry an old time, so avoid writing to the shared atomic.
         if from_bson(time) <= self.seen() {
             return Ok(());
         }
@@ -53,19 +53,19 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// A client speaks of this time that may not set it. Another member may have told it, so that reads can wait for
-    /// it here.
+    /// Records a cluster time from a client that is not authorised to advance it. It may come from
+    /// another member, so reads are allowed to wait for it.
     pub fn hear_rumour(&self, time: Timestamp) -> Result<()> {
         self.check_drift(time)?;
         self.rumoured_time.fetch_max(from_bson(time), Ordering::AcqRel);
         Ok(())
     }
 
-    /// Refuses a time that no clock of a member can show.
+    /// Rejects a cluster time that is too far ahead of the wall clock.
     fn check_drift(&self, time: Timestamp) -> Result<()> {
         let now = u64::try_from(self.outside.now_millis() / 1000).unwrap_or(0);
         let is_far = u64::from(time.time) > now.saturating_add(DRIFT_MAX_SECONDS);
-        // The log's own time is no news, wherever the clock was set to since.
+        // A time that is already in the log is valid even if the clock has since been set back.
         if !is_far || from_bson(time) <= self.applied_time() {
             return Ok(());
         }
@@ -78,7 +78,7 @@ impl ReplicaSet {
         ))
     }
 
-    /// The time of the last entry applied here.
+    /// Returns `operationTime`: the timestamp of the last locally applied entry.
     pub fn operation_time(&self) -> Timestamp {
         to_bson(self.applied_time())
     }
@@ -87,7 +87,7 @@ impl ReplicaSet {
         let applied = self.parts.get().map(|parts| parts.replica.applied()).unwrap_or_default();
         let applied = op_time(applied);
         let millis = applied.millis();
-        // What is applied is committed.
+        // Every applied entry is majority-committed.
         LastWrite { applied, applied_millis: millis, majority: applied, majority_millis: millis }
     }
 

@@ -1,4 +1,4 @@
-//! Waiting for other members, for a majority's word, and for a time.
+//! Waits for write concerns, linearizable read barriers and `afterClusterTime`.
 
 use super::{LocalStatus, ReplicaSet};
 use crate::write_concern::{ReplicationProgress, W, WriteConcern, timed_out};
@@ -10,22 +10,22 @@ use quire_log::LogIndex;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// How long to wait before looking again, should a signal be missed.
+/// Polling interval, in case a signal is missed.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
-/// How long a primary may be out of sight before whoever waits for it gives up. Elections take less,
-/// so then there is no majority.
+/// How long to wait while no primary is known. Elections take less, so a longer absence means that
+/// there is no majority.
 const OUT_OF_SIGHT_MAX: Duration = Duration::from_secs(10);
 
 impl ReplicaSet {
-    /// Whether what is committed has reached all that the concern asks for, whoever else there is. A server
-    /// without a set is its own majority.
+    /// Returns whether a commit alone satisfies the write concern. On a standalone server that
+    /// includes `majority`.
     pub fn gives_by_commit(&self, concern: &WriteConcern) -> bool {
         concern.is_met_by_commit() || self.is_lone() && concern.w == Some(W::Majority)
     }
 
-    /// Waits until what is applied here now has reached all that the concern asks for, but no longer
-    /// than `limit`. The error is the one that stands beside a write which itself succeeded.
+    /// Waits up to `limit` until everything applied so far satisfies the write concern. An error is
+    /// a `writeConcernError`: the write itself succeeded.
     pub async fn await_replication(
         &self,
         concern: &WriteConcern,
@@ -59,7 +59,7 @@ impl ReplicaSet {
         }
     }
 
-    /// How far every member is, as a primary knows it.
+    /// Returns every member's replication progress, as known to the primary.
     pub(super) fn progress(&self, detail: &BoundConfig) -> Vec<ReplicationProgress> {
         let Some(parts) = self.parts.get() else { return Vec::new() };
         let applied = parts.replica.applied().index.0;
@@ -75,7 +75,8 @@ impl ReplicaSet {
         detail.nodes.iter().map(of).collect()
     }
 
-    /// Makes sure that this member still leads and sees everything that was ever acknowledged.
+    /// Linearizable read barrier: confirms that this member is still the leader and has applied all
+    /// acknowledged writes.
     pub async fn read_barrier(&self) -> Result<()> {
         let parts = self.parts()?;
         let ticket = parts.replica.read_barrier().map_err(|_| not_primary())?;
@@ -86,14 +87,15 @@ impl ReplicaSet {
         }
     }
 
-    /// Waits until the primary of a standing is primary no more, as far as this member can tell.
+    /// Waits until the primary recorded in `of` has lost that role, as far as this member knows.
     pub async fn await_deposition(&self, of: &LocalStatus) {
         let mut last_seen = Instant::now();
         loop {
             let seen = self.progressed.generation();
             let now = self.local_status();
             match now.primary_host() {
-                // Elected anew, it has ended what it did before.
+                // A new term counts even for the same host, since stepping down aborted its
+                // operations.
                 Some(host) if now.term != of.term || of.primary_host() != Some(host) => return,
                 Some(_) => last_seen = Instant::now(),
                 None if last_seen.elapsed() >= OUT_OF_SIGHT_MAX => return,
@@ -103,7 +105,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Waits until everything up to a time is applied here. `name` is what the client calls it.
+    /// Waits until all entries up to a timestamp are applied locally. `name` is the read concern
+    /// field, for error messages.
     pub async fn await_time(&self, name: &str, after: Timestamp) -> Result<()> {
         let wanted = super::time::number_of(after);
         if wanted > self.seen().max(self.rumoured()).max(self.applied_time()) {
@@ -118,12 +121,13 @@ impl ReplicaSet {
             }
             if self.inner.lock().view.role == Role::Leader {
                 if wanted > self.seen() {
-                    // Only who may not set the time spoke of it. If it was ever told to anybody, it is applied now.
+                    // Only an unauthorised client has reported this time. If it is genuine, it is
+                    // applied after a read barrier.
                     self.read_barrier().await?;
                     let is_there = self.applied_time() >= wanted;
                     return if is_there { Ok(()) } else { Err(self.still_to_come(name, after)) };
                 }
-                // Nobody else will write an entry of that time.
+                // No other write may reach that timestamp, so write a no-op.
                 self.write_note(doc! { "msg": "periodic noop" }).await?;
                 continue;
             }
@@ -149,17 +153,17 @@ impl ReplicaSet {
         )
     }
 
-    /// Writes an entry without effect.
+    /// Writes a no-op entry to the log.
     pub async fn write_note(&self, note: quire_bson::Document) -> Result<()> {
         let parts = self.parts()?;
-        // A stamp must not be older than what clients have seen.
+        // The entry's timestamp must be later than any cluster time that clients have seen.
         parts.sequencer.stamp_after(quire_log::Timestamp(self.seen()));
         let note = quire_bson::DocBuf::from(&note);
         parts.sequencer.append(vec![quire_documents::Effect::Noop { note }]).await
     }
 
-    /// Waits until something holds that changes with what the replica or the others tell; looks again
-    /// after each `pause` in any case. False when it does not hold after so long.
+    /// Waits until `holds` returns true, rechecking on each state change and after each `pause`.
+    /// Returns false on timeout.
     pub(super) async fn wait_until(
         &self,
         patience: Duration,
@@ -179,7 +183,7 @@ impl ReplicaSet {
         }
     }
 
-    /// How far the log is here: its end, and what is committed of it.
+    /// Returns the local last log index and commit index.
     pub(super) fn log_position(&self) -> (LogIndex, LogIndex) {
         let zero = (LogIndex::ZERO, LogIndex::ZERO);
         self.parts.get().map_or(zero, |parts| parts.replica.log_position())

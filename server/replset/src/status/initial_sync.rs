@@ -1,35 +1,35 @@
-//! How far a first copy of the data has come.
+//! The `initialSyncStatus` section of `replSetGetStatus`.
 
 use super::date;
 use crate::host_port::HostPort;
 use crate::optime::OpTime;
 use quire_bson::{Bson, Document, doc};
 
-/// A member gives up never; this is the number that tools show beside the attempts.
+/// Reported as `maxFailedInitialSyncAttempts` for compatibility. Quire retries indefinitely.
 const ATTEMPTS_MAX_SHOWN: i32 = 10;
 
-/// An attempt that ended before the copy was whole.
+/// A failed initial sync attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
     pub duration_millis: i64,
-    /// Why it ended.
+    /// The reason for the failure.
     pub status: String,
     pub source: HostPort,
     pub bytes: u64,
 }
 
-/// The copy that is arriving.
+/// The progress of an initial sync.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialSync {
-    /// Milliseconds since the epoch.
+    /// Milliseconds since the Unix epoch.
     pub start_millis: i64,
     pub elapsed_millis: i64,
-    /// About how much there is, where the sender told.
+    /// Estimated total size, if the sync source reported it.
     pub bytes_total: Option<u64>,
     pub bytes_copied: u64,
-    /// The position of the copy: the log follows behind it.
+    /// The optime of the snapshot, after which log replay starts.
     pub begins_at: OpTime,
-    /// Entries applied behind it so far.
+    /// Number of entries applied after the snapshot.
     pub applied_entries: u64,
     pub failed_attempts: Vec<Attempt>,
 }
@@ -58,7 +58,7 @@ impl InitialSync {
         shown
     }
 
-    /// As long again for each part still missing as it took for each that is here.
+    /// Estimates the remaining time from the average copy rate so far.
     fn remaining_millis(&self) -> Option<i64> {
         let (total, copied) = (self.bytes_total?, self.bytes_copied);
         let left = u128::from(total.saturating_sub(copied));

@@ -1,47 +1,47 @@
-//! One line of the status: a member as it knows itself, or as it was last heard of.
+//! One element of the `members` array of `replSetGetStatus`.
 
 use super::{Status, TimedPosition, append_source, date};
 use crate::config::{MemberConfig, TERM_UNINITIALIZED};
 use crate::state::MemberState;
 use quire_bson::{Bson, Document, Timestamp, doc};
 
-/// A member and what is known of it.
+/// The status of the local member or of a peer.
 #[derive(Clone, Debug)]
 pub enum MemberStatus<'a> {
-    /// The one that answers.
+    /// The member that is answering the command.
     Own(Own<'a>),
     Other(LastHeard<'a>),
 }
 
-/// What the answering member adds to what the status says of it anyway.
+/// Status fields specific to the local member.
 #[derive(Clone, Debug)]
 pub struct Own<'a> {
     pub member: &'a MemberConfig,
     pub uptime_secs: i64,
-    /// When it became primary.
+    /// When the member became primary.
     pub elected: Option<Timestamp>,
-    /// What an operator should know; mostly empty.
+    /// `infoMessage`: guidance for the operator, usually empty.
     pub info: String,
 }
 
-/// What was last heard of another member.
+/// The last known status of a peer.
 #[derive(Clone, Debug)]
 pub struct LastHeard<'a> {
     pub member: &'a MemberConfig,
-    /// Whether it answers.
+    /// Whether the peer is reachable.
     pub is_up: bool,
-    /// What it said of itself; not shown while it does not answer.
+    /// The peer's last reported state. Not shown while it is unreachable.
     pub state: MemberState,
-    /// For how long it has been answering.
+    /// How long the peer has been continuously reachable.
     pub uptime_secs: i64,
     pub applied: TimedPosition,
     pub durable: TimedPosition,
-    /// When it last answered, in milliseconds since the epoch.
+    /// `lastHeartbeat`: the peer's last response, in milliseconds since the Unix epoch.
     pub answered_millis: Option<i64>,
-    /// When it last asked.
+    /// `lastHeartbeatRecv`: the peer's last request, in milliseconds since the Unix epoch.
     pub asked_millis: Option<i64>,
     pub ping_millis: i64,
-    /// Why it does not answer.
+    /// `lastHeartbeatMessage`: why the peer is unreachable.
     pub message: String,
     pub source: Option<&'a MemberConfig>,
     pub elected: Option<Timestamp>,
@@ -49,7 +49,7 @@ pub struct LastHeard<'a> {
     pub config_term: i64,
 }
 
-/// What is shown for the state of a member that does not answer.
+/// The `stateStr` of an unreachable member.
 const UNREACHABLE: &str = "(not reachable/healthy)";
 
 impl MemberStatus<'_> {
@@ -61,7 +61,7 @@ impl MemberStatus<'_> {
     }
 }
 
-/// The fields that every member begins with.
+/// Returns the leading fields common to all members.
 fn head(member: &MemberConfig, is_up: bool, state: MemberState, uptime_secs: i64) -> Document {
     let state = if is_up { state } else { MemberState::Down };
     doc! {
@@ -74,7 +74,7 @@ fn head(member: &MemberConfig, is_up: bool, state: MemberState, uptime_secs: i64
     }
 }
 
-/// Seconds and versions are shown as int32 while they fit.
+/// Returns an int32 if `n` fits, otherwise an int64.
 fn int(n: i64) -> Bson {
     i32::try_from(n).map_or(Bson::Int64(n), Bson::Int32)
 }
@@ -113,7 +113,7 @@ impl Own<'_> {
 }
 
 impl<'a> LastHeard<'a> {
-    /// A member that nothing was heard of yet.
+    /// Returns the status of a peer that has never responded.
     pub fn silent(member: &'a MemberConfig) -> LastHeard<'a> {
         LastHeard {
             member,
@@ -136,7 +136,7 @@ impl<'a> LastHeard<'a> {
     fn to_document(&self) -> Document {
         let mut shown = head(self.member, self.is_up, self.state, self.uptime_secs);
         if self.member.is_data_bearing() {
-            // What it once had is no news of one that does not answer.
+            // Report null optimes for an unreachable peer rather than stale ones.
             let known = |point| if self.is_up { point } else { TimedPosition::NULL };
             let (applied, durable) = (known(self.applied), known(self.durable));
             shown.extend(doc! {

@@ -1,4 +1,4 @@
-//! How a primary was elected, and for whom another member voted.
+//! The election metrics of `replSetGetStatus`.
 
 use super::date;
 use crate::config::{MemberId, ReplicaSetConfig};
@@ -6,22 +6,22 @@ use crate::election::ElectionReason;
 use crate::optime::OpTime;
 use quire_bson::{Document, doc};
 
-/// How this primary was elected.
+/// `electionCandidateMetrics`: how this primary was elected.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CandidateMetrics {
     pub reason: ElectionReason,
-    /// Milliseconds since the epoch, as are the others.
+    /// Milliseconds since the Unix epoch, like all other times in this struct.
     pub date_millis: i64,
     pub term: i64,
     pub committed: OpTime,
-    /// The newest it had itself.
+    /// The candidate's newest optime at the election.
     pub last_seen: OpTime,
     pub votes_needed: usize,
     pub priority: f64,
     pub prior_primary: Option<MemberId>,
-    /// When it took its first write.
+    /// When the first entry of the term was written.
     pub term_start_millis: Option<i64>,
-    /// When that write was on a majority.
+    /// When the first entry of the term reached a majority.
     pub majority_available_millis: Option<i64>,
 }
 
@@ -41,7 +41,7 @@ impl CandidateMetrics {
         if let Some(member) = self.prior_primary {
             shown.insert("priorPrimaryMemberId", member);
         }
-        // There is nothing to catch up with: whoever wins has everything that was committed.
+        // There is no catch-up phase: a Raft leader already has all committed entries.
         shown.insert("numCatchUpOps", 0_i64);
         if let Some(millis) = self.term_start_millis {
             shown.insert("newTermStartDate", date(millis));
@@ -53,15 +53,15 @@ impl CandidateMetrics {
     }
 }
 
-/// For whom this member voted last.
+/// `electionParticipantMetrics`: this member's last vote.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ParticipantMetrics {
     pub voted_for_candidate: bool,
     pub term: i64,
-    /// Milliseconds since the epoch.
+    /// Milliseconds since the Unix epoch.
     pub date_millis: i64,
     pub candidate: MemberId,
-    /// Why it was against, if it was.
+    /// The reason for voting against the candidate, if any.
     pub reason: String,
     pub applied: OpTime,
     pub max_applied_in_set: OpTime,

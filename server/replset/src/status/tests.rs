@@ -79,7 +79,7 @@ fn member(shown: &Document, position: usize) -> &Document {
 }
 
 #[test]
-fn the_head_tells_of_the_set_and_of_this_member() {
+fn top_level_fields_describe_set_and_self() {
     let config = config();
     let mut shown = status(&config).to_document();
     shown.remove("members");
@@ -113,7 +113,7 @@ fn the_head_tells_of_the_set_and_of_this_member() {
 }
 
 #[test]
-fn the_answering_member_is_marked_as_such() {
+fn local_member_is_marked_self() {
     let config = config();
     let shown = status(&config).to_document();
     let wanted = doc! {
@@ -144,7 +144,7 @@ fn the_answering_member_is_marked_as_such() {
 }
 
 #[test]
-fn a_member_that_answers_is_shown_with_what_it_said() {
+fn reachable_peer_shows_reported_state() {
     let config = config();
     let shown = status(&config).to_document();
     let wanted = doc! {
@@ -177,7 +177,7 @@ fn a_member_that_answers_is_shown_with_what_it_said() {
 }
 
 #[test]
-fn a_member_that_does_not_answer_is_down_whatever_it_said_before() {
+fn unreachable_peer_is_reported_down() {
     let config = config();
     let mut status = status(&config);
     status.members[1] = MemberStatus::Other(LastHeard {
@@ -210,7 +210,7 @@ fn a_member_that_does_not_answer_is_down_whatever_it_said_before() {
 }
 
 #[test]
-fn an_arbiter_has_no_op_time() {
+fn arbiter_has_no_optime() {
     let config = config();
     let shown = status(&config).to_document();
     let arbiter = member(&shown, 2);
@@ -219,7 +219,7 @@ fn an_arbiter_has_no_op_time() {
 }
 
 #[test]
-fn a_primary_tells_how_it_was_elected() {
+fn primary_reports_candidate_metrics() {
     let config = config();
     let candidate = CandidateMetrics {
         reason: ElectionReason::ElectionTimeout,
@@ -264,7 +264,7 @@ fn a_primary_tells_how_it_was_elected() {
 }
 
 #[test]
-fn a_voter_tells_for_whom_it_voted() {
+fn voter_reports_participant_metrics() {
     let config = config();
     let participant = ParticipantMetrics {
         voted_for_candidate: true,
@@ -284,7 +284,7 @@ fn a_voter_tells_for_whom_it_voted() {
 }
 
 #[test]
-fn a_copy_that_is_arriving_is_shown_with_its_progress() {
+fn initial_sync_progress_is_reported() {
     let config = config();
     let initial_sync = InitialSync {
         start_millis: 1000,
@@ -322,7 +322,7 @@ fn a_copy_that_is_arriving_is_shown_with_its_progress() {
         "initialSyncOplogStart": Timestamp { time: 5, increment: 1 },
     };
     assert_eq!(shown(initial_sync.clone()), wanted);
-    // Nothing copied yet, or nobody knows how much there is: no estimate.
+    // There is no estimate if nothing has been copied or the total size is unknown.
     for odd in [
         InitialSync { bytes_copied: 0, ..initial_sync.clone() },
         InitialSync { bytes_total: None, ..initial_sync.clone() },
@@ -332,7 +332,7 @@ fn a_copy_that_is_arriving_is_shown_with_its_progress() {
 }
 
 #[test]
-fn who_has_no_status_to_tell_says_why() {
+fn status_errors_match_mongodb() {
     let table = [
         (not_replicated(), 76, "not running with --replSet"),
         (not_initialized(), 94, "no replset config has been received"),

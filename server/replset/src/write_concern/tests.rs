@@ -12,7 +12,7 @@ fn concern(w: impl Into<Bson>) -> WriteConcern {
     parse(doc! { "w": w.into() }).unwrap()
 }
 
-/// Two data centres with two members each, and an arbiter.
+/// Returns a configuration with two data centres of two members each, plus an arbiter.
 fn config() -> ReplicaSetConfig {
     let dc = |name: &str, rack: &str| doc! { "tags": { "dc": name, "rack": rack } };
     let mut doc = with_members(&[
@@ -38,7 +38,7 @@ fn progress(rows: &[(i32, u64, u64)]) -> Vec<ReplicationProgress> {
 }
 
 #[test]
-fn what_a_client_may_ask_for_is_read() {
+fn valid_write_concerns_are_parsed() {
     let tags = || concern(doc! { "dc": 2, "rack": 1_i64 });
     let table = [
         (doc! {}, WriteConcern::default()),
@@ -66,7 +66,7 @@ fn what_a_client_may_ask_for_is_read() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_write_concerns_are_rejected() {
     let table = [
         (
             doc! { "w": -1 },
@@ -93,7 +93,7 @@ fn what_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn a_concern_is_shown_as_it_was_asked_for() {
+fn write_concern_round_trips() {
     for doc in [
         doc! { "w": 2, "wtimeout": 100 },
         doc! { "w": "majority", "j": true, "wtimeout": 0 },
@@ -105,14 +105,14 @@ fn a_concern_is_shown_as_it_was_asked_for() {
 }
 
 #[test]
-fn only_w_zero_without_a_journal_wants_no_answer() {
+fn only_unjournaled_w_zero_is_unacknowledged() {
     assert!(concern(0).is_unacknowledged());
     assert!(!parse(doc! { "w": 0, "j": true }).unwrap().is_unacknowledged());
     assert!(!concern(1).is_unacknowledged() && !WriteConcern::default().is_unacknowledged());
 }
 
 #[test]
-fn what_the_set_could_never_give_is_refused() {
+fn unsatisfiable_write_concerns_are_rejected() {
     let table = [
         (concern(4), None),
         (concern(5), Some((100, "Not enough data-bearing nodes"))),
@@ -141,8 +141,8 @@ fn what_the_set_could_never_give_is_refused() {
 }
 
 #[test]
-fn numbers_and_tags_count_members_that_have_applied_the_write() {
-    // The arbiter's progress counts for nothing, and being on disk alone does not either.
+fn numeric_and_tag_concerns_count_applied_members() {
+    // Neither the arbiter nor durable but unapplied entries count.
     let progress = progress(&[(0, 9, 9), (1, 9, 4), (2, 9, 5), (3, 5, 5), (4, 9, 9)]);
     let table: [(WriteConcern, [bool; 3]); 7] = [
         (concern(1), [true, true, true]),
@@ -160,8 +160,8 @@ fn numbers_and_tags_count_members_that_have_applied_the_write() {
 }
 
 #[test]
-fn a_majority_counts_voters_with_data_that_have_the_write_on_disk() {
-    // Four votes, one of them the arbiter's: three data-bearing voters must have it.
+fn majority_counts_durable_data_bearing_voters() {
+    // With four voters, one an arbiter, all three data-bearing voters are required.
     let config = config();
     assert_eq!(config.write_majority_count(), 3);
     let table = [
@@ -177,14 +177,14 @@ fn a_majority_counts_voters_with_data_that_have_the_write_on_disk() {
 }
 
 #[test]
-fn a_voter_without_data_does_not_hold_up_a_majority_it_cannot_join() {
-    // Primary and arbiter: both must vote, one can have the write.
+fn write_majority_is_capped_by_data_bearing_voters() {
+    // Primary and arbiter: the election majority is two, but the write majority is one.
     let config = parsed(with_members(&[doc! {}, doc! { "arbiterOnly": true }]));
     assert_eq!(majority_index(&config, &progress(&[(0, 6, 6)])), 6);
 }
 
 #[test]
-fn a_member_that_waits_for_its_vote_counts_for_numbers_and_not_for_the_majority() {
+fn newly_added_counts_for_numeric_w_only() {
     let config = parsed(with_members(&[doc! {}, doc! { "newlyAdded": true }]));
     let progress = progress(&[(0, 6, 6), (1, 3, 3)]);
     assert_eq!(majority_index(&config, &progress), 6);
@@ -193,7 +193,7 @@ fn a_member_that_waits_for_its_vote_counts_for_numbers_and_not_for_the_majority(
 }
 
 #[test]
-fn the_default_is_met_by_the_commit() {
+fn default_concern_is_met_by_commit() {
     for (w, wanted) in [(concern(0), true), (concern(1), true), (concern(2), false)] {
         assert_eq!(w.is_met_by_commit(), wanted);
     }
@@ -202,13 +202,13 @@ fn the_default_is_met_by_the_commit() {
 }
 
 #[test]
-fn a_mode_that_a_new_configuration_lacks_is_never_satisfied() {
+fn removed_mode_is_never_satisfied() {
     let config = parsed(with_members(&[doc! {}]));
     assert!(!concern("both").is_satisfied(&config, &progress(&[(0, 9, 9)]), 1));
 }
 
 #[test]
-fn status_shows_the_counts() {
+fn status_reports_majority_counts() {
     let wanted = doc! {
         "majorityVoteCount": 3,
         "writeMajorityCount": 3,

@@ -11,55 +11,57 @@ use quire_query::Vocabulary;
 
 pub use quire_access::{AccessTarget, Demands, PrivilegeAction};
 
-/// What a user needs for a command.
+/// The authorisation that a command requires.
 #[derive(Clone, Copy)]
 pub enum Authorization {
-    /// Nothing: it is for everybody, also before a client has said who it is.
+    /// None: unauthenticated clients may run the command.
     Anyone,
-    /// To be a user; what is his own is his to use.
+    /// Any authenticated user may run the command, on resources that the user owns.
     AnyUser,
     /// All these actions on the resource.
     On(Resource, &'static [PrivilegeAction]),
-    /// Actions on several resources.
+    /// Actions on several resources, all of which are required.
     OnAll(&'static [(Resource, &'static [PrivilegeAction])]),
-    /// These for an ordinary request. What a request takes, the function says, all of it.
+    /// The function computes all required privileges. The resource and actions only document the
+    /// typical case.
     ByRequest(Resource, &'static [PrivilegeAction], RequestDemands),
-    /// What the commands take that it explains or carries out.
+    /// The privileges of the nested commands that this one explains or executes.
     OfParts(RequestDemands),
 }
 
-/// Says what a request takes. It reads no more than that, and leaves it to the command to refuse what makes no
-/// sense; but where a request could be read in two ways, it takes what both do. Null is as good as nothing, as it is
-/// to the command.
+/// Computes the privileges that a request requires. Validation is left to the command, but an
+/// ambiguous request must require the privileges of every interpretation. Null counts as absent, as
+/// in argument parsing.
 pub type RequestDemands = fn(&AccessRequest<'_>, &mut Demands) -> Result<()>;
 
-/// What an action is done to.
+/// The resource that a privilege action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
     Cluster,
-    /// The database that the command is sent to.
+    /// Returns the command's database as a privilege target.
     Database,
-    /// The collection that the first field names, or the database where it names none: `{aggregate: 1}`.
+    /// The collection named by the command's first field, or the database if it names none
+    /// (`{aggregate: 1}`).
     Collection,
-    /// What the request names in a way of its own, which only [`Authorization::ByRequest`] can tell.
+    /// A resource specific to the request, which only [`Authorization::ByRequest`] can determine.
     Named,
     /// `local.oplog.rs`.
     Oplog,
 }
 
-/// A request, and who makes it.
+/// A request to authorise, with the requesting user's privileges.
 #[derive(Clone, Copy)]
 pub struct AccessRequest<'a> {
     pub request: &'a Request,
     pub rights: &'a AccessRights,
-    /// `None` for whoever sets up the first user.
+    /// `None` under the localhost exception, before the first user exists.
     pub user: Option<&'a UserName>,
-    /// What the stages are called that it may ask for.
+    /// The operators and stages available in the emulated version.
     pub vocabulary: Vocabulary,
 }
 
 impl Authorization {
-    /// Adds what a request takes.
+    /// Adds the privileges that a request requires.
     pub fn demand(self, asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
         match self {
             Authorization::Anyone | Authorization::AnyUser => {}
@@ -86,17 +88,17 @@ impl<'a> AccessRequest<'a> {
         self.request.database()
     }
 
-    /// The value of the command's first field.
+    /// Returns the value of the command's first field.
     pub fn named(&self) -> RawValue<'a> {
         self.body().nth(0).map_or(RawValue::Null, |element| element.value())
     }
 
-    /// A collection of the database that the command is sent to.
+    /// Returns the named collection in the command's database.
     pub fn collection(&self, name: &str) -> AccessTarget {
         AccessTarget::collection(self.database(), name)
     }
 
-    /// What the first field names.
+    /// Returns the collection or database named by the command's first field.
     pub fn target(&self) -> AccessTarget {
         self.resource(Resource::Collection)
     }
@@ -113,31 +115,33 @@ impl<'a> AccessRequest<'a> {
         }
     }
 
-    /// Whether an option is switched on, in whatever way that can be said.
+    /// Returns whether an option has a truthy value.
     pub fn asks_for(&self, option: &str) -> bool {
         self.body().get(option).is_some_and(crate::arguments::is_true)
     }
 
-    /// The documents of a field, or of the sequence that stands for it.
+    /// Returns the documents of an array field and of the `OP_MSG` document sequence with that
+    /// name.
     pub fn documents(&self, name: &str) -> Vec<RawDoc<'a>> {
         let in_body = self.body().get(name).and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
         let in_body = in_body.iter().filter_map(|element| element.value().as_document());
         in_body.chain(self.request.sequence(name).into_iter().flatten()).collect()
     }
 
-    /// Whether its client may do these things, for a request that takes more of some than of others.
+    /// Returns whether the user has these privileges, for commands whose requirements depend on
+    /// them.
     pub fn may(&self, target: &AccessTarget, actions: &[PrivilegeAction]) -> bool {
         self.rights.privileges.allow(target, ActionSet::of(actions))
     }
 
-    /// The same client with another command, which is a part of this one.
+    /// Returns the access request for a nested command run by the same user.
     pub fn at_part<'p>(&'p self, part: &'p Request) -> AccessRequest<'p> {
         AccessRequest { request: part, ..*self }
     }
 }
 
-/// For commands that are about one's own things: those take no privilege. Whoever wants to have others' is asked
-/// for one by the command itself, which alone knows whose they are.
+/// Requires no privileges, for commands on the user's own resources. The command itself checks
+/// access to other users' resources, since only it knows the owner.
 pub fn own_things(_: &AccessRequest<'_>, _: &mut Demands) -> Result<()> {
     Ok(())
 }

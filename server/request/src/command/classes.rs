@@ -1,4 +1,4 @@
-//! The classes by which commands are counted.
+//! Command classes for operation counters and latency statistics.
 
 /// The classes in which serverStatus counts operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -8,12 +8,12 @@ pub enum OperationClass {
     Update,
     Delete,
     GetMore,
-    /// Many writes in one command; each of them counts as its own kind does.
+    /// `bulkWrite`: each operation counts under its own class.
     BulkWrite,
     Command,
 }
 
-/// The classes in which latencies are kept.
+/// The classes of the `opLatencies` statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LatencyClass {
     Reads,

@@ -1,49 +1,49 @@
-//! What a command does with data, and what follows from it.
+//! Classifies commands by how they access data.
 
 use super::classes::LatencyClass;
 use quire_bson::RawDoc;
 use quire_replset::read_preference::CommandPlace;
 
-/// What a command does with data. Where it runs, whether it is a write, which concerns its client may
-/// give and how its time is counted follow from this alone.
+/// How a command accesses data. Determines which members run it, whether it is a write, which read
+/// and write concerns it accepts, and its latency class.
 #[derive(Clone, Copy)]
 pub enum DataUse {
-    /// None: it runs on every member, whatever that is doing.
+    /// No data access: runs on any member in any state.
     None,
-    /// Looks at what this very member has: its sizes, its files. On every member that has the data.
+    /// Inspects this member's own storage, such as sizes and files. Runs on any data-bearing
+    /// member.
     Inspects,
-    /// Tells what there is: collections, indexes, settings. On a secondary too, if the client allows it,
-    /// as all that follows up to [`DataUse::Explains`].
+    /// Lists collections, indexes or settings. Like reads, runs on a secondary if the read
+    /// preference allows it.
     Lists,
     /// Reads documents.
     Reads(ReadLevels),
-    /// Reads documents, and writes some if the function says so of a request. Such a request goes where
-    /// reads go, and is handed on from there.
+    /// Reads documents, and also writes if the function returns true for the request. A writing
+    /// request is routed like a read and then forwarded to the primary.
     ReadsOrWrites(ReadLevels, fn(RawDoc<'_>) -> bool),
-    /// Tells how another command would read or write.
+    /// Explains how another command would read or write.
     Explains,
-    /// Reads on from a cursor: on the member that has it, and as the command did that opened it,
-    /// whatever read concern comes with it.
+    /// Continues a cursor on the member that owns it, with the read concern of the originating
+    /// command.
     ReadsOn,
-    /// Writes documents: on the primary alone. A client may number it within its session, and send it
-    /// again under the same number.
+    /// Writes documents, on the primary only. Supports retryable writes.
     Writes,
-    /// Changes what is no document: collections, indexes, settings of all members. On the primary alone.
+    /// Changes collections, indexes or cluster-wide settings, on the primary only.
     Alters,
-    /// As `Alters`, but the client can give no write concern.
+    /// Like `Alters`, but accepts no write concern.
     AltersWithoutConcern,
 }
 
-/// The levels of read concern at which a command reads.
+/// The read concern levels that a command supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadLevels {
     All,
-    /// It cannot read the state of one moment.
+    /// All levels except `snapshot`.
     AllButSnapshot,
 }
 
 impl DataUse {
-    /// Which members of a replica set it runs on.
+    /// Returns which replica set members may run the command.
     pub fn place(self) -> CommandPlace {
         match self {
             DataUse::None => CommandPlace::Anywhere,
@@ -57,7 +57,7 @@ impl DataUse {
         }
     }
 
-    /// Whether a request ends when a primary stops being one: what would be written, nobody would take.
+    /// Returns whether the request writes, and so must be interrupted when the primary steps down.
     pub fn is_write(self, body: RawDoc<'_>) -> bool {
         match self {
             DataUse::ReadsOrWrites(_, writes) => writes(body),
@@ -69,19 +69,19 @@ impl DataUse {
         matches!(self, DataUse::Writes | DataUse::Alters | DataUse::ReadsOrWrites(..))
     }
 
-    /// Whether it reads as its read concern says. An explanation does as the command would that it
+    /// Returns whether the command accepts a read concern. `explain` follows the command that it
     /// explains.
     pub fn takes_read_concern(self) -> bool {
         matches!(self, DataUse::Reads(_) | DataUse::ReadsOrWrites(..) | DataUse::Explains)
     }
 
-    /// Whether it can read the state of one moment, by `readConcern: {level: "snapshot"}`.
+    /// Returns whether the command supports `readConcern: {level: "snapshot"}`.
     pub fn reads_at_snapshot(self) -> bool {
         use ReadLevels::All;
         matches!(self, DataUse::Reads(All) | DataUse::ReadsOrWrites(All, _))
     }
 
-    /// Whether a client may number it, and send it again.
+    /// Returns whether the command supports retryable writes.
     pub fn is_retryable(self) -> bool {
         matches!(self, DataUse::Writes)
     }

@@ -1,4 +1,4 @@
-//! What is to be known of a command without running it.
+//! Static properties of a command.
 
 use super::authorization::Authorization;
 use super::classes::OperationClass;
@@ -11,40 +11,40 @@ use quire_compat::stable_api::Api;
 use quire_errors::Result;
 use std::fmt;
 
-/// Whether a request may be read at a level.
+/// Checks whether a request supports a read concern level.
 pub type CheckReadLevel = fn(RawDoc<'_>, ReadConcernLevel) -> Result<()>;
 
-/// What a command is sent to.
+/// The target of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DatabaseScope {
     /// Any database.
     Anywhere,
     /// The `admin` database alone.
     Admin,
-    /// A collection, which the first field names; logs and the profiler show it.
+    /// A collection named by the first field, which logs and the profiler report.
     Collection,
 }
 
-/// Whether a command has to wait for its turn.
+/// How admission control treats a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     Ordinary,
-    /// Others wait for what it ends, so it is let in however much comes in.
+    /// Admitted even under overload, because it releases resources that other operations wait for.
     Ahead,
-    /// By it a connection begins and its client watches the server, waiting until something changes: it
-    /// is let in however much comes in, and is no work.
+    /// Handshake and monitoring commands: always admitted and not counted as load, since they
+    /// mostly wait.
     Always,
 }
 
-/// Whom a command is there for.
+/// Who a command is available to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
     Everybody,
-    /// Only there when test commands are.
+    /// Available only with `enableTestCommands`.
     Tests,
 }
 
-/// What a command says of itself.
+/// The declared properties of a command.
 pub struct CommandProperties {
     pub name: &'static str,
     pub aliases: &'static [&'static str],
@@ -53,17 +53,17 @@ pub struct CommandProperties {
     pub authorization: Authorization,
     pub data_use: DataUse,
     pub scope: DatabaseScope,
-    /// How it is counted.
+    /// The operation counter that the command increments.
     pub class: OperationClass,
-    /// Refuses a read concern that a client gives for what a request does with it.
+    /// Optional check that rejects a read concern level depending on the request.
     pub check_read_level: Option<CheckReadLevel>,
-    /// Which versions of the Stable API have it.
+    /// The Stable API versions that include the command.
     pub api: Api,
     pub admission: Admission,
     pub audience: Audience,
-    /// Only versions that do this have the command.
+    /// If set, the command exists only in emulated versions with this behaviour.
     pub known: Option<Behaviour>,
-    /// Whether it may be a statement of a transaction.
+    /// Whether the command is allowed in multi-document transactions.
     pub in_transactions: bool,
 }
 
@@ -96,7 +96,8 @@ impl CommandProperties {
         self.name == name || self.aliases.contains(&name)
     }
 
-    /// Whether a server that shows this version, and has these parameters, has the command.
+    /// Returns whether the command is available with this emulated version and these server
+    /// parameters.
     pub fn is_offered(&self, persona: Persona, parameters: &Parameters) -> bool {
         (self.audience == Audience::Everybody || parameters.test_commands_enabled())
             && self.known.is_none_or(|behaviour| persona.has(behaviour))

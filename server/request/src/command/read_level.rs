@@ -1,9 +1,8 @@
-//! The levels of read concern.
+//! Read concern levels.
 
 use quire_bson::{RawValue, fields};
 use quire_errors::{CommandError, Result};
 
-/// How sure a reader wants to be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReadConcernLevel {
     #[default]

@@ -1,17 +1,17 @@
-//! A token bucket: so many per second, and what was not used may be used later, up to a bound.
+//! A token bucket rate limiter.
 
 use parking_lot::Mutex;
 use quire_compat::parameters::TokenRate;
 use std::time::{Duration, Instant};
 
-/// No token is further away than this.
+/// Upper bound on the wait for a token.
 const WAIT_MAX_SECS: f64 = 86_400.0;
 
-/// What somebody gets who asks for a token.
+/// The result of requesting a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TakenToken {
     Now,
-    /// A token that there will be by then.
+    /// A token is reserved and becomes available after this delay.
     After(Duration),
     Nothing,
 }
@@ -19,17 +19,17 @@ pub enum TakenToken {
 #[derive(Clone, Copy, Debug)]
 struct State {
     pace: TokenRate,
-    /// Below zero by what was lent.
+    /// Negative when future tokens are reserved.
     tokens: f64,
     at: Instant,
 }
 
-/// Starts full, and is full again whenever the pace changes.
+/// A token bucket. It starts full and refills completely when the rate changes.
 #[derive(Debug, Default)]
 pub struct TokenBucket(Mutex<Option<State>>);
 
 impl TokenBucket {
-    /// Takes a token. When there is none, takes the next that comes if the taker may wait.
+    /// Takes a token. If none is available and `may_wait` is set, reserves the next one.
     pub fn take(&self, pace: TokenRate, now: Instant, may_wait: bool) -> TakenToken {
         let mut held = self.0.lock();
         let mut state = filled(*held, pace, now);
@@ -53,7 +53,7 @@ impl TokenBucket {
     }
 }
 
-/// The state with what has come since it was looked at.
+/// Returns the state with the tokens accrued since its last update.
 fn filled(state: Option<State>, pace: TokenRate, now: Instant) -> State {
     let full = State { pace, tokens: pace.capacity(), at: now };
     let Some(state) = state.filter(|state| state.pace == pace) else { return full };
@@ -70,7 +70,7 @@ mod tests {
     const PACE: TokenRate = TokenRate { per_second: 10.0, burst_seconds: 0.5 };
 
     #[test]
-    fn a_burst_comes_in_and_then_so_many_per_second() {
+    fn allows_burst_then_steady_rate() {
         let (bucket, now) = (TokenBucket::default(), Instant::now());
         let taken = |now| bucket.take(PACE, now, false);
         assert!((0..5).all(|_| taken(now) == TakenToken::Now));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_is_told_how_long_and_has_the_token() {
+    fn waiter_reserves_future_token() {
         let (bucket, now) = (TokenBucket::default(), Instant::now());
         while bucket.take(PACE, now, false) == TakenToken::Now {}
         assert_eq!(bucket.take(PACE, now, true), TakenToken::After(Duration::from_millis(100)));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_pace_begins_with_a_full_bucket() {
+    fn rate_change_refills_bucket() {
         let (bucket, now) = (TokenBucket::default(), Instant::now());
         while bucket.take(PACE, now, false) == TakenToken::Now {}
         let faster = TokenRate { per_second: 20.0, ..PACE };
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn without_bounds_everybody_comes_in() {
+    fn maximum_rate_admits_everything() {
         let pace = TokenRate { per_second: f64::from(i32::MAX), burst_seconds: f64::MAX };
         let (bucket, now) = (TokenBucket::default(), Instant::now());
         assert!((0..1_000).all(|_| bucket.take(pace, now, false) == TakenToken::Now));

@@ -1,9 +1,10 @@
 //! Delays the replies to repeated failed logins.
 //!
-//! A correct password is never delayed or rejected. Before its proof is verified, a legitimate client cannot be told
-//! from others at its address (NAT, or old instances after a password rotation), so any limit on attempts would lock
-//! it out. Like PostgreSQL's `auth_delay`, this slows clients that wait for their replies, and keeps misconfigured
-//! ones from flooding the log. It does not stop an attacker who disconnects instead of waiting.
+//! A correct password is never delayed or rejected. Before its proof is verified, a legitimate
+//! client is indistinguishable from others at its address (NAT, or old instances after a password
+//! rotation), so any limit on attempts would lock it out. Like PostgreSQL's `auth_delay`, this
+//! slows clients that wait for their replies, and keeps misconfigured ones from flooding the log.
+//! It does not stop an attacker who disconnects instead of waiting.
 
 use parking_lot::Mutex;
 use quire_access::{UserName, digest_of};
@@ -11,27 +12,29 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-/// Failures that are answered at once: for one user at one address, and for all users there.
+/// Number of failed logins answered without delay for one user at one address. The next constant
+/// applies to all users at an address.
 const FREE_FOR_ONE: u32 = 10;
 const FREE_FOR_ALL: u32 = 100;
 
 /// The interval between two delayed replies.
 const EVERY: Duration = Duration::from_millis(200);
 
-/// Failures are forgotten after this long without another one.
+/// The failure count resets after this long without another failure.
 const MEMORY: Duration = Duration::from_secs(60);
 
-/// Below the drivers' connection timeout, so that a client still learns that its password is wrong.
+/// Maximum delay. It is below the drivers' connection timeout, so that a client still learns that
+/// its password is wrong.
 const DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// The number of sources that are tracked. Beyond it the oldest are evicted.
 const SOURCES_MAX: usize = 10_000;
 
-/// An address, with one user or with all.
+/// A source of failed logins: an address, optionally with a user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Source {
     address: Option<IpAddr>,
-    /// A digest, because the client chooses the length of the name.
+    /// A digest of the user name, whose length the client controls.
     user: Option<[u8; 32]>,
 }
 
@@ -39,7 +42,7 @@ struct Source {
 struct Failures {
     count: u32,
     last: Instant,
-    /// When the most recent failure is answered.
+    /// When the reply to the most recent failure is due.
     answered: Instant,
 }
 
@@ -82,7 +85,7 @@ impl LoginAttempts {
     }
 }
 
-/// An IPv6 host usually controls a whole /64.
+/// Maps an IPv6 address to its /64 network, which one host usually controls.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
@@ -132,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_delay_is_bounded() {
+    fn delay_is_bounded() {
         let (attempts, now) = (LoginAttempts::default(), Instant::now());
         let longest = (0..1000).map(|_| attempts.failed(HERE, &user("a"), now)).max();
         assert_eq!(longest, Some(DELAY_MAX));
@@ -160,6 +163,6 @@ mod tests {
             let _ = attempts.failed(Some(from), &user("a"), now + Duration::from_micros(n));
         }
         assert!(attempts.sources.lock().len() <= SOURCES_MAX + 1);
-        assert!(bytes_of::<(Source, Failures)>() <= 128, "however long the names are");
+        assert!(bytes_of::<(Source, Failures)>() <= 128, "the size is independent of name length");
     }
 }

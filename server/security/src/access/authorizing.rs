@@ -1,4 +1,4 @@
-//! Holding requests against the rights of their clients.
+//! Authorisation of requests against their client's privileges.
 
 use super::first_user::{current_rights, lacks_first_user};
 use super::sasl::ends;
@@ -18,11 +18,11 @@ use quire_request::operations::Operation;
 use quire_request::redaction;
 use std::sync::Arc;
 
-/// The bytes of a refused command that its error shows.
+/// Maximum length of the rejected command quoted in an error.
 const SHOWN_BYTES_MAX: usize = 1_000;
 
-/// Rejects a request whose text asks for more than its user's privileges. Otherwise records the user's rights in the
-/// operation, for the checks of the namespaces that it opens. Every command passes here.
+/// Rejects a request that requires privileges that its user lacks. Otherwise stores the user's
+/// rights in the operation, for the later namespace checks. Every command passes through here.
 pub fn authorize(security: &SecurityState, operation: &Operation, request: &Request) -> Result<()> {
     let (client, command) = (&operation.client, operation.command);
     if !security.access.is_enforced() || matches!(command.authorization, Authorization::Anyone) {
@@ -41,7 +41,7 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
         return Err(CommandError::new(Code::Unauthorized, message));
     };
     if rights.is_expected {
-        // Who has to make him is noted before he can make other users.
+        // Record which member must create the first user, before that user can create others.
         lacks_first_user(security)?;
     }
     let login = client.login.current();
@@ -66,8 +66,8 @@ pub fn refusal(request: &Request) -> CommandError {
     CommandError::new(Code::Unauthorized, message)
 }
 
-/// What a client may do now; `None` for one who has to say first who he is. A user who was dropped, or may not
-/// come this way any more, is nobody from here on.
+/// Returns the client's current rights, or `None` if it must authenticate first. A user who was
+/// dropped or no longer meets the authentication restrictions is logged out.
 pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc<AccessRights>>> {
     let documents = &security.groups.metadata().documents;
     let Some(user) = client.login.current() else { return of_nobody(security, client) };
@@ -102,8 +102,8 @@ pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc
     }
 }
 
-/// Before there is any user, whoever sits at the machine may make the first one and the set. While a copy of another
-/// member's state arrives nobody knows yet who is in it.
+/// Localhost exception: while no user exists, a local client may create the first user and initiate
+/// the replica set. It is disabled during initial sync, when the users are not yet known.
 fn of_nobody(security: &SecurityState, client: &Client) -> Result<Option<Arc<AccessRights>>> {
     use PrivilegeAction::{
         CreateUser, GetCmdLineOpts, GetParameter, GrantRole, ReplSetConfigure, ReplSetGetStatus,
@@ -125,15 +125,15 @@ fn of_nobody(security: &SecurityState, client: &Client) -> Result<Option<Arc<Acc
     privileges.grant(ResourcePattern::Cluster, set_up);
     let set = security.groups.replica_set();
     if set.is_some_and(|set| set.local_status().state == MemberState::Arbiter) {
-        // It has no documents, so no user either, ever.
+        // An arbiter stores no data, so it never has users.
         let look = ActionSet::of(&[GetCmdLineOpts, GetParameter, ServerStatus, Shutdown]);
         privileges.grant(ResourcePattern::Cluster, look);
     }
     Ok(Some(Arc::new(AccessRights::of(privileges))))
 }
 
-/// Whether the client of a command may do these things as well, for a command that does more for some than for
-/// others.
+/// Returns whether the client is also allowed `actions` on `target`, for commands whose behaviour
+/// depends on extra privileges.
 pub fn may(
     security: &SecurityState,
     client: &Client,
@@ -148,7 +148,7 @@ pub fn may(
     Ok(rights.is_some_and(|rights| rights.privileges.allow(target, actions)))
 }
 
-/// Whether the client of a command may still do what it was allowed to when it began.
+/// Returns whether the client still has the privileges that its command required when it started.
 pub fn may_go_on(security: &SecurityState, client: &Client, demands: &Demands) -> Result<bool> {
     if !security.access.is_enforced() {
         return Ok(true);
@@ -157,8 +157,8 @@ pub fn may_go_on(security: &SecurityState, client: &Client, demands: &Demands) -
     Ok(rights.is_some_and(|rights| demands.are_met_by(&rights.privileges)))
 }
 
-/// With whose eyes a command looks that shows more to some than to others; `None` where everybody sees
-/// everything.
+/// Returns the rights by which a command must filter its output, or `None` if access control is not
+/// enforced.
 pub fn limits_of(security: &SecurityState, client: &Client) -> Result<Option<Arc<AccessRights>>> {
     if !security.access.is_enforced() {
         return Ok(None);

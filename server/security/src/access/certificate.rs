@@ -1,7 +1,7 @@
-//! Logging in by a certificate: `MONGODB-X509`.
+//! X.509 certificate authentication (`MONGODB-X509`).
 //!
-//! Owns who the owner of a certificate is. That it is his own, and that an authority vouches for it, is known by then:
-//! no other one is ever a client's.
+//! Maps a client certificate to a user. The TLS handshake has already verified the certificate
+//! chain and the client's possession of the key.
 
 use super::sasl::{enter, look_up, refuse};
 use crate::SecurityState;
@@ -11,7 +11,8 @@ use quire_errors::Result;
 use quire_request::client::Client;
 use std::sync::Arc;
 
-/// Lets in the owner of the connection's certificate, who may say whom he takes it to name.
+/// Logs in the subject of the connection's certificate. If the client names a user in `claimed`, it
+/// must match the subject.
 pub fn enter_by_certificate(
     security: &SecurityState,
     client: &Client,
@@ -30,10 +31,10 @@ pub fn enter_by_certificate(
         return Ok(name);
     }
     if !security.parameters.offers_mechanism(X509) {
-        return Err(nobody("certificates are not among authenticationMechanisms"));
+        return Err(nobody("MONGODB-X509 is not enabled in authenticationMechanisms"));
     }
     let Some(certificate) = certificate else {
-        return Err(nobody("the connection has no certificate of its client"));
+        return Err(nobody("the client did not present a certificate"));
     };
     if claimed.is_some_and(|claimed| claimed != certificate.subject) {
         return Err(nobody("There is no x.509 client certificate matching the user."));

@@ -1,9 +1,12 @@
-//! Who sets the time that a set goes by.
+//! Authorisation of `$clusterTime` gossip.
 //!
-//! Drivers bring along the greatest time that they have heard of. Who could push it forward at will would push the
-//! stamps of all writes to come: so where clients have to say who they are, only other members do, and whom a role
-//! lets (`advanceClusterTime`). What anybody else says is a rumour, for which a read can wait. No signature is needed
-//! for that: all times of a set come from its one log.
+//! Drivers send the highest cluster time that they have seen. A client that could advance it freely
+//! would advance the timestamps of all future writes, so with access control only members and users
+//! with `advanceClusterTime` may do so.
+//!
+//! Any other client's value is treated as unverified: a read may wait for it, but the clock does
+//! not advance. No signature is needed, because all of a replica set's timestamps come from its one
+//! log.
 
 use super::authorizing::rights_of;
 use crate::SecurityState;
@@ -13,7 +16,7 @@ use quire_errors::Result;
 use quire_replset::ReplicaSet;
 use quire_request::client::Client;
 
-/// Takes in the greatest time that a client has heard of.
+/// Processes the `$clusterTime` that a client sent.
 pub fn hear_time(
     security: &SecurityState,
     client: &Client,
@@ -23,7 +26,7 @@ pub fn hear_time(
     if !security.access.is_enforced() {
         return set.advance_cluster_time(time);
     }
-    // Most bring what this member has told them.
+    // Fast path: most clients echo a time that this member sent them.
     if time <= set.cluster_time() {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! Access control as one server has it.
+//! The server-wide access control state.
 
 use super::attempts::LoginAttempts;
 use super::provider_keys::ProviderKeys;
@@ -11,40 +11,42 @@ use quire_errors::Result;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether clients have to say who they are, and what is known of those who did.
+/// Whether authentication is required, and the cached state of users, keys and failed logins.
 #[derive(Default)]
 pub struct AccessControl {
-    /// Whether anybody is refused anything.
+    /// True if authentication and privileges are enforced.
     is_enforced: bool,
     pub(super) members: MemberKeys,
     pub(super) expected: ExpectedUser,
     pub(super) rights: KnownRights,
     pub(super) attempts: LoginAttempts,
-    /// Those that the parameters name, which are settled at the start.
+    /// The signing keys of the OIDC identity providers, which are fixed at startup.
     provider_keys: OnceLock<ProviderKeys>,
-    /// There is a user or a role, or there was one since the start.
+    /// True once any user or role has existed since startup.
     has_users: AtomicBool,
 }
 
-/// Who may log in before his document is there: see `first_user`.
+/// The initial user, who may log in before the user document exists; see `first_user`.
 #[derive(Default)]
 pub(super) struct ExpectedUser {
-    /// Forgotten when it has served, so that he does not come back when his document is removed.
+    /// Cleared once it is no longer needed, so that dropping the stored user does not revive it.
     pub(super) record: Mutex<Option<UserRecord>>,
-    /// This member has led the set while there was no user. So it makes him, also if he has made others by then.
+    /// True if this member was primary while no user existed. It then creates the initial user,
+    /// even if other users have been created since.
     pub(super) is_made_here: AtomicBool,
 }
 
 impl ExpectedUser {
-    /// Whether the user of his name is he. One that comes from another member may have another password by now.
+    /// Returns whether this member creates the initial user. If not, a stored user of that name may
+    /// have a different password.
     pub(super) fn is_made_here(&self) -> bool {
         self.is_made_here.load(Ordering::SeqCst)
     }
 }
 
 impl AccessControl {
-    /// Whoever has one of the keys is a member. While a set goes over to access control, users can log in
-    /// and nobody has to: then it is not enforced.
+    /// Creates the state. A client that proves one of the `members` keys is a member. During
+    /// `transitionToAuth`, logins work but `is_enforced` is false.
     pub fn new(is_enforced: bool, members: MemberKeys) -> AccessControl {
         AccessControl { is_enforced, members, ..AccessControl::default() }
     }
@@ -53,17 +55,17 @@ impl AccessControl {
         self.is_enforced
     }
 
-    /// Who vouches for whom, and by which keys.
+    /// Returns the OIDC identity providers and their signing keys.
     pub(crate) fn provider_keys(&self, parameters: &Parameters) -> &ProviderKeys {
         self.provider_keys.get_or_init(|| ProviderKeys::new(parameters.identity_providers()))
     }
 
-    /// Whether this is the name of other members, which only they have who know a key.
+    /// Returns whether `user` is the internal `__system` user and a key file is configured.
     pub(super) fn is_member(&self, user: &UserName) -> bool {
         !self.members.is_empty() && MemberKeys::is_name(user)
     }
 
-    /// Whether the first user is still to be made.
+    /// Returns whether no user or role exists yet.
     pub(super) fn awaits_first_user(&self, documents: &Documents) -> Result<bool> {
         if self.has_users.load(Ordering::Relaxed) {
             return Ok(false);

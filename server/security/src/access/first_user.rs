@@ -1,7 +1,8 @@
-//! The user that a member was started with, while its set cannot have him yet.
+//! The initial user given at startup, who can log in before the user document exists.
 //!
-//! Owns that he can log in before his document is there. Only a primary can write that, and whoever sets up
-//! MongoDB's image logs in as him to initiate the set. A member that joins a set knows him until its users arrive.
+//! Only a primary can write that document, but users of MongoDB's Docker image log in as this user
+//! to initiate the replica set. A member that joins a replica set accepts the user until the
+//! replicated users arrive.
 
 use super::rights::{read_user, rights};
 use super::sasl::salt;
@@ -15,7 +16,7 @@ use std::sync::atomic::Ordering;
 
 const DATABASE: &str = "admin";
 
-/// Lets this user log in, as one who may do everything, for as long as [`lacks_first_user`] says so.
+/// Lets this user log in with the `root` role for as long as [`lacks_first_user`] returns true.
 pub fn expect_first_user(security: &SecurityState, name: &str, password: &str) -> Result<()> {
     let mut credentials = Vec::new();
     for mechanism in ScramMechanism::ALL {
@@ -35,11 +36,11 @@ pub fn expect_first_user(security: &SecurityState, name: &str, password: &str) -
     Ok(())
 }
 
-/// Whether the first user's document is still to be written. Once it is not, it never is again. Notes whether this
-/// member is the one to write it.
+/// Returns whether the initial user's document has yet to be written; once false, it stays false.
+/// Also records whether this member must write it.
 pub fn lacks_first_user(security: &SecurityState) -> Result<bool> {
     let (documents, expected) = (&security.groups.metadata().documents, &security.access.expected);
-    // In this order: a primary has applied all users that there are.
+    // Check leadership first: a primary has applied all existing users.
     let leads = security.groups.takes_writes();
     if security.access.awaits_first_user(documents)? {
         expected.is_made_here.fetch_or(leads, Ordering::SeqCst);
@@ -54,8 +55,8 @@ pub fn lacks_first_user(security: &SecurityState) -> Result<bool> {
     Ok(record.is_some())
 }
 
-/// What stands for the document of a name, if that is his. While a copy of another member's state arrives
-/// nobody knows who is in it.
+/// Returns the provisional record if `name` is the initial user. It is unavailable during initial
+/// sync, when the users are not yet known.
 pub(super) fn expected_record(
     security: &SecurityState,
     name: &UserName,
@@ -67,14 +68,15 @@ pub(super) fn expected_record(
     Ok(is_he.then_some(record))
 }
 
-/// The rights of any user as they are now, and the version that they are of: his, or those that documents give.
+/// Returns a user's current rights and their data version, from the initial user's provisional
+/// record or from the stored documents.
 pub(super) fn current_rights(
     security: &SecurityState,
     name: &UserName,
     granted: Option<&[RoleName]>,
 ) -> Result<(u64, Option<Arc<AccessRights>>)> {
     let documents = &security.groups.metadata().documents;
-    // Read first: what changes from here on is looked up again.
+    // Read the version first, so that any later change triggers another lookup.
     let version = documents.server_data_version();
     let Some(record) = expected_record(security, name)? else {
         return security.access.rights.look(documents, name, granted);

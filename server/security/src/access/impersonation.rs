@@ -15,7 +15,7 @@ pub const IMPERSONATION_ARGUMENT: &str = "$audit";
 const USER: &str = "$impersonatedUser";
 const ROLES: &str = "$impersonatedRoles";
 
-/// Present for a user who has a document in `admin.system.users`.
+/// The `userId` field, present only for users stored in `admin.system.users`.
 const USER_ID: &str = "$impersonatedUserId";
 
 /// Names the client's user, if there is one, in a command that is forwarded.

@@ -1,7 +1,7 @@
-//! What belongs to whom.
+//! Ownership of sessions, cursors and operations.
 //!
-//! Owns whose session an `lsid` is. A client names only the half that it has made up; the other half is the
-//! digest of its user, so that two users who made up the same have two sessions.
+//! A logical session id (`lsid`) combines a client-chosen id with the digest of the user, so two
+//! users who choose the same id get separate sessions.
 
 use super::authorizing::may;
 use crate::SecurityState;
@@ -13,8 +13,8 @@ use quire_request::client::Client;
 use quire_request::generic::GenericArguments;
 use quire_request::lsid::{NOBODY, session_key};
 
-/// Makes the session of a request that of its user. Where nobody has said who he is though he has to, there are
-/// no sessions, and what may run all the same needs none; nor does it set the time that everybody goes by.
+/// Binds the request's session to its user. If access control is enforced and the client is
+/// unauthenticated, its session, transaction and cluster time arguments are dropped.
 pub fn adopt_session(
     security: &SecurityState,
     client: &Client,
@@ -36,7 +36,7 @@ pub fn adopt_session(
     Ok(())
 }
 
-/// Both halves. Other members name the whole themselves, for their clients.
+/// Adds the user digest (`uid`) to an `lsid`. Other members may supply their client's digest.
 fn whole(lsid: RawDoc<'_>, digest: [u8; 32], may_name_others: bool) -> Result<DocBuf> {
     match lsid.get("uid") {
         Some(RawValue::Binary { bytes, .. }) if bytes == digest => return Ok(lsid.into()),
@@ -57,18 +57,19 @@ fn of_others() -> CommandError {
     CommandError::new(Code::Unauthorized, words)
 }
 
-/// Whose it is what a client begins: a cursor, or a session. Where nobody has to log in, it is nobody's, also
-/// when somebody did.
+/// Returns the owner to record for a new cursor or session. Without enforced access control there
+/// is none, even after a login.
 pub fn owner(security: &SecurityState, client: &Client) -> Option<[u8; 32]> {
     if security.access.is_enforced() { client.login.digest() } else { None }
 }
 
-/// By which sessions know a client, also one who has not said who he is.
+/// Returns the user digest for the client's sessions, or the anonymous digest if there is no owner.
 pub fn own_digest(security: &SecurityState, client: &Client) -> [u8; 32] {
     owner(security, client).unwrap_or(NOBODY)
 }
 
-/// The session that a command's own arguments name. Only who may act as others can name one of theirs.
+/// Resolves an `lsid` in a command's arguments. Naming another user's session requires the
+/// `impersonate` privilege.
 pub fn session_of(
     security: &SecurityState,
     client: &Client,
@@ -86,7 +87,8 @@ pub fn session_of(
     }
 }
 
-/// Whether what somebody began is this client's as well: where nobody has to log in, it is everybody's.
+/// Returns whether the client owns a resource with this `owner`. Always true if access control is
+/// not enforced.
 pub fn is_own(security: &SecurityState, client: &Client, owner: Option<[u8; 32]>) -> bool {
     !security.access.is_enforced() || client.login.digest() == owner
 }

@@ -1,8 +1,8 @@
-//! The keys by which identity providers sign.
+//! The cache of OIDC identity providers' signing keys (JWKS).
 //!
-//! Owns when a provider is asked for them: now and then, and sooner when a token names one that is not known. Anybody
-//! can make up such a token, so that the provider has its rest between two questions all the same. Who asks is a
-//! task of its own: a client that leaves calls nothing off.
+//! Keys are refreshed periodically, and early when a token names an unknown key. Anyone can forge
+//! such a token, so early refreshes are rate-limited. A background task does the fetching, so a
+//! client that disconnects cancels nothing.
 
 use parking_lot::Mutex;
 use quire_access::{IdentityProvider, IdentityProviders};
@@ -13,30 +13,31 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// When a provider is asked again that did not answer.
+/// Retry interval after a failed fetch.
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
-/// For how long keys count while their provider does not answer: it may have taken one back.
+/// How long cached keys stay valid while their provider is unreachable, since it may have revoked
+/// one.
 const KEPT_WITHOUT_ANSWER: Duration = Duration::from_secs(24 * 3600);
 
-/// How long a client waits for keys.
+/// Maximum time that a client waits for a key fetch.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Who vouches for whom, and by which keys.
+/// The OIDC identity providers and their cached signing keys.
 pub struct ProviderKeys {
     pub(super) providers: IdentityProviders,
-    /// Providers for several audiences may be one and the same.
+    /// One entry per distinct issuer, which providers with different audiences may share.
     issuers: Vec<IssuerKeys>,
 }
 
-/// What one of them has published.
+/// The cached keys and refresh state of one issuer.
 struct IssuerKeys {
     issuer: String,
     asked_every: Duration,
     published: Mutex<PublishedKeys>,
-    /// Somebody came with a token whose key is not known.
+    /// Signalled to request an early refresh, such as for a token with an unknown key.
     wanted: Signal,
-    /// There was an answer, or there was none.
+    /// Signalled when a fetch finishes, successfully or not.
     answered: Signal,
 }
 
@@ -44,10 +45,10 @@ struct IssuerKeys {
 struct PublishedKeys {
     keys: Arc<TokenKeys>,
     came: Option<Instant>,
-    /// When the last question was over.
+    /// When the last fetch finished.
     asked: Option<Instant>,
     is_asking: bool,
-    /// Why the last question brought no keys.
+    /// The error of the last fetch, if it failed.
     failure: Option<String>,
 }
 
@@ -66,26 +67,27 @@ impl ProviderKeys {
         self.issuers.iter().find(|known| known.issuer == name)
     }
 
-    /// The keys of a provider as they are known now.
+    /// Returns a provider's cached keys.
     pub(super) fn of(&self, provider: &IdentityProvider) -> Arc<TokenKeys> {
         let issuer = self.issuer(&provider.issuer);
         issuer.map(|issuer| issuer.published.lock().keys.clone()).unwrap_or_default()
     }
 
-    /// Waits for an answer of a token's provider where it may bring the key of the token. Whom strangers have asked
-    /// lately, they do not have asked again before his `rest` is over.
+    /// Waits for a refresh if the token's key is unknown. No refresh is triggered within `cooldown`
+    /// of the previous one.
     pub(super) async fn await_key(&self, host: &dyn Host, rest: Duration, origin: &TokenOrigin) {
         if let Some(issuer) = self.providers.of(origin).and_then(|one| self.issuer(&one.issuer)) {
             issuer.await_key(host, rest, origin.key.as_deref()).await;
         }
     }
 
-    /// Each provider with its keys as they are known now.
+    /// Returns each issuer with its cached keys.
     pub fn known(&self) -> impl Iterator<Item = (&str, Arc<TokenKeys>)> {
         self.issuers.iter().map(|issuer| (&*issuer.issuer, issuer.published.lock().keys.clone()))
     }
 
-    /// Has all of them asked at once, and waits for their answers. Gives from whom there are no new keys, and why.
+    /// Refreshes all issuers concurrently and waits for them. Returns the issuers that failed, with
+    /// the reasons.
     pub async fn refresh(&self, host: &dyn Host) -> Vec<(&str, String)> {
         let awaited: Vec<u64> = self.issuers.iter().map(IssuerKeys::want).collect();
         let deadline = Instant::now() + PATIENCE;
@@ -95,26 +97,26 @@ impl ProviderKeys {
             let answered = issuer.answered.changed_since(awaited);
             let failure = match race(answered, host.sleep(left)).await {
                 Either::First(()) => issuer.published.lock().failure.clone(),
-                Either::Second(()) => Some("it does not answer".to_owned()),
+                Either::Second(()) => Some("timed out waiting for the identity provider".to_owned()),
             };
             failed.extend(failure.map(|why| (&*issuer.issuer, why)));
         }
         failed
     }
 
-    /// Asks all providers once.
+    /// Fetches the keys of every issuer once.
     pub async fn ask_all(&self, host: &dyn Host) {
         for issuer in &self.issuers {
             issuer.ask(host).await;
         }
     }
 
-    /// How many there are to be asked.
+    /// Returns the number of distinct issuers.
     pub(super) fn issuers_count(&self) -> usize {
         self.issuers.len()
     }
 
-    /// Keeps the keys of one of them at hand, for as long as it runs.
+    /// Runs the endless refresh loop for the issuer at the given list index.
     pub(super) async fn keep(&self, place: usize, host: &dyn Host) {
         let Some(issuer) = self.issuers.get(place) else { return };
         loop {
@@ -136,10 +138,10 @@ impl IssuerKeys {
         }
     }
 
-    /// Has the provider asked. Gives how many answers there are before the one to that.
+    /// Requests a refresh. Returns the fetch generation that precedes its result.
     fn want(&self) -> u64 {
         let published = self.published.lock();
-        // What is on its way already may have left before the keys were changed.
+        // A fetch already in flight may predate a key rotation, so wait for the next one.
         let before = self.answered.generation() + u64::from(published.is_asking);
         self.wanted.notify();
         before
@@ -160,8 +162,8 @@ impl IssuerKeys {
         race(self.answered.changed_since(answers), host.sleep(PATIENCE)).await;
     }
 
-    /// Asks for the keys. Gives how long that will do, unless somebody has wanted them since it began, by how often
-    /// that had happened.
+    /// Fetches the keys. Returns the refresh request generation at the start, and the delay until
+    /// the next fetch.
     async fn ask(&self, host: &dyn Host) -> (u64, Duration) {
         let wanted = {
             let mut published = self.published.lock();
@@ -177,7 +179,7 @@ impl IssuerKeys {
         let mut published = self.published.lock();
         (published.is_asking, published.asked) = (false, Some(now));
         published.failure = answer.as_ref().err().cloned();
-        // Whoever wakes up waits for the lock.
+        // Notifying first is safe, because woken waiters block on the lock.
         self.answered.notify();
         match answer {
             Ok(keys) => {
@@ -190,7 +192,7 @@ impl IssuerKeys {
                     id = 7_100_245,
                     issuer = self.issuer,
                     error = why,
-                    "The keys of an identity provider cannot be had"
+                    "Failed to fetch an identity provider's signing keys"
                 );
                 if published.came.is_some_and(|came| came.elapsed() > KEPT_WITHOUT_ANSWER) {
                     (published.keys, published.came) = (Arc::default(), None);
@@ -201,20 +203,20 @@ impl IssuerKeys {
     }
 }
 
-/// What a provider publishes, by way of the place where all of them say where that is (OpenID Connect Discovery).
+/// Fetches an issuer's keys through OpenID Connect Discovery.
 async fn keys_of(host: &dyn Host, issuer: &str) -> Result<TokenKeys, String> {
     let about = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
     let about = host.fetch(about).await?;
     let about: Value = serde_json::from_slice(&about).map_err(|error| error.to_string())?;
     let text = |name: &str| about.get(name).and_then(Value::as_str);
     if text("issuer") != Some(issuer) {
-        return Err("it has another name for itself".to_owned());
+        return Err("the discovery document names a different issuer".to_owned());
     }
-    let place = text("jwks_uri").ok_or("it does not say where its keys are")?;
+    let place = text("jwks_uri").ok_or("the discovery document has no jwks_uri")?;
     if issuer.starts_with("https://") && !place.starts_with("https://") {
-        return Err("its keys come by a way that is not encrypted".to_owned());
+        return Err("jwks_uri must be an https:// URL".to_owned());
     }
     let keys = host.fetch(place.to_owned()).await?;
     let keys = std::str::from_utf8(&keys).ok().and_then(TokenKeys::read);
-    keys.ok_or_else(|| "what it publishes are no keys".to_owned())
+    keys.ok_or_else(|| "the jwks_uri response is not a valid JSON Web Key Set".to_owned())
 }

@@ -1,7 +1,7 @@
-//! Readers of the status page and of the metrics: browsers, and whoever collects figures.
+//! HTTP Basic authentication (RFC 7617) for the status page and the metrics endpoint.
 //!
-//! Owns that the figures are for those who may run `serverStatus`. Such a reader shows his name and password with each
-//! request (RFC 7617), and is slowed and told of like anybody who logs in.
+//! Access requires the `serverStatus` privilege. Credentials are sent with each request, and
+//! failures are delayed and logged like any other failed login.
 
 use super::sasl::{credentials, look_up, mechanisms_of, refuse};
 use crate::SecurityState;
@@ -14,11 +14,12 @@ use quire_request::client::Client;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// What the logs call this way in.
+/// The HTTP authentication scheme, also logged as the mechanism name.
 const PLAINLY: &str = "Basic";
 
-/// Checks the `Authorization` header of a request for the server's figures. Derives a key from the password, so it
-/// blocks for milliseconds. The error is how long the caller has to delay the rejection.
+/// Checks the `Authorization` header of a status or metrics request. Deriving the key from the
+/// password blocks for milliseconds. The error value is how long the caller must delay the
+/// rejection.
 pub fn admit_reader(
     security: &SecurityState,
     remote: Option<SocketAddr>,
@@ -41,7 +42,7 @@ pub fn admit_reader(
     }
 }
 
-/// A user of `admin` and his password.
+/// Parses a Basic `Authorization` header into a user of `admin` and a password.
 fn shown(authorization: &str) -> Option<(UserName, Zeroizing<String>)> {
     let (scheme, encoded) = authorization.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case(PLAINLY) {

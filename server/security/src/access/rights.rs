@@ -1,7 +1,7 @@
-//! What users may do now.
+//! Loads users and roles from the `admin` database, and caches each user's resolved privileges.
 //!
-//! Owns reading them and their roles from `admin`, and keeping what came of that until one of them changes.
-//! Every member does it for itself, as all of them have the documents.
+//! The cache is invalidated when any user or role changes. Each member reads its own replicated
+//! copy of the documents.
 
 use parking_lot::Mutex;
 use quire_access::{
@@ -18,28 +18,28 @@ const DATABASE: &str = "admin";
 const USERS: &str = "system.users";
 const ROLES: &str = "system.roles";
 
-/// Users whose rights are kept; when there are more, all are forgotten and looked up again.
+/// Maximum number of cached users. When it is reached, the cache is cleared.
 const KEPT_MAX: usize = 1000;
 
-/// `None` for names that nobody has.
+/// Cached rights by user name; `None` for users that do not exist.
 type RightsByName = HashMap<UserName, Option<Arc<AccessRights>>>;
 
-/// The rights that were looked up while the documents had this version.
+/// A cache of user rights, valid for one data version.
 #[derive(Debug, Default)]
 pub(super) struct KnownRights {
     kept: Mutex<(u64, RightsByName)>,
 }
 
 impl KnownRights {
-    /// The rights of a user as they are now, and the version that they are of; `None` for one who is not
-    /// there. Whoever was granted roles elsewhere needs no document.
+    /// Returns a user's current rights and their data version, or `None` if the user does not
+    /// exist. A user with externally `granted` roles needs no document.
     pub(super) fn look(
         &self,
         documents: &Documents,
         name: &UserName,
         granted: Option<&[RoleName]>,
     ) -> Result<(u64, Option<Arc<AccessRights>>)> {
-        // Read first: what changes from here on is looked up again.
+        // Read the version first, so that any later change triggers another lookup.
         let version = documents.server_data_version();
         if let Some(roles) = granted {
             let user = UserRecord {
@@ -72,14 +72,14 @@ impl KnownRights {
 
 pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
     let granted = resolve(&user.roles, &mut |name| read_role(documents, name))?;
-    // Whoever vouches for users without a document names groups of which most mean nothing here.
+    // Warn only for stored users: external providers list many groups that are not roles here.
     for missing in granted.missing.iter().filter(|_| user.id.is_some()) {
         tracing::warn!(
             target: "ACCESS",
             id = 7_100_101,
             user = %user.name,
             role = %missing,
-            "A role that a user was given does not exist"
+            "User has a role that does not exist"
         );
     }
     let own = Some(user.restrictions).filter(|own| !own.is_empty());
@@ -94,19 +94,20 @@ pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRi
     })
 }
 
-/// An element of `$$USER_ROLES`.
+/// Builds an element of `$$USER_ROLES`.
 fn role_document(name: &RoleName) -> Bson {
     bson!({ "_id": name.id(), "role": &*name.role, "db": &*name.database })
 }
 
-/// What is kept of a user.
+/// Reads a user from `admin.system.users`.
 pub fn read_user(documents: &Documents, name: &UserName) -> Result<Option<UserRecord>> {
     let record = look_up(documents, USERS, &name.id(), UserRecord::read)?;
-    // Two names may make one id: `a.b` of `c`, and `b` of `c.a`, if there were such a database.
+    // Ids can collide: user `a.b` of database `c` and user `b` of `c.a`, if such a database
+    // existed.
     Ok(record.filter(|record| record.name == *name))
 }
 
-/// A role that somebody made.
+/// Reads a user-defined role from `admin.system.roles`.
 pub fn read_role(documents: &Documents, name: &RoleName) -> Result<Option<RoleRecord>> {
     let record = look_up(documents, ROLES, &name.id(), RoleRecord::read)?;
     Ok(record.filter(|record| record.name == *name))
@@ -129,7 +130,7 @@ fn look_up<T>(
     found.transpose()
 }
 
-/// Whether there is any user or role.
+/// Returns whether any user or role exists.
 pub(super) fn any_exist(documents: &Documents) -> Result<bool> {
     let view = documents.live();
     for name in [USERS, ROLES] {

@@ -1,7 +1,8 @@
-//! Logging in by SASL: `saslStart` and `saslContinue`, or the first of them within a handshake.
+//! SASL authentication: `saslStart`, `saslContinue` and speculative authentication in the
+//! handshake.
 //!
-//! Owns whose credentials a proof is held against, and what becomes of a connection that has proven itself. Whoever
-//! fails is told nothing but that: a name that nobody has looks like any other until the end.
+//! A failed attempt reveals nothing to the client: an unknown user name behaves like an existing
+//! one until the last step.
 
 use super::first_user::{current_rights, expected_record};
 use super::rights::read_user;
@@ -23,22 +24,21 @@ use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The number of every conversation: a connection has one at a time.
+/// The `conversationId` of every SASL conversation. A connection has at most one at a time.
 pub(super) const CONVERSATION: i32 = 1;
 
-/// A client begins.
+/// The client's first SASL message (`saslStart`).
 #[derive(Clone, Copy, Debug)]
 pub struct SaslMessage<'a> {
     pub database: &'a str,
     pub mechanism: &'a str,
     pub payload: &'a [u8],
-    /// It needs no empty message at the end.
+    /// `skipEmptyExchange`: the client omits the final empty message.
     pub skips_last: bool,
-    /// It does so within its handshake.
+    /// Whether this is speculative authentication, sent with the handshake.
     pub is_speculative: bool,
 }
 
-/// What it is answered.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SaslReply {
     pub conversation: i32,
@@ -46,12 +46,12 @@ pub struct SaslReply {
     pub payload: Vec<u8>,
 }
 
-/// All that a client is told whose proof is worth nothing.
+/// Returns the generic error that a client receives for any failed authentication.
 fn failed() -> CommandError {
     CommandError::new(Code::AuthenticationFailed, "Authentication failed.")
 }
 
-/// The mechanism of a name, if this server takes it.
+/// Returns the SCRAM mechanism with this name, or an error if it is unknown or disabled.
 fn offered(security: &SecurityState, name: &str) -> Result<ScramMechanism> {
     let known = ScramMechanism::named(name);
     known.filter(|known| security.parameters.offers_mechanism(known.name())).ok_or_else(|| {
@@ -62,7 +62,8 @@ fn offered(security: &SecurityState, name: &str) -> Result<ScramMechanism> {
     })
 }
 
-/// The mechanisms by which a user can log in with a password. One who is not there has all of them.
+/// Returns the SCRAM mechanisms available to a user (`saslSupportedMechs`). An unknown user gets
+/// all enabled mechanisms.
 pub fn mechanisms_of(security: &SecurityState, name: &UserName) -> Result<Vec<&'static str>> {
     if name.database == EXTERNAL {
         return Ok(Vec::new());
@@ -75,7 +76,7 @@ pub fn mechanisms_of(security: &SecurityState, name: &UserName) -> Result<Vec<&'
     Ok(all.filter(|name| security.parameters.offers_mechanism(name)).collect())
 }
 
-/// Begins a conversation; one that had begun is forgotten.
+/// Handles `saslStart`, discarding any conversation in progress.
 pub fn begin(
     security: &SecurityState,
     client: &Client,
@@ -92,7 +93,8 @@ pub fn begin(
         refuse((security, client), &user, mechanism.name(), &fault.to_string())
     })?;
     let user = UserName::new(opening.user(), message.database);
-    // A driver takes any answer within its handshake for one to the mechanism that it comes to choose.
+    // Drivers assume that a speculative reply is for the mechanism that they negotiate, so reject
+    // one that the user does not have.
     if message.is_speculative && !mechanisms_of(security, &user)?.contains(&mechanism.name()) {
         let why = format!("Unable to use {} based authentication for user", mechanism.name());
         return Err(CommandError::new(Code::MechanismUnavailable, why));
@@ -111,7 +113,7 @@ pub fn begin(
     Ok(SaslReply { conversation: CONVERSATION, done: false, payload })
 }
 
-/// Goes on with it. Only who is at its end is somebody.
+/// Handles `saslContinue`. The client is authenticated only after the last step.
 pub async fn proceed(
     security: &SecurityState,
     client: &Client,
@@ -164,7 +166,8 @@ fn protocol_error(words: &str) -> CommandError {
     CommandError::new(Code::ProtocolError, words)
 }
 
-/// What a proof is held against: where there is no such user, credentials that no password fits.
+/// Returns the SCRAM credentials to verify a proof against. An unknown user gets fake credentials
+/// that match no password.
 pub(super) fn credentials(
     security: &SecurityState,
     mechanism: ScramMechanism,
@@ -186,14 +189,15 @@ pub(super) fn credentials(
     nobody.map(|nobody| vec![nobody]).map_err(|fault| CommandError::internal(fault.to_string()))
 }
 
-/// The same on all members and after each start, and known to nobody who has not logged in.
+/// Returns the secret from which fake credentials are derived. It is the same on all members and
+/// across restarts, and is hidden from unauthenticated clients.
 fn secret(security: &SecurityState) -> [u8; 32] {
     let catalog = security.groups.metadata().documents.catalog();
     let users = catalog.find_by_name("admin", "system.users");
     Sha256::digest(users.map(|users| users.uuid).unwrap_or_default()).into()
 }
 
-/// Bytes that were never used before.
+/// Generates a random SCRAM salt.
 pub fn salt(security: &SecurityState, mechanism: ScramMechanism) -> Vec<u8> {
     let mut salt = Vec::with_capacity(mechanism.salt_bytes());
     while salt.len() < mechanism.salt_bytes() {
@@ -203,12 +207,13 @@ pub fn salt(security: &SecurityState, mechanism: ScramMechanism) -> Vec<u8> {
     salt
 }
 
-/// Text that was never used before.
+/// Generates a random SCRAM server nonce.
 fn nonce(security: &SecurityState) -> String {
     STANDARD.encode([(); 3].map(|()| security.host.random().to_le_bytes()).concat())
 }
 
-/// Who it is that has proven it, and what he may do; a user who may not come this way has no rights.
+/// Returns an authenticated user's privileges and their version. Fails if the user no longer exists
+/// or the `authenticationRestrictions` are not met.
 pub(super) fn look_up(
     security: &SecurityState,
     client: &Client,
@@ -220,11 +225,10 @@ pub(super) fn look_up(
     }
     let (version, rights) = current_rights(security, user, granted)?;
     let rights = rights.filter(|rights| rights.admit(ends(client)));
-    let why = "he is gone, or may not come from there";
+    let why = "user not found, or authenticationRestrictions not met";
     Ok((version, rights.ok_or_else(|| refuse((security, client), user, mechanism, why))?))
 }
 
-/// The addresses of a connection.
 pub(super) fn ends(client: &Client) -> PeerAddresses {
     PeerAddresses {
         client: client.remote.map(|remote| remote.ip()),
@@ -232,7 +236,8 @@ pub(super) fn ends(client: &Client) -> PeerAddresses {
     }
 }
 
-/// From here on the connection is his, and no one else's until he logs out.
+/// Marks the connection as authenticated by `user`. No other user can authenticate on it before a
+/// logout.
 pub(super) fn enter(
     security: &SecurityState,
     client: &Client,
@@ -242,7 +247,8 @@ pub(super) fn enter(
     enter_telling((security, client), user, is_speculative, Document::new())
 }
 
-/// The same of somebody of whom the log and the audit log are told more.
+/// Marks the connection as authenticated by `user`, and adds the fields in `more` to the log and
+/// audit records.
 pub(super) fn enter_telling(
     (security, client): (&SecurityState, &Client),
     user: Arc<LoggedIn>,
@@ -285,7 +291,7 @@ pub(super) fn enter_telling(
     Ok(())
 }
 
-/// Tells the audit log of a login.
+/// Records an authentication attempt in the audit log.
 fn tell(
     (security, client): (&SecurityState, &Client),
     user: &UserName,
@@ -298,7 +304,8 @@ fn tell(
     security.audit(Some(client), AuditEvent { kind: "authenticate", param, result });
 }
 
-/// Tells the log why, and the client nothing.
+/// Logs and audits the reason for a failed authentication, and returns a generic error that does
+/// not reveal it.
 pub(super) fn refuse(
     (security, client): (&SecurityState, &Client),
     user: &UserName,

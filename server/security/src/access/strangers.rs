@@ -1,7 +1,7 @@
-//! Clients that have not said who they are, where that is asked of them.
+//! Resource limits for unauthenticated clients when access control is enabled.
 //!
-//! Owns what they may cost: anybody who reaches the port is one. They hold no more memory than a short message takes,
-//! have nothing decompressed, and are let go when they are silent. Only a login may be longer.
+//! Anyone who can reach the port is such a client, so their messages must be small and
+//! uncompressed, and idle connections are closed. Authentication messages may be larger.
 
 use crate::SecurityState;
 use quire_bson::RawDoc;
@@ -9,27 +9,28 @@ use quire_protocol::MESSAGE_BYTES_MAX;
 use quire_request::client::Client;
 use std::time::Duration;
 
-/// Until the first request of a connection is there.
+/// Time limit for a connection's first request.
 const FIRST_REQUEST_MAX: Duration = Duration::from_secs(30);
 
-/// How many times as long as all else a login may be: the token of an identity provider names all groups of its owner.
+/// Size multiplier for authentication messages, because an OIDC token can list many groups.
 const LOGIN_FACTOR: usize = 4;
 
-/// The commands by which a client tells who it is.
+/// The authentication commands.
 const LOGINS: [&str; 3] = ["saslStart", "saslContinue", "authenticate"];
 
-/// What one of them may do.
+/// The limits for an unauthenticated client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StrangerBounds {
     pub message_bytes_max: usize,
-    /// The same of a login.
+    /// Maximum size of an authentication message.
     pub login_bytes_max: usize,
-    /// How long it may take until its next request is there, all of it. Drivers watch servers over
-    /// connections on which they never log in, and ask as seldom as their users want.
+    /// Time limit for receiving the next complete request. It is generous because drivers'
+    /// monitoring connections never authenticate and may poll rarely.
     pub silence_max: Duration,
 }
 
-/// What a client may do while nobody knows who it is; `None` for one that is known, or need not be.
+/// Returns the limits for an unauthenticated client, or `None` if it has authenticated or access
+/// control is off.
 pub fn stranger_bounds(
     security: &SecurityState,
     client: &Client,
@@ -51,8 +52,8 @@ pub fn stranger_bounds(
     })
 }
 
-/// Whether a command is a login, be it within a handshake. One that waits for news is none: it would keep its message
-/// for as long as its client likes.
+/// Returns whether a command authenticates, including speculatively. An awaitable `hello` does not
+/// count, because it would hold its large message indefinitely.
 pub fn is_login(command: RawDoc<'_>) -> bool {
     let name = command.nth(0).map(|field| field.key()).unwrap_or_default();
     let is_handshake = command.get("speculativeAuthenticate").is_some();

@@ -1,7 +1,7 @@
-//! Logging in by the token of an identity provider: `MONGODB-OIDC`.
+//! OIDC authentication (`MONGODB-OIDC`) with a JWT from an identity provider.
 //!
-//! Owns what a client and the server say to each other for it, and whom a token lets in. An application that has
-//! somebody before it asks first where he gets a token; a machine comes with its own.
+//! In the human flow the client first requests the provider's details and then returns with a
+//! token. In the machine flow it sends the token at once.
 
 use super::sasl::{CONVERSATION, SaslMessage, SaslReply, enter_telling, look_up, refuse};
 use crate::SecurityState;
@@ -14,17 +14,17 @@ use quire_execution::wait::BoxedFuture;
 use quire_request::client::Client;
 use std::sync::Arc;
 
-/// What a client says.
+/// A client's message in the OIDC conversation.
 #[derive(Clone, Copy)]
 enum TokenMessage<'a> {
-    /// Here is a token.
+    /// The client presents a JWT.
     Shows(&'a str),
-    /// Where does one get it, maybe under this name?
+    /// The client requests the identity provider's details, optionally for a principal name.
     Asks(Option<&'a str>),
 }
 
 impl TokenMessage<'_> {
-    /// `None` when it is neither.
+    /// Parses a SASL payload. Returns `None` if it is not a valid OIDC message.
     fn read(payload: &[u8]) -> Option<TokenMessage<'_>> {
         let said = match payload.is_empty() {
             true => RawDoc::EMPTY,
@@ -39,8 +39,8 @@ impl TokenMessage<'_> {
     }
 }
 
-/// Waits until the provider of a client's token was asked for its keys, where the one that has signed it is not
-/// known.
+/// If the token in `payload` is signed with an unknown key, waits until the provider's key set
+/// (JWKS) has been refreshed.
 pub async fn await_keys(security: &SecurityState, mechanism: &str, payload: &[u8]) {
     if mechanism != OIDC || !security.parameters.offers_mechanism(OIDC) {
         return;
@@ -52,7 +52,7 @@ pub async fn await_keys(security: &SecurityState, mechanism: &str, payload: &[u8
     known.await_key(&*security.host, rest, &origin).await;
 }
 
-/// What keeps the keys of each identity provider at hand, for as long as it runs.
+/// Returns one background task per identity provider that keeps its signing keys (JWKS) up to date.
 pub fn keep_provider_keys(security: &Arc<SecurityState>) -> Vec<BoxedFuture<'static, ()>> {
     let keep = |place| {
         let security = security.clone();
@@ -64,7 +64,8 @@ pub fn keep_provider_keys(security: &Arc<SecurityState>) -> Vec<BoxedFuture<'sta
     (0..security.provider_keys().issuers_count()).map(keep).collect()
 }
 
-/// Lets in who comes with a token, and tells others where to get one.
+/// Handles `saslStart` for OIDC: authenticates a client that sends a token, or replies with the
+/// identity provider's details.
 pub(super) fn begin(
     security: &SecurityState,
     client: &Client,
@@ -72,18 +73,18 @@ pub(super) fn begin(
 ) -> Result<SaslReply> {
     let nobody = |why| refuse((security, client), &UserName::new("", EXTERNAL), OIDC, why);
     if message.database != EXTERNAL {
-        return Err(nobody("the users of identity providers are those of $external"));
+        return Err(nobody("OIDC users must authenticate against the $external database"));
     }
     let name = match TokenMessage::read(message.payload) {
         Some(TokenMessage::Asks(name)) => name,
         Some(TokenMessage::Shows(token)) => {
             return enter_by_token(security, client, token, message.is_speculative);
         }
-        None => return Err(nobody("it says nothing that is understood")),
+        None => return Err(nobody("malformed OIDC payload")),
     };
     let providers = &security.provider_keys().providers;
     let Some(provider) = providers.for_principal(name) else {
-        return Err(nobody("no identity provider is there for people of that name"));
+        return Err(nobody("no identity provider matches the principal name"));
     };
     let mut told = DocBuilder::new();
     provider.append_how_to_ask(&mut told);
@@ -98,7 +99,7 @@ pub(super) fn begin(
     Ok(SaslReply { conversation: CONVERSATION, done: false, payload })
 }
 
-/// Lets in who has gone for a token and comes back with it.
+/// Handles `saslContinue` for OIDC, which must carry the token.
 pub(super) fn finish(
     security: &SecurityState,
     client: &Client,
@@ -109,7 +110,7 @@ pub(super) fn finish(
         Some(TokenMessage::Shows(token)) => enter_by_token(security, client, token, is_speculative),
         _ => {
             let user = UserName::new("", EXTERNAL);
-            Err(refuse((security, client), &user, OIDC, "it comes back without a token"))
+            Err(refuse((security, client), &user, OIDC, "saslContinue payload contains no JWT"))
         }
     }
 }
@@ -123,12 +124,12 @@ fn enter_by_token(
     let nobody = |why: &str| refuse((security, client), &UserName::new("", EXTERNAL), OIDC, why);
     let known = security.provider_keys();
     let provider = TokenOrigin::read(token).and_then(|origin| known.providers.of(&origin));
-    let provider = provider.ok_or_else(|| nobody("it is of no provider that is believed here"))?;
+    let provider = provider.ok_or_else(|| nobody("JWT does not match any configured identity provider"))?;
     let rules = provider.rules(security.host.now_millis().div_euclid(1000));
     let claims = TokenClaims::read(token, &known.of(provider), &rules)
         .map_err(|fault| nobody(&fault.to_string()))?;
     let (name, roles) =
-        provider.user_of(&claims).ok_or_else(|| nobody("it lacks a name, or the roles"))?;
+        provider.user_of(&claims).ok_or_else(|| nobody("JWT lacks the principal name claim or the authorization claim"))?;
     let rights = look_up(security, client, (&name, roles.as_deref()), OIDC)?;
     let user = LoggedIn::new(name, OIDC, roles, rights).until(claims.expires.saturating_mul(1000));
     let told = told_of(provider, &claims);
@@ -136,7 +137,7 @@ fn enter_by_token(
     Ok(SaslReply { conversation: CONVERSATION, done: true, payload: Vec::new() })
 }
 
-/// What the logs are told of a token.
+/// Returns the token claims that the provider's `logClaims` selects for logging.
 fn told_of(provider: &IdentityProvider, claims: &TokenClaims) -> Document {
     let wanted = provider.logged_claims.iter();
     let told =

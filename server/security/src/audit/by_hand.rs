@@ -1,16 +1,18 @@
-//! Users and roles that are changed without the commands for it.
+//! Audit events for direct writes to `admin.system.users` and `admin.system.roles`
+//! (`directAuthMutation`).
 //!
-//! Owns by which ways that can be done: their documents are in collections like others, and tools restore them. What is
-//! in those is not told, for it is what is kept of passwords.
+//! These are ordinary collections that tools such as `mongorestore` write to. The written documents
+//! are not logged, because they contain credentials.
 
 use super::AuditEvent;
 use super::commands::{AuditContext, named_collections};
 use quire_bson::{RawValue, doc};
 
-/// The database of all users and roles.
+/// The database that stores all users and roles.
 const DATABASE: &str = "admin";
 
-/// Where they are kept there, and by which field `mongorestore` tells where it has others.
+/// The role and user collections, each with the `_mergeAuthzCollections` field that names its
+/// temporary source collection.
 const KEPT: [(&str, &str); 2] =
     [("system.roles", "tempRolesCollection"), ("system.users", "tempUsersCollection")];
 
@@ -45,7 +47,8 @@ fn writes(context: &AuditContext<'_>, collection: &str, field: &str) -> bool {
     }
 }
 
-/// Whether one of the operations of an oplog, or one within another, is on a collection of that database.
+/// Returns whether any `applyOps` operation, including nested ones, targets this collection in
+/// `admin`.
 fn has_operation_on(operations: RawValue<'_>, collection: &str) -> bool {
     let RawValue::Array(operations) = operations else { return false };
     let mut operations = operations.iter().filter_map(|operation| operation.value().as_document());

@@ -1,9 +1,9 @@
-//! What commands do that is worth a record.
+//! Audit events for commands.
 //!
-//! Owns which ones, and what is told of each. Reads and writes of documents are not: who may do them has been
-//! decided, and changes of users, roles, collections and the set are what decides it next time.
-//! A change is told of also when nobody has waited for its end: it may take effect all the same, and a client could
-//! otherwise change something and leave no trace, by hanging up at once or by giving it a millisecond.
+//! Changes to users, roles, collections and the replica set are audited; document reads and writes
+//! are not. A change is also recorded if the command is interrupted, because it may still take
+//! effect. Otherwise a client could avoid the audit log by disconnecting or by setting a tiny
+//! `maxTimeMS`.
 
 use super::telling::named;
 use super::{AuditEvent, by_hand, replaced};
@@ -22,10 +22,10 @@ use quire_request::operations::Operation;
 use quire_request::redaction;
 use std::sync::Arc;
 
-/// The bytes of a command that was refused.
+/// Maximum size of the command arguments in an `authCheck` record.
 const COMMAND_BYTES_MAX: usize = 50_000;
 
-/// Commands about users and about roles. An event has the name of its command.
+/// User management commands. The audit event has the same name as the command.
 const OF_USERS: &[&str] = &[
     "createUser",
     "dropAllUsersFromDatabase",
@@ -45,7 +45,8 @@ const OF_ROLES: &[&str] = &[
     "updateRole",
 ];
 
-/// What those may change, but for passwords.
+/// Arguments of user and role management commands that are copied to the audit record. Passwords
+/// are excluded.
 const GRANTED: &[&str] = &["customData", "roles", "privileges", "authenticationRestrictions"];
 
 /// The parts of a running command that audit events describe.
@@ -59,37 +60,37 @@ pub struct AuditContext<'a> {
 }
 
 impl<'a> AuditContext<'a> {
-    /// The value of the command's first field.
+    /// Returns the value of the command's first field.
     pub(super) fn target(&self) -> RawValue<'a> {
         self.request.body().nth(0).map_or(RawValue::Null, |first| first.value())
     }
 }
 
-/// A command that will be told of.
+/// A running command whose audit events are written when it ends or is dropped.
 pub struct AuditedCommand<'a> {
     context: AuditContext<'a>,
-    /// `None` when it was.
+    /// `None` once the events have been written.
     before: Option<Box<BeforeCommand>>,
 }
 
-/// What has to be known of a command before it runs.
+/// State captured before a command runs, to work out what it changed.
 #[derive(Debug)]
 struct BeforeCommand {
-    /// The collections that it names and that were not there, where it writes.
+    /// For a write command, the target collections that did not exist yet.
     missing: Vec<Namespace>,
-    /// All collections, where it may replace them.
+    /// The catalog, if the command can replace whole databases.
     replaced: Option<Arc<Catalog>>,
     set_config: Option<Document>,
-    /// Whose the connection was, where it is given up.
+    /// For `logout`, the users authenticated on the connection.
     users: Vec<Document>,
 }
 
 impl<'a> AuditedCommand<'a> {
-    /// `None` where nobody keeps an audit log, and cheap.
+    /// Starts auditing a command. Returns `None` if auditing is disabled.
     pub fn begin(context: &AuditContext<'a>) -> Option<AuditedCommand<'a>> {
         context.security.audit_log.as_ref()?;
         let (command, is_write) = (context.operation.command.name, context.operation.is_write);
-        // Most commands read, and change nothing of this.
+        // Reads cannot create collections, so skip the catalog lookup for them.
         let mut missing = if is_write { named_collections(context) } else { Vec::new() };
         missing.retain(|namespace| !is_there(context, namespace));
         let users = if command == "logout" { users(context) } else { Vec::new() };
@@ -101,7 +102,7 @@ impl<'a> AuditedCommand<'a> {
         Some(AuditedCommand { context: *context, before: Some(before) })
     }
 
-    /// Tells of the command, which has come to its end.
+    /// Writes the audit events of the finished command.
     pub fn end(mut self, error: Option<&CommandError>) {
         if let Some(before) = self.before.take() {
             before.tell(&self.context, error);
@@ -110,10 +111,10 @@ impl<'a> AuditedCommand<'a> {
 }
 
 impl Drop for AuditedCommand<'_> {
-    /// Its client has left before its end.
+    /// Audits a command whose client disconnected before it finished.
     fn drop(&mut self) {
         if let Some(before) = self.before.take() {
-            let left = CommandError::new(Code::ClientDisconnect, "the client has left");
+            let left = CommandError::new(Code::ClientDisconnect, "client disconnected");
             before.tell(&self.context, Some(&left));
         }
     }
@@ -147,7 +148,7 @@ impl BeforeCommand {
         let ns = context.operation.namespace.as_str();
         let one = |kind, param| vec![AuditEvent { kind, param, result: 0 }];
         match command.name {
-            // It was there, just as it was wanted, or is there once its transaction commits.
+            // The collection already existed, or will be audited when its transaction commits.
             "create" if self.missing.is_empty() || context.generic.in_transaction => Vec::new(),
             "create" => {
                 one("createCollection", with(doc! { "ns": ns }, body, &["viewOn", "pipeline"]))
@@ -200,7 +201,8 @@ impl BeforeCommand {
         self.replaced.as_ref().map_or_else(Vec::new, |before| replaced::changes(before, &after()))
     }
 
-    /// Collections that came by writing to them, or with the transaction that the command has committed.
+    /// Returns events for collections created implicitly by a write, or by the transaction that the
+    /// command committed.
     fn made(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
         let transaction = context.operation.figures.transaction.get();
         let committed = transaction.map_or(&[][..], |facts| facts.made_collections());
@@ -218,7 +220,7 @@ impl BeforeCommand {
     }
 }
 
-/// Whether there is a collection, which may be in another database than the command.
+/// Returns whether a collection exists. It may be in a different database from the command's.
 fn is_there(context: &AuditContext<'_>, namespace: &Namespace) -> bool {
     let documents = &context.security.groups.of(namespace.database()).documents;
     documents.look_in_catalog(|catalog| catalog.find(namespace).is_some())
@@ -247,7 +249,7 @@ pub(super) fn named_collections(context: &AuditContext<'_>) -> Vec<Namespace> {
     .collect()
 }
 
-/// The collection to which a pipeline writes.
+/// Returns the target collection of a pipeline's `$out` or `$merge` stage.
 fn filled_collection(context: &AuditContext<'_>) -> Option<Namespace> {
     let stages = context.request.body().get("pipeline").filter(|_| context.operation.is_write)?;
     let last = stages.as_array()?.iter().last()?.value().as_document()?.nth(0)?;
@@ -267,7 +269,7 @@ fn filled_collection(context: &AuditContext<'_>) -> Option<Namespace> {
     namespace(database, collection).ok()
 }
 
-/// The set's configuration, for commands that change it.
+/// Returns the current replica set configuration if the command is one that changes it.
 fn set_config(context: &AuditContext<'_>) -> Option<Document> {
     if !matches!(context.operation.command.name, "replSetInitiate" | "replSetReconfig") {
         return None;
@@ -276,7 +278,8 @@ fn set_config(context: &AuditContext<'_>) -> Option<Document> {
     Some(detail.config.to_document(NewlyAdded::Hidden))
 }
 
-/// What somebody wanted to do.
+/// Returns the `param` of an `authCheck` event: the command, its namespace and its redacted
+/// arguments.
 fn checked(context: &AuditContext<'_>) -> Document {
     let ns = context.operation.namespace.as_str();
     doc! {
@@ -286,7 +289,7 @@ fn checked(context: &AuditContext<'_>) -> Document {
     }
 }
 
-/// The same with some fields of the command, where it has them.
+/// Copies the listed fields, where present, from the command into `param`.
 fn with(mut param: Document, body: RawDoc<'_>, fields: &[&str]) -> Document {
     for field in fields {
         param.extend(body.get(field).map(|value| ((*field).to_owned(), value.to_bson())));
@@ -327,7 +330,7 @@ fn dropped_indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
     names.into_iter().map(event).collect()
 }
 
-/// A change of users or roles.
+/// Returns the audit event for a user or role management command, or `None` for other commands.
 pub(super) fn about_logins(
     command: &CommandProperties,
     database: &str,

@@ -1,14 +1,15 @@
-//! A condition as operators write it: `{ atype: { $in: ["dropCollection"] }, "param.ns": /^test\./ }`.
+//! Parser for audit filters in shell syntax: `{ atype: { $in: ["dropCollection"] }, "param.ns":
+//! /^test\./ }`.
 //!
-//! Owns reading it. This is JSON, and what MongoDB takes beside it: names and texts in either quotes, names
-//! without any, and regular expressions between slashes.
+//! Accepts JSON with MongoDB's extensions: single quotes, unquoted field names and regular
+//! expression literals.
 
 use quire_bson::{Bson, Document, Regex};
 
-/// How deep documents may stand in each other.
+/// Maximum nesting depth.
 const DEPTH_MAX: usize = 50;
 
-/// The error tells what stands where something else was expected.
+/// Parses a filter. The error names the expected token and quotes the text found instead.
 pub(super) fn read(text: &str) -> Result<Document, String> {
     let mut reader = TextReader { rest: text };
     let document = reader.document(DEPTH_MAX)?;
@@ -28,7 +29,7 @@ impl<'a> TextReader<'a> {
         format!("expected {what} at '{found}'")
     }
 
-    /// The next letter that is no space; it stays.
+    /// Skips whitespace and returns the next character without consuming it.
     fn next_letter(&mut self) -> Option<char> {
         self.rest = self.rest.trim_start();
         self.rest.chars().next()
@@ -46,7 +47,7 @@ impl<'a> TextReader<'a> {
         if self.takes(letter) { Ok(()) } else { Err(self.expected(&format!("'{letter}'"))) }
     }
 
-    /// Letters as long as they belong to it.
+    /// Consumes the longest prefix whose characters satisfy `belongs`.
     fn word(&mut self, belongs: fn(char) -> bool) -> &'a str {
         let end = self.rest.find(|letter| !belongs(letter)).unwrap_or(self.rest.len());
         let (word, rest) = self.rest.split_at(end);
@@ -54,7 +55,7 @@ impl<'a> TextReader<'a> {
         word
     }
 
-    /// A document, and as many in it as `depth`.
+    /// Parses a document with at most `depth` levels of nesting.
     fn document(&mut self, depth: usize) -> Result<Document, String> {
         self.take('{')?;
         let mut document = Document::new();
@@ -76,7 +77,7 @@ impl<'a> TextReader<'a> {
     }
 
     fn value(&mut self, depth: usize) -> Result<Bson, String> {
-        let Some(inner) = depth.checked_sub(1) else { return Err("it is nested too deep".into()) };
+        let Some(inner) = depth.checked_sub(1) else { return Err("filter is nested too deeply".into()) };
         match self.next_letter() {
             Some('{') => self.document(inner).map(Bson::Document),
             Some('[') => self.array(inner),
@@ -98,7 +99,7 @@ impl<'a> TextReader<'a> {
         Ok(Bson::Array(items))
     }
 
-    /// What stands between a letter and the next of its kind that no backslash is before.
+    /// Consumes a delimited literal and returns the text up to the next unescaped delimiter.
     fn enclosed(&mut self) -> Result<&'a str, String> {
         let mut letters = self.rest.char_indices();
         let first = letters.next().map(|(_, letter)| letter);
@@ -124,7 +125,7 @@ impl<'a> TextReader<'a> {
                     Some('t') => '\t',
                     Some('r') => '\r',
                     Some(same @ ('\\' | '/' | '"' | '\'')) => same,
-                    _ => return Err("an escape that is not known".to_owned()),
+                    _ => return Err("an escape sequence in a string is invalid".to_owned()),
                 },
                 other => other,
             });
@@ -137,11 +138,11 @@ impl<'a> TextReader<'a> {
         let options = self.word(char::is_alphabetic);
         match (pattern.try_into(), options.try_into()) {
             (Ok(pattern), Ok(options)) => Ok(Bson::RegularExpression(Regex { pattern, options })),
-            _ => Err("a regular expression has a zero in it".to_owned()),
+            _ => Err("regular expression contains a NUL character".to_owned()),
         }
     }
 
-    /// A number, or one of the words that are values.
+    /// Parses a number, `true`, `false` or `null`.
     fn plain(&mut self) -> Result<Bson, String> {
         let before = self.rest;
         let word = self.word(|letter| letter.is_alphanumeric() || "+-.".contains(letter));
@@ -169,7 +170,7 @@ mod tests {
     use quire_bson::{Bson, Regex, doc};
 
     #[test]
-    fn a_condition_is_read_as_the_shell_would() {
+    fn parses_shell_syntax() {
         let regex =
             Regex { pattern: r"^test\./".try_into().unwrap(), options: "i".try_into().unwrap() };
         for (text, wanted) in [
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_condition_is_told_by_its_place() {
+    fn syntax_error_reports_position() {
         for (text, says) in [
             ("", "expected '{' at ''"),
             ("{ atype }", "expected ':' at '}'"),

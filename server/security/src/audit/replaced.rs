@@ -1,12 +1,12 @@
-//! What came and went when databases were replaced as a whole.
+//! Audit events for commands that replace whole databases (`quireFork`, `quireRestore`).
 //!
-//! A restored state and a copy of a database have other collections than there were before, whatever they are called.
+//! Collections are compared by id, so one that is replaced under the same name is reported as
+//! dropped and created.
 
 use super::AuditEvent;
 use quire_bson::doc;
 use quire_documents::Catalog;
 
-/// Commands that replace databases.
 const REPLACING: &[&str] = &["quireFork", "quireRestore"];
 
 pub(super) fn replaces_databases(command: &str) -> bool {

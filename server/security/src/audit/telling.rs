@@ -1,6 +1,4 @@
-//! The server tells its audit log of something.
-//!
-//! Owns what every record has: when it was, and who was at which end of which connection.
+//! Builds audit records: adds the timestamp, connection, users and roles to an event.
 
 use super::AuditEvent;
 use crate::SecurityState;
@@ -9,14 +7,14 @@ use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
 use quire_request::client::Client;
 use std::net::SocketAddr;
 
-/// A user as records have him.
+/// Formats a user name for an audit record.
 pub(super) fn named(user: &UserName) -> Document {
     doc! { "user": &*user.user, "db": &*user.database }
 }
 
 impl SecurityState {
-    /// Writes an event into the audit log if there is one, and if it is wanted there. What nobody has caused
-    /// from outside has no client.
+    /// Writes an event to the audit log, if auditing is enabled and the filter matches. `client` is
+    /// `None` for internal events.
     pub fn audit(&self, client: Option<&Client>, event: AuditEvent) {
         let Some(log) = &self.audit_log else { return };
         let connection = self.connection_uuid(client.map_or(0, |client| client.id));
@@ -48,8 +46,8 @@ impl SecurityState {
         log.write(record, &connection);
     }
 
-    /// By which all records of one connection are found: the process and the connection's number, as a UUID
-    /// whose maker has chosen its bits (version 8).
+    /// Returns the version 8 UUID that identifies a connection in audit records, built from the
+    /// process id and the connection id.
     fn connection_uuid(&self, connection: i64) -> [u8; 16] {
         let mut uuid = [0; 16];
         let (process, number) = uuid.split_at_mut(8);

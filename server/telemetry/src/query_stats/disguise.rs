@@ -1,4 +1,4 @@
-//! Names told by words that say nothing to who has not the key, and are the same for the same name.
+//! Identifier anonymisation for `$queryStats` (`transformIdentifiers`), using HMAC-SHA-256.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,19 +7,19 @@ use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use sha2::Sha256;
 
-/// The only algorithm there is.
+/// The only supported algorithm.
 const ALGORITHM: &str = "hmac-sha-256";
 
-/// The subtype of binary data that must not be shown.
+/// The BSON binary subtype for sensitive data.
 const SENSITIVE: u8 = 8;
 
-/// Disguises names by a key.
+/// Replaces identifiers with their keyed hashes.
 pub struct Disguise {
     key: Vec<u8>,
 }
 
 impl Disguise {
-    /// Reads the option `transformIdentifiers`.
+    /// Parses the `transformIdentifiers` option.
     pub fn parse(given: RawDoc<'_>) -> Result<Disguise> {
         let mut arguments = FieldReader::arguments("$queryStats.transformIdentifiers", given)?;
         let algorithm = arguments.str("algorithm")?;
@@ -38,9 +38,9 @@ impl Disguise {
         Ok(Disguise { key })
     }
 
-    /// The word for a name.
+    /// Returns the Base64-encoded HMAC of an identifier.
     pub(super) fn word(&self, name: &str) -> String {
-        // Keys of any length are taken.
+        // Cannot fail: HMAC accepts keys of any length.
         let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(&self.key) else { return String::new() };
         mac.update(name.as_bytes());
         STANDARD.encode(mac.finalize().into_bytes())
@@ -52,7 +52,7 @@ mod tests {
     use super::Disguise;
 
     #[test]
-    fn a_name_has_the_word_that_mongodb_gives_it() {
+    fn hashes_match_mongodb() {
         let disguise = Disguise { key: b"23456789101112131415161718192021".to_vec() };
         assert_eq!(disguise.word("foo"), "fNWkKfogMv6MJ77LpBcuPrO7Nq+R+7TqtD+Lgu3Umc4=");
         assert_eq!(disguise.word("bar"), "CDDQIXZmDehLKmQcRxtdOQjMqoNqfI2nGt2r4CgJ52o=");

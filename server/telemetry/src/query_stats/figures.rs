@@ -1,8 +1,8 @@
-//! The figures of queries of one kind.
+//! Aggregated execution metrics for `$queryStats`.
 
 use quire_bson::{Bson, DateTime, Decimal128, Document, doc};
 
-/// What one request of a query took: the first, or one for more of its documents.
+/// The metrics of one request of a query: the initial command or a `getMore`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct QueryRun {
     pub micros: u64,
@@ -13,7 +13,7 @@ pub struct QueryRun {
     pub at_millis: i64,
 }
 
-/// What a whole query took.
+/// The metrics of one query, summed over its requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct QueryExecution {
     first_micros: u64,
@@ -36,7 +36,7 @@ impl QueryExecution {
     }
 }
 
-/// What all of them took.
+/// The metrics of all executions with one query statistics key.
 #[derive(Debug, Default)]
 pub(super) struct QueryFigures {
     executions: u64,
@@ -68,7 +68,7 @@ impl QueryFigures {
         self.docs_examined.add(all.docs_examined);
     }
 
-    /// When there was one last.
+    /// Returns the time of the latest execution.
     pub(super) fn seen(&self) -> i64 {
         self.last_seen
     }
@@ -92,12 +92,12 @@ impl QueryFigures {
     }
 }
 
-/// How one figure was in all of them.
+/// The sum, minimum, maximum and sum of squares of one metric.
 #[derive(Debug, Default)]
 struct Spread {
     sum: u64,
     max: u64,
-    /// `None` while there is none.
+    /// `None` before the first value.
     min: Option<u64>,
     squares: u128,
 }
@@ -111,7 +111,7 @@ impl Spread {
     }
 
     fn document(&self) -> Document {
-        // What has more digits than a decimal is told as nearly as a double can.
+        // Fall back to a double if the value has too many digits for a decimal.
         let squares = self.squares.to_string().parse::<Decimal128>();
         let squares = squares.map_or(Bson::Double(self.squares as f64), Bson::Decimal128);
         doc! {

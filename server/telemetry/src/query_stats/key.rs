@@ -1,4 +1,4 @@
-//! Which queries are counted together: those of one shape that the same program sends.
+//! The query statistics key: query shape, client metadata and collection type.
 
 use super::Disguise;
 use base64::Engine;
@@ -7,10 +7,10 @@ use quire_bson::{Bson, DocBuf, Document, RawDoc, doc};
 use quire_query::QueryShape;
 use sha2::{Digest, Sha256};
 
-/// What is kept of the words by which a program introduced itself.
+/// The client metadata fields included in the key.
 const OF_CLIENT: [&str; 4] = ["application", "driver", "os", "platform"];
 
-/// Longer shapes are not counted.
+/// Queries with a larger key are not recorded.
 const BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub struct QueryKey {
 }
 
 impl QueryKey {
-    /// `None` for what is not counted.
+    /// Builds the key for a command, or returns `None` if the command is not recorded.
     pub fn of(
         command: RawDoc<'_>,
         database: &str,

@@ -1,16 +1,17 @@
-//! One query on its way into the accounts.
+//! Accumulates the metrics of one running query for `$queryStats`.
 
 use super::figures::QueryExecution;
 use super::{QueryKey, QueryRun, QueryStats};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// What a query took so far. It is counted when nobody goes on with it any more: its cursor is at its end, or gone.
+/// The metrics of a running query. They are added to the statistics on drop, when its cursor is
+/// exhausted or closed.
 #[derive(Debug)]
 pub struct QueryRecord {
     stats: Arc<QueryStats>,
     key: Arc<QueryKey>,
-    /// `None` as long as it has come to nothing.
+    /// `None` until a request has succeeded.
     taken: Mutex<Option<QueryExecution>>,
 }
 
@@ -19,7 +20,7 @@ impl QueryRecord {
         QueryRecord { stats, key: Arc::new(key), taken: Mutex::new(None) }
     }
 
-    /// A request of it has succeeded.
+    /// Adds the metrics of a successful request.
     pub fn add(&self, run: QueryRun) {
         let mut taken = self.taken.lock();
         match taken.as_mut() {

@@ -1,4 +1,4 @@
-//! A session's transaction between its commands, and while one of them runs.
+//! A session's open multi-document transaction, between commands and during one.
 
 use super::CheckedOutSession;
 use quire_cursors::CursorOwner;
@@ -10,26 +10,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// How many transactions there were and are.
+/// Transaction counters for `serverStatus`.
 #[derive(Debug, Default)]
 pub struct TransactionStats {
     pub started: AtomicU64,
     pub committed: AtomicU64,
     pub open: AtomicU64,
-    /// Of those that are open, the ones with a command on its way.
+    /// Open transactions that are running a command.
     pub active: AtomicU64,
-    /// How long those were open that are over.
+    /// Durations of finished transactions.
     pub latency: Latency,
 }
 
-/// An open transaction, and what is known of it beside its work.
+/// An open transaction with its session-level metadata.
 pub struct SessionTransaction {
     pub number: i64,
     pub open: OpenTransaction,
     pub facts: Arc<TransactionFacts>,
-    /// The connection by which its last command came.
+    /// The connection that sent the transaction's latest command.
     pub client: Arc<Client>,
-    /// By which its cursors know that it is not over.
+    /// Liveness token: the transaction's cursors hold weak references to it.
     life: Arc<()>,
     stats: Arc<TransactionStats>,
 }
@@ -48,7 +48,7 @@ impl SessionTransaction {
         SessionTransaction { number, open, facts, client, life, stats }
     }
 
-    /// Whether its time is up, or it is of an epoch that is.
+    /// Returns whether the transaction has expired or its epoch has ended.
     pub fn is_over(&self, now_millis: i64) -> bool {
         self.facts.time_left(now_millis).is_zero() || !self.open.is_alive()
     }
@@ -61,7 +61,7 @@ impl Drop for SessionTransaction {
     }
 }
 
-/// Counts a transaction as one with a command on its way.
+/// Guard that counts a transaction as active while a command runs.
 struct ActiveTransaction(Arc<TransactionStats>);
 
 impl ActiveTransaction {
@@ -77,9 +77,9 @@ impl Drop for ActiveTransaction {
     }
 }
 
-/// A command on its way that is a statement of a transaction. Unless it ends well, the transaction is over.
+/// A running command in a transaction. Dropping it without calling `end` aborts the transaction.
 pub struct TransactionStatement<'a> {
-    // Dropped first: whoever gets the session next finds nothing of it.
+    // Dropped before `session`, so the next command in the session sees nothing of the transaction.
     transaction: Box<SessionTransaction>,
     session: CheckedOutSession<'a>,
     began: Instant,
@@ -97,12 +97,12 @@ impl<'a> TransactionStatement<'a> {
         TransactionStatement { transaction, session, began, has_failed, _active }
     }
 
-    /// How long the transaction may still take.
+    /// Returns the time until the transaction expires.
     pub fn time_left(&self, now_millis: i64) -> Duration {
         self.transaction.facts.time_left(now_millis)
     }
 
-    /// What its commands read and write.
+    /// Returns the transaction state that commands read and write.
     pub fn open(&self) -> &OpenTransaction {
         &self.transaction.open
     }
@@ -111,12 +111,12 @@ impl<'a> TransactionStatement<'a> {
         self.transaction.number
     }
 
-    /// Whose a cursor is that a command of it leaves open.
+    /// Returns the owner to record for cursors opened in this transaction.
     pub fn cursor_owner(&self) -> CursorOwner {
         CursorOwner { number: self.number(), life: Arc::downgrade(&self.transaction.life) }
     }
 
-    /// Something failed, though the command as a whole does not.
+    /// Marks the transaction for abort even though the command succeeds, as after a write error.
     pub fn fail(&self) {
         self.has_failed.store(true, Ordering::Relaxed);
     }

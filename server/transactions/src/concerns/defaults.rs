@@ -1,7 +1,7 @@
-//! The concerns of those who name none.
+//! Default read and write concerns (`setDefaultRWConcern`).
 //!
-//! Owns the document in which a set keeps what `setDefaultRWConcern` was told, and what holds while
-//! nobody told it anything. The document is replicated like any other, so every member knows it.
+//! The cluster-wide defaults are stored in a replicated document. Implicit defaults apply until
+//! they are set.
 
 use crate::TransactionManager;
 use quire_bson::{DocBuf, Document, RawDoc, RawValue};
@@ -16,11 +16,11 @@ use quire_request::command::ReadConcernLevel;
 pub const SETTING: SharedSetting<'static> =
     SharedSetting { collection: "settings", id: "ReadWriteConcernDefaults" };
 
-/// Who asked for a concern.
+/// The origin of a read or write concern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Provenance {
     Client,
-    /// `setDefaultRWConcern`.
+    /// Set by `setDefaultRWConcern`.
     Global,
     Implicit,
 }
@@ -34,7 +34,7 @@ impl Provenance {
         }
     }
 
-    /// As `getDefaultRWConcern` calls it.
+    /// Returns the source name that `getDefaultRWConcern` reports.
     pub fn source(self) -> &'static str {
         match self {
             Provenance::Client | Provenance::Global => "global",
@@ -43,7 +43,7 @@ impl Provenance {
     }
 }
 
-/// What `setDefaultRWConcern` was told last.
+/// The cluster-wide defaults set by `setDefaultRWConcern`.
 #[derive(Clone, Debug, Default)]
 pub struct Defaults {
     pub write: Option<WriteConcern>,
@@ -52,7 +52,7 @@ pub struct Defaults {
 }
 
 impl Defaults {
-    /// What is stored now; nothing, unless an operator set it.
+    /// Loads the stored defaults, which are empty unless an operator has set them.
     pub fn stored(groups: &GroupRouter) -> Result<Defaults> {
         SETTING.look(groups, Defaults::parse)?.unwrap_or_else(|| Ok(Defaults::default()))
     }
@@ -73,7 +73,7 @@ impl Defaults {
         })
     }
 
-    /// The document to store, without its `_id`.
+    /// Returns the document to store, without its `_id`.
     pub fn to_bson(&self) -> DocBuf {
         let mut doc = self.updated.clone().unwrap_or_default();
         if let Some(write) = &self.write {
@@ -86,7 +86,7 @@ impl Defaults {
     }
 }
 
-/// The write concern of a client that names none.
+/// Returns the default write concern and its provenance.
 pub fn write_concern(
     manager: &TransactionManager,
     config: &ReplicaSetConfig,
@@ -107,7 +107,7 @@ pub fn implicit_write_concern(persona: Persona, config: &ReplicaSetConfig) -> Wr
     WriteConcern { w: Some(w), ..WriteConcern::default() }
 }
 
-/// The read concern level of a client that names none, if an operator set one.
+/// Returns the default read concern level, if an operator has set one.
 pub fn read_level(manager: &TransactionManager) -> Result<Option<ReadConcernLevel>> {
     Ok(Defaults::stored(&manager.groups)?.read)
 }

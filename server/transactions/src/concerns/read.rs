@@ -1,8 +1,8 @@
-//! Read concerns on a member of a set.
+//! Read concern on a replica set member.
 //!
-//! What is applied is committed, and nothing committed is ever undone: so `local`, `available` and
-//! `majority` read the same state. `linearizable` and `afterClusterTime` wait before they read it.
-//! `snapshot` reads the state of one moment ([`super::snapshot`]).
+//! Only committed entries are applied and nothing is rolled back, so `local`, `available` and
+//! `majority` read the same state. `linearizable` and `afterClusterTime` wait before reading.
+//! `snapshot` reads at a fixed timestamp.
 
 use super::defaults;
 use crate::TransactionManager;
@@ -14,18 +14,18 @@ use quire_replset::ReplicaSet;
 use quire_replset::write_concern::check_provenance;
 use quire_request::command::{CommandProperties, DataUse, ReadConcernLevel};
 
-/// What a reader asks for.
+/// A parsed read concern.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadConcern {
-    /// `None` leaves it to the default.
+    /// `None` selects the default level.
     pub level: Option<ReadConcernLevel>,
     after: Option<Timestamp>,
-    /// The moment to read, where the client names it.
+    /// `atClusterTime`: the snapshot timestamp chosen by the client.
     at: Option<Timestamp>,
 }
 
 impl ReadConcern {
-    /// The concern of a request, as its command may have it.
+    /// Parses a request's read concern and checks that the command supports it.
     pub(super) fn read(
         command: &CommandProperties,
         body: RawDoc<'_>,
@@ -41,7 +41,7 @@ impl ReadConcern {
         Ok(read)
     }
 
-    /// The same on a member of a set, whose default it takes where the client leaves the level open.
+    /// Applies the replica set's default level if the client specified none.
     pub(super) fn or_default(
         self,
         manager: &TransactionManager,
@@ -55,7 +55,8 @@ impl ReadConcern {
             return Err(invalid("readConcern level snapshot is only valid in a transaction"));
         }
         if reads_on(command) {
-            // Drivers send a snapshot session's concern with every command; the cursor has its own.
+            // Drivers send a snapshot session's read concern with every command; `getMore` uses the
+            // cursor's instead.
             return Ok(ReadConcern::default());
         }
         if command.data_use.takes_read_concern() && read.level.is_none() && read.after.is_none() {
@@ -136,7 +137,7 @@ impl ReadConcern {
             )
     }
 
-    /// The same for a transaction, which reads one moment whatever its level is.
+    /// Validates the read concern of a transaction, which reads one snapshot at any level.
     pub(super) fn of_transaction(self) -> Result<ReadConcern> {
         if matches!(self.level, Some(ReadConcernLevel::Available | ReadConcernLevel::Linearizable))
         {
@@ -145,27 +146,26 @@ impl ReadConcern {
                  to run in a transaction",
             ));
         }
-        // The moment is that in which it begins, unless the client names another one.
+        // The snapshot is taken when the transaction starts, unless `atClusterTime` is given.
         Ok(ReadConcern { level: self.at.and(self.level), ..self })
     }
 
-    /// Whether it asks for the state of one moment.
     pub(super) fn is_of_snapshot(self) -> bool {
         self.level == Some(ReadConcernLevel::Snapshot)
     }
 
-    /// The moment that the client names.
+    /// Returns `atClusterTime`.
     pub(super) fn at(self) -> Option<Timestamp> {
         self.at
     }
 
-    /// The field by which the client names a time, if it does.
+    /// Returns the name of the cluster time field that is set, if any.
     pub(super) fn names_time(self) -> Option<&'static str> {
         let after = self.after.map(|_| "afterClusterTime");
         after.or(self.at.map(|_| "atClusterTime"))
     }
 
-    /// Waits until this member may answer.
+    /// Waits until this member can satisfy the read concern.
     pub(super) async fn wait(self, set: &ReplicaSet) -> Result<()> {
         if self.level == Some(ReadConcernLevel::Linearizable) {
             if !set.local_status().is_writable {
@@ -183,7 +183,7 @@ impl ReadConcern {
     }
 }
 
-/// The cursor that it reads from has a read concern of its own.
+/// Returns whether the command continues a cursor, which has its own read concern.
 fn reads_on(command: &CommandProperties) -> bool {
     matches!(command.data_use, DataUse::ReadsOn)
 }
@@ -202,7 +202,7 @@ fn invalid(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::InvalidOptions, message)
 }
 
-/// The error for a field of a read concern that has another type.
+/// Returns the error for a read concern field of the wrong type.
 fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
     fields::wrong_type(&format!("readConcern.{name}"), value, expected)
 }

@@ -12,19 +12,20 @@ use quire_replset::ReplicaSet;
 use quire_replset::set::Notice;
 use std::sync::Arc;
 
-/// The moment to read; waits for it when it is still to come.
+/// Returns the snapshot to read, waiting if `at` has not been applied yet.
 pub(super) async fn choose(
     manager: &TransactionManager,
     set: &ReplicaSet,
     at: Option<Timestamp>,
 ) -> Result<Arc<ReadSnapshot>> {
     manager.groups.replicated().history.set_window(manager.parameters.snapshot_window_seconds());
-    // Whoever reads on may ask another member for the same moment.
+    // The client may later read the same timestamp from another member.
     set.tell_of_snapshot_reads().await;
     if set.operation_time().time == 0 {
         return Err(CommandError::new(
             Code::SnapshotUnavailable,
-            "nothing is applied here yet that could be read from; please retry the operation",
+            "no snapshot is available because this member has not applied any writes yet; please \
+             retry the operation",
         ));
     }
     let snapshot = match at {
@@ -43,7 +44,7 @@ async fn pin_at(
     set: &ReplicaSet,
     at: Timestamp,
 ) -> Result<Arc<ReadSnapshot>> {
-    // The moment may be still to come: then it is kept when it does.
+    // Enable snapshot retention first, so that a future timestamp is retained when it is applied.
     manager.groups.replicated().history.is_read().map_err(local_failure)?;
     set.await_time("atClusterTime", at).await?;
     let wanted = quire_log::Timestamp::new(at.time, at.increment);
@@ -53,7 +54,7 @@ async fn pin_at(
     })
 }
 
-/// The error for a moment that cannot be read, any more or at all.
+/// Returns the `SnapshotTooOld` error for a timestamp that is not retained.
 pub fn too_old(at: Timestamp) -> CommandError {
     CommandError::new(
         Code::SnapshotTooOld,

@@ -1,7 +1,7 @@
-//! Write and read concerns on a standalone.
+//! Read and write concern checks for a standalone server.
 //!
-//! Owns which of them one node can satisfy. Every acknowledged write is synced and committed, so `j`
-//! adds nothing; more copies than one there are not.
+//! Every acknowledged write is synced and committed, so `j` adds nothing. Concerns that need other
+//! members are rejected.
 
 use super::read::ReadConcern;
 use quire_errors::{Code, CommandError, Result};

@@ -1,4 +1,5 @@
-//! Concerns in a transaction: its first statement says how it reads, its commit how it writes.
+//! Concerns in a transaction: the first statement sets the read concern and the commit sets the
+//! write concern.
 
 use super::Concerns;
 use super::read::ReadConcern;
@@ -7,7 +8,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::CommitDeadline;
 use quire_request::generic::GenericArguments;
 
-/// Reads those of one statement.
+/// Parses the concerns of one statement in a transaction.
 pub(super) fn read(manager: &TransactionManager, generic: &GenericArguments) -> Result<Concerns> {
     let refuse = |why: &str| Err(CommandError::new(Code::InvalidOptions, why));
     if generic.write_concern.as_ref().is_some_and(|concern| !concern.as_raw().is_empty()) {
@@ -25,7 +26,7 @@ pub(super) fn read(manager: &TransactionManager, generic: &GenericArguments) -> 
     Ok(Concerns { deadline, read, ..Concerns::default() })
 }
 
-/// How long a statement waits for those who alter a collection.
+/// Returns how long a statement may wait for a concurrent catalog change to its collection.
 fn lock_deadline(manager: &TransactionManager) -> CommitDeadline {
     let Some(patience) = manager.parameters.transaction_lock_patience() else {
         return CommitDeadline::endless();

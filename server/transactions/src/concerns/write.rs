@@ -1,8 +1,8 @@
-//! Write concerns on a member of a set.
+//! Write concern on a replica set member.
 //!
-//! Owns which concern holds for a write, chosen before it begins, and waiting for what it asks for
-//! beyond the commit. The time it gives runs from the first wait for a commit on, so a write that is
-//! not even committed by then is told in the same words.
+//! Selects the effective write concern before a write, and waits for any replication that it
+//! requires beyond the commit. `wtimeout` starts at the first wait for a commit, so an uncommitted
+//! write reports the same timeout error.
 
 use super::Left;
 use super::defaults::{self, Provenance};
@@ -14,16 +14,18 @@ use quire_replset::ReplicaSet;
 use quire_replset::write_concern::{WriteConcern, timed_out};
 use std::time::Duration;
 
-/// How long a write waits at least until it can be carried out, as when its collection has to be created first.
+/// Minimum time that a write may wait before it can execute, for example while its collection is
+/// created.
 const BEGINNING_MIN: Duration = Duration::from_secs(1);
 
-/// What a write waits for, and who asked for it.
+/// The effective write concern and its provenance.
 pub(super) struct Chosen {
     concern: WriteConcern,
     origin: Provenance,
 }
 
-/// Chooses between what the client has given and the default. `None` while there is no set.
+/// Merges the client's write concern with the default. Returns `None` if the default is needed
+/// before the replica set is initiated.
 pub(super) fn choose(
     manager: &TransactionManager,
     set: &ReplicaSet,
@@ -45,7 +47,7 @@ pub(super) fn choose(
 }
 
 impl Chosen {
-    /// How long the command waits for what it writes.
+    /// Returns the commit deadline derived from `wtimeout`.
     pub(super) fn deadline(&self, manager: &TransactionManager) -> CommitDeadline {
         let millis = u64::from(self.concern.timeout_millis);
         if millis == 0 {
@@ -56,12 +58,12 @@ impl Chosen {
         CommitDeadline::of(Duration::from_millis(millis), timer).patient(BEGINNING_MIN)
     }
 
-    /// Whether something may be left to wait for, or to tell, once what was written is committed.
+    /// Returns whether a further wait or a timeout error is possible after the commit.
     pub(super) fn asks_for_more_than_commit(&self, set: &ReplicaSet) -> bool {
         self.concern.timeout_millis > 0 || !set.gives_by_commit(&self.concern)
     }
 
-    /// Waits until what was written has reached all that is asked for.
+    /// Waits until the write concern is satisfied.
     pub(super) async fn wait(
         &self,
         set: &ReplicaSet,
@@ -81,7 +83,7 @@ impl Chosen {
         waited.map_err(|error| self.shown_with(error))
     }
 
-    /// Shows with an error what was waited for, and who asked for it.
+    /// Attaches the write concern and its provenance to an error as `errInfo`.
     fn shown_with(&self, error: CommandError) -> CommandError {
         let mut shown = self.concern.to_document();
         shown.insert("provenance", self.origin.provenance());

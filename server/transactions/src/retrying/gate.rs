@@ -1,4 +1,5 @@
-//! What stands between a numbered write and its commit: the fail point that tests switch on there, and a count.
+//! The pre-commit hook of retryable writes: evaluates the `onPrimaryTransactionalWrite` fail point
+//! and counts session record writes.
 
 use crate::TransactionManager;
 use quire_errors::Result;
@@ -6,7 +7,7 @@ use quire_execution::CommitGate;
 use quire_request::operations::Operation;
 use std::sync::atomic::Ordering;
 
-/// The gate of one command.
+/// The pre-commit hook of one retryable write.
 pub struct Gate<'a> {
     manager: &'a TransactionManager,
     operation: &'a Operation,

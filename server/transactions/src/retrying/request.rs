@@ -1,4 +1,4 @@
-//! The fields by which a client numbers a command and its statements.
+//! Parses the session, transaction number and statement ids of a retryable write.
 
 use crate::SessionContext;
 use quire_bson::{RawValue, fields};
@@ -8,9 +8,10 @@ use quire_execution::writes::StatementIds;
 use quire_request::arguments::integer;
 use quire_request::lsid::session_key;
 
-/// The session and number of a command that may be sent again.
+/// Returns the session and transaction number if the command is a retryable write.
 pub fn numbered(context: &SessionContext<'_>) -> Result<Option<(SessionKey, i64)>> {
-    // Nothing is recorded of what no other member has. Drivers number it all the same.
+    // Writes to the unreplicated `local` database are not recorded, although drivers send a
+    // `txnNumber`.
     if context.manager.groups.keeps_for_itself(context.request.database()) {
         return Ok(None);
     }
@@ -20,7 +21,7 @@ pub fn numbered(context: &SessionContext<'_>) -> Result<Option<(SessionKey, i64)
     Ok(Some((session_key(lsid.as_raw())?, number)))
 }
 
-/// The ids of a command's statements.
+/// Returns the statement ids from `stmtId` or `stmtIds`; by default they count from 0.
 pub fn statement_ids(context: &SessionContext<'_>, statements: usize) -> Result<StatementIds> {
     if !context.generic.numbers_statements {
         return Ok(StatementIds::From(0));

@@ -1,14 +1,12 @@
-//! What a statement's record is to a retry.
-//!
-//! Owns the answers that are given from records, and the refusal of retries that ask for something
-//! else than what was recorded.
+//! Rebuilds the results of retried statements from the session record, and rejects retries that do
+//! not match it.
 
 use quire_bson::{Bson, DocBuf, RawValue};
 use quire_documents::{ShownChange, StatementResult};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::Updated;
 
-/// The outcome of an update that was carried out before.
+/// Returns the result of an update that an earlier attempt executed.
 pub fn updated(result: &StatementResult) -> Result<Updated> {
     let changed = || Updated { matched: 1, modified: 1, upserted: None };
     match result {
@@ -37,7 +35,7 @@ fn upserted(id: Option<RawValue<'_>>) -> Updated {
     Updated { upserted: Some(id), ..Updated::default() }
 }
 
-/// What a retry of findAndModify asks for.
+/// The options of a retried `findAndModify`.
 #[derive(Clone, Copy, Debug)]
 pub struct RetriedFindAndModify {
     pub remove: bool,
@@ -45,7 +43,7 @@ pub struct RetriedFindAndModify {
     pub new: bool,
 }
 
-/// The answer to a findAndModify that was carried out before.
+/// Returns the recorded reply of a `findAndModify` that an earlier attempt executed.
 pub fn shown(result: &StatementResult, asked: RetriedFindAndModify) -> Result<&DocBuf> {
     let incompatible = |code, kind: &str| {
         CommandError::location(
@@ -84,7 +82,7 @@ pub fn shown(result: &StatementResult, asked: RetriedFindAndModify) -> Result<&D
     Ok(reply)
 }
 
-/// The error for a write under the number that a transaction had.
+/// Returns the error for a retryable write whose `txnNumber` was used by a transaction.
 pub(super) fn became_transaction() -> CommandError {
     CommandError::new(
         Code::IncompleteTransactionHistory,
@@ -92,10 +90,11 @@ pub(super) fn became_transaction() -> CommandError {
     )
 }
 
-/// The error for a retry that the record does not suffice for.
+/// Returns the error for a retry whose recorded result lacks required data.
 fn incomplete(what: &str) -> CommandError {
     CommandError::new(
         Code::IncompleteTransactionHistory,
-        format!("the statement was carried out by another command, and {what} was not kept"),
+        format!("cannot retry: this statement id was executed by a different command, which did not \
+             record {what}"),
     )
 }

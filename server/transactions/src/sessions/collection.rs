@@ -1,7 +1,6 @@
-//! `config.system.sessions`: the sessions of all members.
+//! The `config.system.sessions` collection, which holds the sessions of all members.
 //!
-//! Owns the collection: that it is there with the index by which sessions expire, and how sessions
-//! are written to it. Only a primary writes it, when there is something to write.
+//! The primary creates it and its TTL index on demand, and writes session changes in batches.
 
 use super::SessionUpkeep;
 use super::{Changes, SessionEntry};
@@ -16,17 +15,17 @@ use std::sync::Arc;
 const DATABASE: &str = "config";
 const COLLECTION: &str = "system.sessions";
 
-/// The index by which sessions expire.
+/// The TTL index that expires sessions.
 const INDEX: &str = "lsidTTLIndex";
 
-/// Sessions that one entry of the log writes.
+/// Sessions written per log entry.
 const BATCH: usize = 1000;
 
 pub fn namespace() -> Result<Namespace> {
     quire_request::namespaces::namespace(DATABASE, COLLECTION)
 }
 
-/// Writes what has changed.
+/// Writes session changes to the collection.
 pub(super) async fn write(upkeep: &SessionUpkeep<'_>, changes: &Changes) -> Result<()> {
     for used in changes.used.chunks(BATCH) {
         let put = |collection: &Collection| puts(upkeep, collection, used);
@@ -39,7 +38,7 @@ pub(super) async fn write(upkeep: &SessionUpkeep<'_>, changes: &Changes) -> Resu
     Ok(())
 }
 
-/// When a session was used last according to the collection.
+/// Returns a session's last use as stored in the collection.
 pub(super) fn last_use(upkeep: &SessionUpkeep<'_>, key: &SessionKey) -> Result<Option<i64>> {
     let view = upkeep.groups.metadata().documents.live();
     let Some(collection) = view.catalog().find_by_name(DATABASE, COLLECTION) else {
@@ -60,7 +59,7 @@ fn row_key(key: &SessionKey) -> Vec<u8> {
     id_row_key(RawValue::Document(id.as_raw()))
 }
 
-/// Those that the collection does not show as used so lately.
+/// Plans upserts for the sessions whose stored last use is missing or older.
 fn puts(
     upkeep: &SessionUpkeep<'_>,
     collection: &Collection,
@@ -101,7 +100,8 @@ fn deletes(
     Ok(changes)
 }
 
-/// Writes one batch. A row that changed meanwhile was written by somebody who knew no less.
+/// Writes one batch. A concurrent write to a row is at least as recent, so row conflicts are
+/// ignored.
 async fn write_batch(
     upkeep: &SessionUpkeep<'_>,
     plan: &(dyn Fn(&Collection) -> Result<Vec<RowChange>> + Sync),
@@ -125,7 +125,8 @@ async fn write_batch(
     }
 }
 
-/// The collection, made if it is not there, with its index as the parameters of today want it.
+/// Returns the collection, first creating it and its TTL index, or updating the index to the
+/// current session timeout.
 async fn set_up(upkeep: &SessionUpkeep<'_>) -> Result<Arc<Collection>> {
     let namespace = namespace()?;
     loop {
@@ -142,7 +143,8 @@ async fn set_up(upkeep: &SessionUpkeep<'_>) -> Result<Arc<Collection>> {
         if collection.layout != Layout::ById {
             return Err(CommandError::new(
                 Code::InvalidOptions,
-                format!("{namespace} has options with which sessions cannot be kept in it"),
+                format!("cannot store sessions: {namespace} exists with incompatible options; drop it \
+                     so that it is recreated"),
             ));
         }
         if expires_after(collection) == Some(wanted_seconds(upkeep)) {
@@ -163,7 +165,7 @@ fn expires_after(collection: &Collection) -> Option<i64> {
     collection.index_by_name(INDEX)?.spec.expire_after_seconds
 }
 
-/// Makes or changes the index, unless it is as it should be by now.
+/// Plans the creation or update of the TTL index, if it is still needed.
 fn plan_index<'a>(
     upkeep: &'a SessionUpkeep<'_>,
     catalog: &Catalog,
@@ -187,7 +189,7 @@ fn plan_index<'a>(
     }
     let index = catalog.next_ids().index;
     let Some(build) = upkeep.index_builds.claim(id, vec![index], upkeep.watch.as_ref()) else {
-        return Err(CommandError::internal("an index that is not there yet is being built"));
+        return Err(CommandError::internal("the new sessions TTL index is already claimed by another build"));
     };
     Ok((vec![Effect::CreateIndex { collection: id, id: index, spec }], Some(build)))
 }

@@ -1,6 +1,4 @@
-//! Listing sessions: `$listLocalSessions` and `$listSessions`.
-//!
-//! Owns what their options mean, and the form in which a session is shown.
+//! Options and output of `$listLocalSessions` and `$listSessions`.
 
 use quire_access::digest_of;
 use quire_bson::{
@@ -10,7 +8,7 @@ use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::lsid::whole_of;
 
-/// A session and when it was used last.
+/// A session and its last use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionEntry {
     pub key: SessionKey,
@@ -18,7 +16,7 @@ pub struct SessionEntry {
 }
 
 impl SessionEntry {
-    /// The document that stands for it, in the collection and wherever sessions are listed.
+    /// Returns the session's document, as stored in the collection and listed.
     pub fn document(&self) -> DocBuf {
         DocBuf::from(&doc! {
             "_id": whole_of(&self.key),
@@ -27,16 +25,16 @@ impl SessionEntry {
     }
 }
 
-/// Whose sessions are listed.
+/// Selects the users whose sessions are listed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Listing {
     Everybodys,
-    /// Those of users with these digests.
+    /// The users with these digests.
     Of(Vec<[u8; 32]>),
 }
 
 impl Listing {
-    /// Reads the options of a stage. Who names nobody means himself.
+    /// Parses the stage's options. The default is the current user, whose digest is `own`.
     pub fn parse(stage: &str, options: RawValue<'_>, own: [u8; 32]) -> Result<Listing> {
         let RawValue::Document(options) = options else {
             return Err(CommandError::type_mismatch(format!(
@@ -78,7 +76,7 @@ impl Listing {
         }
     }
 
-    /// The filter that picks the sessions from their collection.
+    /// Returns the equivalent query filter on `config.system.sessions`.
     pub fn filter(&self) -> Document {
         match self {
             Listing::Everybodys => doc! {},

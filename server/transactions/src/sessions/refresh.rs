@@ -1,7 +1,7 @@
-//! What is done about sessions now and then.
+//! Periodic session refresh and expiry.
 //!
-//! Owns when sessions are stored and when they are over: a session that nobody used for
-//! `localLogicalSessionTimeoutMinutes`, on no member, is forgotten with its cursors.
+//! A session that no member has used for `localLogicalSessionTimeoutMinutes` is evicted and its
+//! cursors are closed.
 
 use super::Sessions;
 use super::stats::Job;
@@ -36,9 +36,9 @@ pub struct SessionUpkeep<'a> {
 }
 
 impl SessionUpkeep<'_> {
-    /// Stores which sessions were used and which ended since the last time: a primary in the
-    /// collection, others by telling the primary. To be called every `logicalSessionRefreshMillis`,
-    /// and when another member told of its sessions.
+    /// Stores the session changes since the last refresh: a primary writes them, and other members
+    /// send them to it. Called every `logicalSessionRefreshMillis` and when a member reports its
+    /// sessions.
     pub async fn refresh_sessions(&self) -> Result<()> {
         let _turn = self.sessions.turn.take().await;
         let began = Instant::now();
@@ -50,7 +50,7 @@ impl SessionUpkeep<'_> {
         let outcome = self.store(&changes).await;
         match &outcome {
             Err(_) => self.sessions.put_back(changes, sessions_max),
-            // Clients that never end their sessions must not keep others from having some.
+            // Evict stored sessions, so that clients that never end theirs cannot fill the cache.
             Ok(()) if self.sessions.count() > sessions_max / 2 => {
                 self.sessions.forget_stored(&self.sessions_with_cursors());
             }
@@ -67,7 +67,7 @@ impl SessionUpkeep<'_> {
         outcome
     }
 
-    /// A session is in use as long as a command of it runs.
+    /// Marks all sessions with a running command as used.
     pub fn keep_sessions_in_use(&self, now_millis: i64) {
         for operation in self.operations.list() {
             let key = operation.lsid.as_ref().map(|lsid| session_key(lsid.as_raw()));
@@ -95,11 +95,11 @@ impl SessionUpkeep<'_> {
         }
         Err(CommandError::new(
             Code::NotWritablePrimary,
-            "there is no primary that could be told of the sessions in use",
+            "cannot refresh sessions: no primary is available",
         ))
     }
 
-    /// Forgets sessions that nobody used for too long, and the cursors of those that are gone.
+    /// Evicts timed-out sessions and closes the cursors of sessions that no longer exist.
     pub fn expire_sessions(&self) {
         let timeout = i64::try_from(self.parameters.session_timeout().as_millis());
         let before = self.host.now_millis().saturating_sub(timeout.unwrap_or(i64::MAX));
@@ -125,7 +125,7 @@ impl SessionUpkeep<'_> {
         with_cursors
     }
 
-    /// A session with cursors here may be in use on another member.
+    /// Checks the collection for use on other members of the idle sessions that have cursors here.
     fn look_elsewhere(&self, idle: &[SessionKey]) {
         let with_cursors = self.sessions_with_cursors();
         for key in idle.iter().filter(|key| with_cursors.contains(key)) {

@@ -1,10 +1,10 @@
-//! What `serverStatus.logicalSessionRecordCache` tells of the jobs around sessions.
+//! Session job statistics for `serverStatus.logicalSessionRecordCache`.
 
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// One kind of job: how often it ran, and how its last run went.
+/// Statistics of a periodic session job: its run count and the results of its last run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Job {
     pub count: usize,
@@ -12,18 +12,18 @@ pub struct Job {
     pub at_millis: i64,
     pub used: usize,
     pub ended: usize,
-    /// Cursors whose sessions were over.
+    /// Cursors closed because their session ended.
     pub cursors_closed: usize,
 }
 
-/// The jobs of a server since its start.
+/// Session job statistics since startup.
 #[derive(Default)]
 pub struct SessionStats {
-    /// Writing the collection.
+    /// The job that writes `config.system.sessions`.
     refreshes: Mutex<Job>,
-    /// Forgetting records of numbered writes.
+    /// The job that deletes expired retryable write records.
     reaps: Mutex<Job>,
-    /// Cursors that ended with their sessions since the collection was written last.
+    /// Cursors closed with their sessions since the last refresh.
     cursors_closed: AtomicUsize,
 }
 

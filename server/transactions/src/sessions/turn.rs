@@ -1,9 +1,9 @@
-//! Taking turns at something that waits in between.
+//! An async mutex that serialises session refreshes.
 
 use quire_execution::wait::Signal;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// One at a time.
+/// An async mutex without data, which can be held across awaits.
 #[derive(Default)]
 pub(super) struct SessionTurn {
     is_taken: AtomicBool,
@@ -11,7 +11,7 @@ pub(super) struct SessionTurn {
 }
 
 impl SessionTurn {
-    /// Waits for one's turn, which lasts as long as the guard.
+    /// Waits for the lock, which is held until the guard is dropped.
     pub(super) async fn take(&self) -> TakenTurn<'_> {
         loop {
             let seen = self.given_back.generation();

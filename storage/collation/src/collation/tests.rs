@@ -26,7 +26,7 @@ fn collation(locale: &str, change: impl FnOnce(&mut CollationSettings)) -> Colla
 }
 
 #[test]
-fn every_language_has_an_order_of_its_own() {
+fn locales_have_their_own_order() {
     for (locale, less, more) in [
         ("en", "apple", "Banana"),
         ("en", "a", "A"),
@@ -52,7 +52,7 @@ fn every_language_has_an_order_of_its_own() {
 }
 
 #[test]
-fn settings_decide_what_counts() {
+fn options_affect_comparison() {
     type Change = fn(&mut CollationSettings);
     let cases: &[(Change, &str, &str, std::cmp::Ordering)] = &[
         (|s| s.strength = 1, "Cafe", "café", Equal),
@@ -87,13 +87,13 @@ fn settings_decide_what_counts() {
 }
 
 #[test]
-fn canadian_accents_can_be_compared_from_the_front() {
+fn canadian_french_backwards_can_be_disabled() {
     let forward = collation("fr_CA", |settings| settings.backwards = false);
     assert_eq!(forward.compare_text("coté", "côte"), Less);
 }
 
 #[test]
-fn strings_inside_of_other_values_compare_alike() {
+fn nested_strings_use_collation() {
     let collation = collation("en", |settings| settings.strength = 2);
     for (a, b, expected) in [
         (Bson::from("A"), Bson::from("a"), Equal),
@@ -113,7 +113,7 @@ fn strings_inside_of_other_values_compare_alike() {
 }
 
 #[test]
-fn what_is_not_there_is_told_apart_from_what_there_never_was() {
+fn unknown_and_unsupported_locales_differ() {
     let refused = |change: fn(&mut CollationSettings)| {
         let mut settings = settings("sv");
         change(&mut settings);

@@ -30,9 +30,9 @@ fn collations() -> Vec<Collation> {
     ]
 }
 
-/// These bytes are in indexes on disk: other ones are another format.
+/// These keys are stored in indexes, so changing them changes the on-disk format.
 #[test]
-fn keys_stay_as_they_are() {
+fn keys_are_stable() {
     let hex = |collation: &Collation, text: &str| -> String {
         collation.text_key(text).chars().map(|c| format!("{:02x}", u32::from(c))).collect()
     };
@@ -50,7 +50,7 @@ fn keys_stay_as_they_are() {
 }
 
 #[test]
-fn only_strings_change() {
+fn only_strings_are_replaced() {
     let english = collation("en", 2, ("strength", 2.into()));
     let value = doc! {"a": "X", "X": [1, "x", {"b": "X"}], "c": null};
     let buf = DocBuf::from(&value);
@@ -75,7 +75,7 @@ fn text() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn keys_order_as_their_strings_do(a in text(), b in text()) {
+    fn key_order_matches_collation_order(a in text(), b in text()) {
         for collation in collations() {
             let (x, y) = (collation.text_key(&a), collation.text_key(&b));
             let by_keys = compare(RawValue::String(&x), RawValue::String(&y));

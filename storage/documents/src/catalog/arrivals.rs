@@ -1,12 +1,11 @@
-//! How a collection that is keyed by `_id` knows in which order its rows arrived.
+//! The insertion-order index, which provides natural order for collections keyed by `_id`.
 //!
-//! While each new row has a greater key than all before it, the order of the keys is that of arrival,
-//! and nothing is kept. The leader notices the first row that breaks this, and puts
-//! [`crate::Effect::NoteArrivals`] before it. From then on each new row is *noted*: it has an entry in
-//! an index without fields, whose entries are nothing but references to rows and begin with the time of
-//! their arrival. Rows from before are noted too where they are few. Where they are many they come before
-//! all others in the order of their keys; should most of a collection be noted one day, the last of them
-//! are noted as well, again and again, until none is left.
+//! While `_id` values are inserted in ascending order, key order is insertion order and no index
+//! exists. Before the first out-of-order insert, the leader proposes an effect that creates the
+//! index. From then on each new row gets an entry, made of its insertion timestamp and row key.
+//!
+//! Existing rows are indexed at once if they are few. Otherwise they sort first, in key order, and
+//! are backfilled from the end once most of the collection is indexed.
 
 use super::{Collection, Index, IndexPlace, IndexState, IndexUses};
 use crate::row_reference::RowReference;
@@ -15,17 +14,17 @@ use quire_log::Timestamp;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// That the order of arrival is noted, and from where on.
+/// The state of a collection's insertion-order index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arrivals {
-    /// All that arrived later is noted.
+    /// All rows inserted after this timestamp are indexed.
     pub since: Timestamp,
-    /// From the first to the last of these keys rows from before are not noted; `None` where all are.
+    /// The inclusive key range of older rows that are not indexed yet, or `None` if all are.
     pub unnoted: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl Arrivals {
-    /// Whether a row has its entry in the order of arrival.
+    /// Returns whether a row has an entry in the insertion-order index.
     pub fn has_noted(&self, arrival: Timestamp, row_key: &[u8]) -> bool {
         let is_between = |(first, last): &(Vec<u8>, Vec<u8>)| {
             (first.as_slice()..=last.as_slice()).contains(&row_key)
@@ -33,7 +32,7 @@ impl Arrivals {
         arrival > self.since || !self.unnoted.as_ref().is_some_and(is_between)
     }
 
-    /// Where rows are that are not noted, among others.
+    /// Returns the key range that contains the unindexed rows, along with newer ones.
     pub fn unnoted_range(&self) -> Option<Range> {
         let (first, last) = self.unnoted.clone()?;
         Some(Range { lower: Bound::Included(first), upper: Bound::Included(last) })
@@ -41,8 +40,8 @@ impl Arrivals {
 }
 
 impl Collection {
-    /// The order of arrival as an index; `None` where rows stand in it themselves. It goes by the id
-    /// of the index on `_id`, which has no entries of its own in such a collection.
+    /// Returns the insertion-order index, if the collection has one. It reuses the id of the `_id`
+    /// index, which has no entries of its own in this layout.
     pub fn arrival_index(&self) -> Option<Index> {
         self.arrivals.as_ref()?;
         Some(Index {
@@ -56,14 +55,14 @@ impl Collection {
         })
     }
 
-    /// What the entries of indexes say of a row: where arrivals are noted, its own goes with it, so
-    /// that equal keys come in their order.
+    /// Returns the row reference stored in index entries. It includes the insertion timestamp for
+    /// rows newer than the insertion-order index, so that equal keys sort in insertion order.
     pub(crate) fn reference<'k>(&self, arrival: Timestamp, row_key: &'k [u8]) -> RowReference<'k> {
         let is_later = self.arrivals.as_ref().is_some_and(|arrivals| arrival > arrivals.since);
         RowReference { arrival: is_later.then_some(arrival), row_key }
     }
 
-    /// What the order of arrival says of a row, if it is noted there.
+    /// Returns the row's entry in the insertion-order index, if it has one.
     pub(crate) fn note<'k>(
         &self,
         arrival: Timestamp,

@@ -1,8 +1,7 @@
-//! What each effect does to the catalogue.
+//! Applies effects to the catalog.
 //!
-//! Owns the one function by which a catalogue changes, used for applying and by a leader that looks
-//! ahead over effects it has proposed. Total and deterministic: an effect that does not fit is
-//! refused and changes nothing.
+//! Used both when applying the log and by the leader, to preview effects it has proposed.
+//! Deterministic: an invalid effect is rejected and changes nothing.
 
 use super::{
     Arrivals, Catalog, Collection, Derived, Index, IndexPlace, IndexState, IndexUses, Layout,
@@ -17,35 +16,36 @@ use quire_keys::{IndexKind, IndexSpec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Why an effect does not fit the catalogue. A leader that checks before it proposes never causes
-/// one; applying reports it as corruption.
+/// Why an effect is invalid for the catalog. The leader checks before proposing, so during apply
+/// this error means corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogError {
-    #[error("there is no such collection")]
+    #[error("collection not found")]
     NoCollection,
-    #[error("there is no such index")]
+    #[error("index not found")]
     NoIndex,
-    #[error("the name or id is taken")]
+    #[error("name or id already in use")]
     Taken,
-    #[error("the index specification does not hold")]
+    #[error("invalid index specification")]
     Spec,
-    #[error("the order of arrival is noted already, or is that of the rows")]
+    #[error("the insertion-order index already exists or does not apply to this collection")]
     Arrivals,
-    #[error("no state was saved under this name")]
+    #[error("named snapshot not found")]
     NoState,
     /// Only [`Catalog::check`] reports this.
     #[error(
-        "the options and index specifications of a collection may take at most 16 MiB together"
+        "a collection's options and index specifications must not exceed 16 MiB in total"
     )]
     TooLarge,
 }
 
 impl Catalog {
-    /// Checks that `effects` can be applied to this catalogue, without changing it.
+    /// Checks that `effects` can be applied to this catalog, without changing it.
     pub fn check(&self, effects: &[Effect]) -> Result<(), CatalogError> {
         let mut copy = self.clone();
         effects.iter().try_for_each(|effect| match effect {
-            // Which layers are written, and the counts, do not decide whether saving succeeds.
+            // Unwritten layers and document counts do not affect whether the snapshot can be
+            // created.
             Effect::SaveState { name, collections, free } => {
                 copy.save(name, (collections, *free), &BTreeSet::new(), |_| {
                     CollectionCounts::default()
@@ -63,8 +63,8 @@ impl Catalog {
         })
     }
 
-    /// Bounds the cost of applying an entry: each change to a collection, even a new multikey flag, rewrites its
-    /// whole catalogue record.
+    /// Bounds the cost of applying an entry: each change to a collection, even a new multikey flag,
+    /// rewrites its whole catalog record.
     fn check_record_size(&self, id: CollectionId) -> Result<(), CatalogError> {
         let collection = self.collection(id).ok_or(CatalogError::NoCollection)?;
         let specs = collection.indexes.iter().map(|index| index.spec.document.as_bytes().len());
@@ -72,7 +72,7 @@ impl Catalog {
         if bytes <= BYTES_MAX { Ok(()) } else { Err(CatalogError::TooLarge) }
     }
 
-    /// Makes the change of an effect; effects on rows and sessions change nothing.
+    /// Applies an effect to the catalog. Effects on rows, sessions and named snapshots are ignored.
     pub fn change(&mut self, effect: &Effect) -> Result<(), CatalogError> {
         match effect {
             Effect::CreateCollection { id, .. } => {
@@ -128,13 +128,14 @@ impl Catalog {
             Effect::ModifyIndex { collection, index, spec } => {
                 let spec = IndexSpec::parse(spec.clone()).map_err(|_| CatalogError::Spec)?;
                 self.edit_index(*collection, *index, |i| {
-                    // entries were made for this name and these fields
+                    // The name and key pattern cannot change, since existing entries depend on
+                    // them.
                     let same = spec.name == i.spec.name && spec.fields == i.spec.fields;
                     if !same {
                         return Err(CatalogError::Spec);
                     }
                     i.spec = Arc::new(spec);
-                    // An index that was hidden is another one to whoever asks whether it is of use.
+                    // Modifying an index, such as hiding it, resets its usage statistics.
                     i.uses = IndexUses::default();
                     Ok(())
                 })
@@ -145,7 +146,7 @@ impl Catalog {
             | Effect::DeleteRow { .. }
             | Effect::KeepImage { .. }
             | Effect::DropDatabase { .. }
-            // What becomes of saved states depends on what is stored.
+            // Named snapshot effects depend on stored data, so the state machine handles them.
             | Effect::SaveState { .. }
             | Effect::ForkCollection(_)
             | Effect::ForgetState { .. }
@@ -158,9 +159,9 @@ impl Catalog {
         }
     }
 
-    /// Notes that documents had arrays on the paths of these fields.
+    /// Marks the index fields in the bit mask `fields` as multikey.
     pub(crate) fn add_multikey(&mut self, collection: CollectionId, index: IndexId, fields: u32) {
-        // a missing index has no flag to set
+        // Ignore the error if the index no longer exists.
         let _ = self.edit_index(collection, index, |i| {
             i.multikey |= fields;
             Ok(())
@@ -210,7 +211,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// Leaves the version alone: what was planned before holds.
+    /// Creates or advances the insertion-order index. Keeps the collection version, since existing
+    /// plans remain valid.
     fn note_arrivals(&mut self, id: CollectionId, arrivals: Arrivals) -> Result<(), CatalogError> {
         let mut collection = self.collection(id).ok_or(CatalogError::NoCollection)?.clone();
         let goes_on =
@@ -253,11 +255,12 @@ impl Catalog {
     }
 }
 
-/// The index that a collection has from its beginning.
+/// Returns the specification of a collection's built-in index: on `_id`, or on the time field of a
+/// time series.
 fn first_index(options: RawDoc<'_>, layout: Layout) -> Result<IndexSpec, CatalogError> {
     let collation = options.get("collation").and_then(RawValue::as_document);
     let spec = match (TimeSeries::of(options), collation) {
-        // Rows that are keyed by `_id` compare as bytes, and no two of them have the same.
+        // Keying rows by `_id` requires unique ids that compare without a collation.
         (Some(_), _) | (_, Some(_)) if layout == Layout::ById => return Err(CatalogError::Spec),
         (Some(series), _) => IndexSpec::parse(series.time_index(options.get("expireAfterSeconds"))),
         (None, Some(collation)) => IndexSpec::on_id_by(collation),
@@ -298,7 +301,8 @@ fn add_index(
     Ok(())
 }
 
-/// The keys of the very last id would form a range without an end, which cannot be dropped.
+/// Returns false for the maximum id, whose key range has no upper bound and so could not be
+/// dropped.
 pub(super) fn has_end(id: u32) -> bool {
     id != u32::MAX
 }

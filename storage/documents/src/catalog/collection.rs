@@ -1,4 +1,4 @@
-//! One collection or view as the catalogue knows it.
+//! The catalog entry of a collection or view.
 
 use super::{Arrivals, Derived, Index, IndexState, TimeSeries};
 use crate::codec::Malformed;
@@ -12,14 +12,14 @@ use std::sync::Arc;
 /// How the rows of a collection are keyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// By the encoded `_id`; the index on `_id` is the rows themselves. [`Arrivals`] tell the order of
-    /// insertion where that is another one.
+    /// By the encoded `_id`, so the rows themselves serve as the `_id` index. A separate index
+    /// records insertion order if it differs.
     ById,
-    /// By the revision that inserted the row, so that their order is the order of insertion. For
-    /// capped collections and time series, and for those with a collation, by which `_id`s may be equal
-    /// whose bytes are not.
+    /// By the revision that inserted the row, which gives insertion order. Used for capped
+    /// collections, time series, and collections with a collation, where different bytes can be
+    /// equal `_id`s.
     ByRevision,
-    /// There are none: a view.
+    /// A view, which has no rows.
     View,
 }
 
@@ -42,15 +42,14 @@ impl Layout {
     }
 }
 
-/// The bounds of a capped collection.
+/// The size limits of a capped collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capped {
     pub bytes_max: i64,
     pub documents_max: Option<i64>,
 }
 
-/// A collection or view. `options` are kept as given to `create`, so that `listCollections` can show
-/// them again.
+/// A collection or view. `options` are stored as passed to `create`, for `listCollections`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Collection {
     pub id: CollectionId,
@@ -58,27 +57,28 @@ pub struct Collection {
     pub uuid: [u8; 16],
     pub options: DocBuf,
     pub layout: Layout,
-    /// Grows with every change to this collection's entry in the catalogue: a plan made under
-    /// another version does not hold.
+    /// Incremented on every change that can invalidate a query plan.
     pub version: u64,
-    /// There once a row came that broke the order of keys. No plan depends on it, so the version stays.
+    /// The insertion-order index, created when a row is first inserted out of key order. Changing
+    /// it does not increment `version`.
     pub arrivals: Option<Arrivals>,
-    /// The index on `_id` first, or that of a time series on its time; the others in the order of their
-    /// creation.
+    /// The built-in index (on `_id`, or on the time field of a time series), then the others in
+    /// creation order.
     pub indexes: Vec<Arc<Index>>,
-    /// Where its keys lie. It is empty, but for a collection that shares some with a saved state.
+    /// The layer stacks. Empty unless the collection shares data with a named snapshot.
     pub(crate) layers: Layers,
-    /// What is made of all this by those who ask it often; a new version begins without.
+    /// A cache of values computed from this entry, cleared when `version` changes.
     pub derived: Derived,
-    /// What this node was told of the collection, whichever version is there.
+    /// Member-local state for the collection, which survives version changes.
     pub lasting: Derived,
 }
 
 impl Collection {
-    /// The option by which documents are kept in the log as they were before each change.
+    /// The option that stores pre-images in the log.
     pub const IMAGES: &str = "changeStreamPreAndPostImages";
 
-    /// To be called with every change that a plan could depend on.
+    /// Increments the version and clears the derived cache. Call on every change that can affect a
+    /// plan.
     pub(super) fn begin_version(&mut self) {
         self.version = self.version.saturating_add(1);
         self.derived = Derived::default();
@@ -92,32 +92,32 @@ impl Collection {
         self.options.as_raw().get(name)
     }
 
-    /// Whether the collection was made as one whose natural order is that of `_id`.
+    /// Returns whether this is a clustered collection, whose natural order is `_id` order.
     pub fn is_clustered(&self) -> bool {
         self.option("clusteredIndex").is_some()
     }
 
-    /// The name under which clients know the order of `_id` in a collection that was made so.
+    /// Returns the name of the clustered index, if any.
     pub fn clustered_name(&self) -> Option<&str> {
         self.option("clusteredIndex")?.as_document()?.get("name")?.as_str()
     }
 
-    /// What is told of a time series, `None` for any other collection.
+    /// Returns the time series options, if this is a time series collection.
     pub fn time_series(&self) -> Option<TimeSeries<'_>> {
         TimeSeries::of(self.options.as_raw())
     }
 
-    /// The indexes but for the one that a collection has from its beginning.
+    /// Returns all indexes except the built-in one.
     pub fn added_indexes(&self) -> &[Arc<Index>] {
         self.indexes.get(1..).unwrap_or_default()
     }
 
-    /// The indexes that clients are shown: all but that of a time series on its time.
+    /// Returns the indexes visible to clients: all except a time series' internal time index.
     pub fn shown_indexes(&self) -> &[Arc<Index>] {
         if self.time_series().is_some() { self.added_indexes() } else { &self.indexes }
     }
 
-    /// The bounds of a capped collection, `None` for any other.
+    /// Returns the size limits, if this is a capped collection.
     pub fn capped(&self) -> Option<Capped> {
         self.option("capped").and_then(RawValue::as_bool).filter(|capped| *capped)?;
         let bytes_max = self.option("size").and_then(whole_number).unwrap_or(i64::MAX);
@@ -125,15 +125,15 @@ impl Collection {
         Some(Capped { bytes_max, documents_max })
     }
 
-    /// Whether documents are kept in the log as they were before each change. The oplog needs that of a time
-    /// series, to show the bucket of an updated or deleted measurement.
+    /// Returns whether pre-images are stored in the log. Time series always need them, so that the
+    /// oplog can report the bucket of an updated or deleted measurement.
     pub fn keeps_images(&self) -> bool {
         let images = self.option(Collection::IMAGES).and_then(RawValue::as_document);
         images.and_then(|images| images.get("enabled")?.as_bool()) == Some(true)
             || self.option("timeseries").is_some()
     }
 
-    /// The order in which queries and indexes compare that ask for none.
+    /// Returns the comparison order of the collection's default collation.
     pub fn order(&self) -> ValueOrder {
         match self.id_index() {
             Some(index) => index.spec.order.clone(),
@@ -145,7 +145,7 @@ impl Collection {
         }
     }
 
-    /// The index on `_id`; views and time series have none.
+    /// Returns the `_id` index. Views and time series have none.
     pub fn id_index(&self) -> Option<&Arc<Index>> {
         self.indexes.first().filter(|index| index.is_on_id())
     }
@@ -161,12 +161,11 @@ impl Collection {
         }
     }
 
-    /// The indexes whose builds are complete.
     pub fn ready_indexes(&self) -> impl Iterator<Item = &Arc<Index>> {
         self.indexes.iter().filter(|index| index.state == IndexState::Ready)
     }
 
-    /// The key under which a new document's row is stored.
+    /// Returns the row key for a new document.
     pub fn row_key(&self, doc: RawDoc<'_>, revision: Timestamp) -> Vec<u8> {
         match self.layout {
             Layout::ById | Layout::View => id_row_key(doc.get("_id").unwrap_or(RawValue::Null)),
@@ -175,14 +174,14 @@ impl Collection {
     }
 }
 
-/// The row key of a document with this `_id` in a collection laid out by `_id`.
+/// Returns the row key for an `_id`, in a collection keyed by `_id`.
 pub fn id_row_key(id: RawValue<'_>) -> Vec<u8> {
     let mut key = Vec::with_capacity(16);
     quire_keys::encode_value(&mut key, id);
     key
 }
 
-/// A number from options, where drivers send any numeric type.
+/// Reads an integer option, which drivers may send as an int32, int64 or double.
 fn whole_number(value: RawValue<'_>) -> Option<i64> {
     match value {
         RawValue::Int32(n) => Some(i64::from(n)),

@@ -1,21 +1,21 @@
-//! What is made of a collection's entry in the catalogue, kept as long as that entry.
+//! A cache slot attached to a collection's catalog entry.
 //!
-//! Filters are stored as documents, and storage knows no query language. Those who do would parse them
-//! anew for each query and each write, if there were no place for what they made of them; here it is
-//! found without a lock, and it goes when the last picture of the catalogue goes that has the entry.
+//! Storage keeps filters as documents and cannot parse them. Higher layers cache the parsed form
+//! here instead of reparsing it for every query and write. Lookup is lock-free, and the value is
+//! freed with the last catalog version that holds the entry.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
 
-/// A place for one value. It is no part of the state that members have in common.
+/// A type-erased slot for one cached value. Not part of the replicated state.
 #[derive(Clone, Debug, Default)]
 pub struct Derived {
     value: OnceLock<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Derived {
-    /// The value that is kept, which begins as its default. The first to ask decides of which type it
-    /// is; who asks for another gets one that is kept nowhere.
+    /// Returns the cached value, initialised to its default. The first caller fixes the type;
+    /// requesting another type returns an uncached default.
     pub fn value<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
         let kept = self.value.get_or_init(|| Arc::new(T::default()));
         Arc::clone(kept).downcast().unwrap_or_default()

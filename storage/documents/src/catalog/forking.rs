@@ -1,7 +1,7 @@
-//! Saving collections as they are, and having others begin as one was.
+//! Catalog changes for named snapshots and copy-on-write forks of collections.
 //!
-//! Owns which layers that takes ([`crate::layers`]): what was saved keeps those that there are, and whoever writes gets
-//! a new one. Of what is stored it has to be told which layers nobody has written, for those need none above them.
+//! A snapshot freezes a collection's current layers ([`crate::layers`]) and later writes go to a
+//! new layer. The caller reports which layers are still unwritten, since those need no new layer.
 
 use super::change::has_end;
 use super::{
@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Collection {
-    /// Everything of it that has keys, by the ids that it has itself.
+    /// Returns the collection's logical key spaces: one for its rows and one per index.
     fn own_layers(&self) -> Vec<KeyLayer> {
         let entries = self.indexes.iter().map(|index| KeyLayer::Entries(index.id.0));
         std::iter::once(KeyLayer::Rows(self.id.0)).chain(entries).collect()
@@ -26,25 +26,26 @@ impl Collection {
         self.layers.get(&own).cloned().unwrap_or_else(|| vec![own])
     }
 
-    /// The layers that it lies in.
+    /// Returns all layers that hold the collection's data.
     pub(crate) fn all_layers(&self) -> impl Iterator<Item = KeyLayer> {
         self.own_layers().into_iter().flat_map(move |own| self.layers_of(own))
     }
 
-    /// The layers that it is written in.
+    /// Returns the top layer of each stack, which receives writes.
     pub(crate) fn written_layers(&self) -> impl Iterator<Item = KeyLayer> {
         self.own_layers().into_iter().filter_map(move |own| self.layers_of(own).first().copied())
     }
 
-    /// Over how many layers it lies at the most. Whoever reads it looks into each.
+    /// Returns the height of the tallest layer stack, which is the number of layers a read may
+    /// search.
     pub fn depth(&self) -> usize {
         self.layers.values().map(Vec::len).max().unwrap_or(1)
     }
 }
 
 impl Catalog {
-    /// Saves collections as they are. From here on they are written in layers with ids from `free` on, but for what
-    /// lies in a layer that nobody has written yet.
+    /// Creates a named snapshot of the given collections. Later writes go to new layers with ids
+    /// starting at `free`, except where the top layer is still unwritten.
     pub(crate) fn save(
         &mut self,
         name: &Arc<str>,
@@ -85,12 +86,12 @@ impl Catalog {
         Ok(())
     }
 
-    /// Forgets a saved state. What began as one of it stays.
+    /// Drops a named snapshot. Collections forked from it are unaffected.
     pub(crate) fn forget_state(&mut self, name: &str) -> Result<(), CatalogError> {
         self.saved.remove(name).map(|_| ()).ok_or(CatalogError::NoState)
     }
 
-    /// Makes a collection that is as one was when it was saved, and gives what it holds.
+    /// Creates a collection as a fork of one in a named snapshot, and returns its counts.
     pub(crate) fn fork(
         &mut self,
         forked: &ForkedCollection,
@@ -132,7 +133,7 @@ impl Catalog {
 }
 
 impl Collection {
-    /// Has its keys of this id begin as those that lie in other layers.
+    /// Stacks the layer `own` on top of the layers `below`.
     fn lie_over(&mut self, own: KeyLayer, below: Vec<KeyLayer>) {
         if !below.is_empty() {
             self.layers.insert(own, [vec![own], below].concat());
@@ -141,7 +142,7 @@ impl Collection {
 }
 
 impl NextIds {
-    /// A layer of the same kind as another one, which nobody has used.
+    /// Allocates an unused layer of the same kind as `own`.
     fn layer_like(&mut self, own: KeyLayer) -> Option<KeyLayer> {
         let next = match own {
             KeyLayer::Rows(_) => &mut self.collection.0,

@@ -1,27 +1,27 @@
-//! One index as the catalogue knows it.
+//! The catalog entry of an index.
 
 use super::index_uses::IndexUses;
 use crate::{CollectionId, IndexId};
 use quire_keys::IndexSpec;
 use std::sync::Arc;
 
-/// How far an index has come.
+/// The build state of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IndexState {
-    /// Writers maintain it; rows from before may be missing.
+    /// Writes maintain the index, but existing rows may not be indexed yet.
     Building,
-    /// Complete: readers may use it.
+    /// The build is complete and queries may use the index.
     Ready,
 }
 
-/// Where the entries of an index are.
+/// Where the entries of an index are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IndexPlace {
-    /// The rows are the index: they are keyed by `_id`.
+    /// The rows serve as the index, because they are keyed by `_id`.
     Rows,
-    /// In keys of its own.
+    /// In the index's own key range.
     Entries,
-    /// Nowhere: see [`quire_keys::IndexKind::Unknown`].
+    /// Not stored: see [`quire_keys::IndexKind::Unknown`].
     Nowhere,
 }
 
@@ -30,12 +30,12 @@ pub enum IndexPlace {
 pub struct Index {
     pub id: IndexId,
     pub collection: CollectionId,
-    /// Shared with whoever plans queries over it.
+    /// Shared with the query planner.
     pub spec: Arc<IndexSpec>,
     pub state: IndexState,
     pub place: IndexPlace,
-    /// One bit for each field, counted from the first: set once a document had an array on the
-    /// field's path, and never cleared.
+    /// One bit per key field, set once a document has an array on that field's path and never
+    /// cleared.
     pub multikey: u32,
     pub uses: IndexUses,
 }
@@ -49,17 +49,17 @@ impl Index {
         self.multikey != 0
     }
 
-    /// True when some document had an array on the path of the `n`-th field.
+    /// Returns whether any document has had an array on the path of field `n`.
     pub fn is_field_multikey(&self, n: usize) -> bool {
         u32::try_from(n).is_ok_and(|n| self.multikey.checked_shr(n).is_some_and(|m| m & 1 == 1))
     }
 
-    /// True when a reader may use the index: complete, not hidden, and with entries.
+    /// Returns whether queries may use the index: it is ready, not hidden, and stored.
     pub fn is_usable(&self) -> bool {
         self.state == IndexState::Ready && !self.spec.hidden && self.place != IndexPlace::Nowhere
     }
 
-    /// True when the index has entries of its own for writers to maintain.
+    /// Returns whether the index has its own entries, which writes must maintain.
     pub(crate) fn is_maintained(&self) -> bool {
         self.place == IndexPlace::Entries
     }

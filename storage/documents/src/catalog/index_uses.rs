@@ -1,12 +1,12 @@
-//! How often queries have used an index.
+//! Index usage counters, for `$indexStats`.
 //!
-//! Each node counts for itself, from its start or the index's making on, and nothing of it is stored: it
-//! is no part of the state that members have in common, so that it changes no comparison of it either.
+//! Each member counts in memory, from startup or index creation. The counters are not replicated
+//! and are ignored when comparing catalogs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// The counter of one index, shared by all pictures of the catalogue that have the index.
+/// The usage counter of one index, shared by all catalog versions.
 #[derive(Clone, Debug, Default)]
 pub struct IndexUses {
     shared: Arc<Shared>,
@@ -15,24 +15,24 @@ pub struct IndexUses {
 #[derive(Debug, Default)]
 struct Shared {
     count: AtomicU64,
-    /// When the log made the index, in seconds since the epoch. Zero is before the node's start.
+    /// The index's creation time in seconds since the Unix epoch, or zero if it predates startup.
     made_at: OnceLock<u32>,
 }
 
 impl IndexUses {
-    /// Of an index that was there when the node started.
+    /// Returns a counter for an index loaded at startup.
     pub(crate) fn of_stored() -> IndexUses {
         let uses = IndexUses::default();
         uses.note_made(0);
         uses
     }
 
-    /// The first entry that touches the index is the one that made it.
+    /// Records the creation time. Only the first call has an effect.
     pub(crate) fn note_made(&self, seconds: u32) {
         let _ = self.shared.made_at.set(seconds);
     }
 
-    /// Counts one operation that uses the index, however often it looks into it.
+    /// Counts one operation that uses the index, regardless of how many lookups it does.
     pub fn add(&self) {
         self.shared.count.fetch_add(1, Ordering::Relaxed);
     }
@@ -41,7 +41,7 @@ impl IndexUses {
         self.shared.count.load(Ordering::Relaxed)
     }
 
-    /// The second in which counting began, unless that was at the node's start.
+    /// Returns when counting began, or `None` if it began at startup.
     pub fn since_seconds(&self) -> Option<u32> {
         self.shared.made_at.get().copied().filter(|seconds| *seconds > 0)
     }

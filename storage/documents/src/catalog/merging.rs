@@ -1,7 +1,8 @@
-//! Finds and removes layer boundaries that no saved state or fork needs any more.
+//! Finds and removes layer boundaries that no named snapshot or fork needs any more.
 //!
-//! Saving a state freezes a layer. When that state is replaced or dropped, every remaining reader sees the frozen layer
-//! and the one above it together, so the two can become one. [`crate::layers`] describes the layers.
+//! Creating a snapshot freezes a layer. Once that snapshot is replaced or dropped, every remaining
+//! reader sees the frozen layer together with the one above it, so the two can be merged. See
+//! [`crate::layers`].
 
 use super::{Catalog, Collection};
 use crate::CollectionId;
@@ -19,7 +20,7 @@ pub(crate) struct LayerMerge {
 }
 
 impl Catalog {
-    /// The possible merges, those nearest to the top of a stack first. They may overlap.
+    /// Returns the possible merges, those nearest the top of a stack first. They may overlap.
     pub(crate) fn layer_merges(&self) -> Vec<LayerMerge> {
         let saved = self.saved.values().flat_map(|state| &state.collections);
         let all = self.collections().chain(saved.map(|saved| &saved.collection));
@@ -44,7 +45,7 @@ impl Catalog {
         found.into_iter().filter_map(|(_, merge)| merge).collect()
     }
 
-    /// The depth of a collection, not counting layers that only await a merge.
+    /// Returns a collection's layer depth, not counting layers that await a merge.
     pub fn retained_depth(&self, collection: &Collection) -> usize {
         let merged: BTreeSet<KeyLayer> =
             self.layer_merges().iter().map(|merge| merge.upper).collect();
@@ -53,7 +54,8 @@ impl Catalog {
         collection.layers.values().map(retained).max().unwrap_or(1)
     }
 
-    /// Removes merged layers from all stacks. Returns the collections and saved states that changed.
+    /// Removes merged layers from all stacks. Returns the collections and named snapshots that
+    /// changed.
     pub(crate) fn remove_layers(
         &mut self,
         merged: &BTreeSet<KeyLayer>,

@@ -1,19 +1,19 @@
-//! A collection's entry in the catalogue as bytes.
+//! The on-disk encoding of a collection's catalog entry.
 //!
-//! | part | bytes |
+//! | field | encoding |
 //! |---|---|
-//! | format | 1: 1, or 2 where the order of arrival is noted, or 3 where keys lie in other layers |
-//! | id, database, name, uuid | u32, `text`, `text`, 16 |
+//! | format | u8: 1; 2 with an insertion-order index; 3 with layer stacks |
+//! | id, database, name, uuid | u32, `text`, `text`, 16 bytes |
 //! | layout, version | u8, u64 |
 //! | options | `doc` |
 //! | number of indexes | `len` |
-//! | each index: id, state, place, multikey, specification | u32, u8, u8, u32, `doc` |
-//! | only in format 2: since when arrivals are noted, whether rows are not | u64, flag |
-//! | of those, if there are any: the first and the last key | `bytes`, `bytes` |
-//! | only in format 3: whether arrivals are noted, and what format 2 has then | flag |
-//! | number of ids with layers, and each: whether it is an index's, itself, its layers | `len`; flag, u32, `len` and u32s |
+//! | each index: id, state, storage, multikey, specification | u32, u8, u8, u32, `doc` |
+//! | format 3: whether the next two rows are present | flag |
+//! | format 2: start of the insertion-order index, whether unindexed rows exist | u64, flag |
+//! | if they do: their first and last key | `bytes`, `bytes` |
+//! | format 3: number of stacks; each: is an index, id, layer ids | `len`; flag, u32, `len` and u32s |
 //!
-//! The record of the ids that are free is the format and two u32.
+//! The record of the next free ids is a format byte and two u32.
 
 use super::{
     Arrivals, Catalog, Collection, Derived, Index, IndexPlace, IndexState, IndexUses, Layout,
@@ -126,7 +126,7 @@ impl NextIds {
 }
 
 impl Catalog {
-    /// Puts a catalogue together from its records.
+    /// Rebuilds a catalog from its stored records.
     pub(crate) fn from_records(
         ids: NextIds,
         collections: Vec<Collection>,
@@ -189,7 +189,8 @@ fn read_layers(input: &mut ShapeReader<'_>) -> Result<Layers, Malformed> {
     Ok(layers)
 }
 
-/// The index on `_id` has options that its document does not show.
+/// Reads an index specification. The `_id` index is a special case, because it has options that its
+/// document omits.
 fn read_spec(input: &mut ShapeReader<'_>) -> Result<IndexSpec, Malformed> {
     let document = input.doc()?;
     let on_id = IndexSpec::on_id();

@@ -1,8 +1,8 @@
-//! States that were saved.
+//! Named snapshots: immutable copies of the catalog entries of some collections, with their layers
+//! ([`crate::layers`]).
 //!
-//! A saved state is a picture of some collections that nobody changes, with the layers that they lay in
-//! ([`crate::layers`]). It is no part of any database: it is found by its name alone, and nothing that goes through the
-//! collections comes across it.
+//! A named snapshot belongs to no database. It is found only by name and does not appear in
+//! collection listings.
 
 use super::Collection;
 use crate::CollectionId;
@@ -12,14 +12,14 @@ use std::sync::Arc;
 
 const FORMAT: u8 = 1;
 
-/// A collection or view as it was, and how many documents it had.
+/// A collection or view in a named snapshot, with its counts at that time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SavedCollection {
     pub collection: Arc<Collection>,
     pub counts: CollectionCounts,
 }
 
-/// See the module.
+/// The collections captured by a named snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SavedState {
     pub collections: Vec<SavedCollection>,

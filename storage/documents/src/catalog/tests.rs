@@ -32,7 +32,7 @@ fn catalog(effects: &[Effect]) -> Catalog {
 }
 
 #[test]
-fn databases_exist_while_they_hold_a_collection() {
+fn database_exists_while_it_has_collections() {
     let mut catalog = catalog(&[create(1, "b.x", Layout::ById), create(2, "a.y", Layout::View)]);
     assert_eq!(catalog.databases().collect::<Vec<_>>(), ["a", "b"]);
     assert_eq!(catalog.database_in_other_case("A"), Some("a"));
@@ -42,7 +42,7 @@ fn databases_exist_while_they_hold_a_collection() {
 }
 
 #[test]
-fn a_collection_starts_with_the_index_on_id_and_a_view_without() {
+fn collections_have_id_index_views_do_not() {
     let catalog = catalog(&[
         create(1, "a.rows", Layout::ById),
         create(2, "a.capped", Layout::ByRevision),
@@ -58,7 +58,7 @@ fn a_collection_starts_with_the_index_on_id_and_a_view_without() {
 }
 
 #[test]
-fn ids_grow_beyond_every_one_that_was_ever_used() {
+fn ids_are_never_reused() {
     let mut catalog = catalog(&[create(4, "a.b", Layout::ById), create_index(4, 50, "i")]);
     assert_eq!(catalog.next_ids().collection, CollectionId(5));
     assert_eq!(catalog.next_ids().index, IndexId(51));
@@ -68,7 +68,7 @@ fn ids_grow_beyond_every_one_that_was_ever_used() {
 }
 
 #[test]
-fn a_renamed_collection_is_found_under_its_new_name_only() {
+fn rename_moves_collection_to_new_name() {
     let mut catalog = catalog(&[create(1, "a.b", Layout::ById), create(2, "c.d", Layout::ById)]);
     let rename = |to, drop_target| Effect::RenameCollection {
         id: CollectionId(1),
@@ -84,7 +84,7 @@ fn a_renamed_collection_is_found_under_its_new_name_only() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_changes_nothing() {
+fn invalid_effects_leave_catalog_unchanged() {
     let before = catalog(&[create(1, "a.b", Layout::ById), create_index(1, 20, "i")]);
     let on_id = before.collection(CollectionId(1)).unwrap().id_index().unwrap().id;
     let collection = CollectionId(1);
@@ -92,7 +92,7 @@ fn what_does_not_fit_is_refused_and_changes_nothing() {
     for (effect, why) in [
         (create(1, "a.c", Layout::ById), CatalogError::Taken),
         (create(2, "a.b", Layout::ById), CatalogError::Taken),
-        // the keys of the last id have no end and could not be dropped
+        // The key range of the maximum id has no upper bound and could not be dropped.
         (create_index(1, u32::MAX, "j"), CatalogError::Taken),
         (create_index(9, 21, "j"), CatalogError::NoCollection),
         (create_index(1, 21, "i"), CatalogError::Taken),
@@ -112,7 +112,7 @@ fn what_does_not_fit_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn every_change_of_a_collection_gives_it_a_new_version() {
+fn every_change_increments_collection_version() {
     let mut catalog = catalog(&[create(1, "a.b", Layout::ById)]);
     let collection = CollectionId(1);
     let hidden = DocBuf::from(&doc! { "key": { "a": 1 }, "name": "i", "hidden": true });
@@ -133,7 +133,7 @@ fn every_change_of_a_collection_gives_it_a_new_version() {
 }
 
 #[test]
-fn a_copy_keeps_what_it_showed() {
+fn cloned_catalog_is_isolated_from_changes() {
     let before = catalog(&[create(1, "a.b", Layout::ById)]);
     let mut after = before.clone();
     after.change(&create_index(1, 20, "i")).unwrap();
@@ -145,7 +145,7 @@ fn a_copy_keeps_what_it_showed() {
 }
 
 #[test]
-fn a_record_comes_back_as_it_was_written() {
+fn catalog_record_round_trips() {
     let mut catalog = catalog(&[
         create(1, "a.b", Layout::ByRevision),
         create_index(1, 20, "i"),
@@ -162,7 +162,7 @@ fn a_record_comes_back_as_it_was_written() {
 }
 
 #[test]
-fn what_is_made_of_a_collection_goes_with_its_version() {
+fn derived_cache_is_cleared_on_new_version() {
     let mut catalog = Catalog::default();
     catalog.change(&create(1, "db.c", Layout::ById)).unwrap();
     let made = |catalog: &Catalog| {
@@ -177,5 +177,5 @@ fn what_is_made_of_a_collection_goes_with_its_version() {
         assert_eq!(made(&catalog).get(), None, "{change:?}");
     }
     let collection = catalog.collection(CollectionId(1)).unwrap();
-    assert_eq!(*collection.derived.value::<u32>(), 0, "of another type");
+    assert_eq!(*collection.derived.value::<u32>(), 0, "another type must get a default value");
 }

@@ -1,25 +1,25 @@
-//! Time series: collections whose documents tell when something was measured, and of what.
+//! Time series options in the catalog.
 //!
-//! Owns what makes a collection one. Its rows lie in the order in which they came. In place of an index on
-//! `_id`, which measurements may share, it has one on the time, by which they also expire.
+//! A time series collection stores rows in insertion order. Measurements may share an `_id`, so it
+//! has an internal index on the time field instead, which also drives expiry.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 
-/// The fields that tell it.
+/// The field names of a time series collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeSeries<'a> {
-    /// When it was measured: a date.
+    /// The field that holds the measurement's date.
     pub time_field: &'a str,
-    /// Of what, where that is told.
+    /// The optional field that identifies the series.
     pub meta_field: Option<&'a str>,
 }
 
-/// The name of the index that no client is shown, and what tells it from any that clients make.
+/// The name of the internal time index.
 const TIME_INDEX: &str = "_time_";
 const IS_OWN: &str = "ofTimeSeries";
 
 impl<'a> TimeSeries<'a> {
-    /// What the options of a collection say of it; `None` for those that are no time series.
+    /// Parses collection options. Returns `None` if they do not describe a time series.
     pub fn of(options: RawDoc<'a>) -> Option<TimeSeries<'a>> {
         let series = options.get("timeseries").and_then(RawValue::as_document)?;
         let time_field = series.get("timeField").and_then(RawValue::as_str)?;
@@ -27,7 +27,8 @@ impl<'a> TimeSeries<'a> {
         Some(TimeSeries { time_field, meta_field })
     }
 
-    /// The index that such a collection has from its beginning. `expire_after` is the option of that name.
+    /// Returns the specification of the internal time index. `expire_after` is the collection's
+    /// `expireAfterSeconds`.
     pub fn time_index(self, expire_after: Option<RawValue<'_>>) -> DocBuf {
         let mut spec = index(TIME_INDEX, &[self.time_field]);
         spec.append_bool(IS_OWN, true);
@@ -37,12 +38,13 @@ impl<'a> TimeSeries<'a> {
         spec.finish()
     }
 
-    /// Whether it is an index that no client is shown.
+    /// Returns whether `spec` is the internal time index.
     pub fn has_made(spec: RawDoc<'_>) -> bool {
         spec.get(IS_OWN).is_some()
     }
 
-    /// The index that clients find there when they have made such a collection.
+    /// Returns the specification of the default index on the meta and time fields, if there is a
+    /// meta field.
     pub fn meta_index(self) -> Option<DocBuf> {
         let meta_field = self.meta_field?;
         let name = format!("{meta_field}_1_{}_1", self.time_field);
@@ -69,7 +71,7 @@ mod tests {
     use quire_keys::IndexSpec;
 
     #[test]
-    fn the_options_tell_the_fields_and_these_the_indexes() {
+    fn options_determine_fields_and_indexes() {
         let options = doc! {"timeseries": {"timeField": "at", "metaField": "of"}};
         let options = DocBuf::from(&options);
         let series = TimeSeries::of(options.as_raw()).unwrap();

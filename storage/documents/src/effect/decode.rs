@@ -1,4 +1,4 @@
-//! Reading effects, every byte checked: they may come from a peer.
+//! Decoding of effects. Input may come from a peer, so it is fully validated.
 
 use super::encode::{VERSION, tag};
 use super::{
@@ -13,7 +13,7 @@ use quire_log::{Bytes, Timestamp};
 use std::sync::Arc;
 
 impl Effects {
-    /// Reads the payload of an entry.
+    /// Decodes the payload of a log entry.
     pub fn decode(bytes: &Bytes) -> Result<Effects, Malformed> {
         let version = *bytes.first().ok_or(Malformed::Short)?;
         if version != VERSION {
@@ -23,7 +23,7 @@ impl Effects {
         input.u8()?;
         let wall_millis = input.i64()?;
         let names = EntryNames::read(&mut input)?;
-        // the smallest effect drops a database with a name of one letter: tag, length, letter
+        // The smallest effect takes three bytes: dropping a database with a one-letter name.
         let count = input.count(3)?;
         let effects = (0..count).map(|_| read(&mut input, bytes)).collect::<Result<Vec<_>, _>>()?;
         input.end()?;
@@ -112,7 +112,7 @@ fn read_state_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect, Mal
     })
 }
 
-/// The name of a saved state, which is never empty.
+/// Reads the name of a named snapshot, which must not be empty.
 fn read_state(input: &mut ShapeReader<'_>) -> Result<Arc<str>, Malformed> {
     let name = input.text()?;
     if name.is_empty() { Err(Malformed::Namespace) } else { Ok(name.into()) }
@@ -228,7 +228,7 @@ fn read_index_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect, Mal
     })
 }
 
-/// Specifications are checked here, so that applying one cannot fail.
+/// Reads and validates an index specification, so that applying it cannot fail.
 fn read_spec(input: &mut ShapeReader<'_>) -> Result<DocBuf, Malformed> {
     let spec = input.doc()?;
     IndexSpec::parse(spec.clone()).map_err(|_| Malformed::IndexSpec)?;

@@ -1,15 +1,15 @@
-//! Documents of effects, which have no copy of their own.
+//! Reference-counted documents, which let effects avoid copies.
 
 use quire_bson::{DocBuf, RawDoc};
 use quire_log::Bytes;
 use std::sync::Arc;
 
-/// A document that somebody else has, too. Equal when its bytes are.
+/// A document that shares its buffer with another owner. Equality is bytewise.
 #[derive(Clone)]
 pub enum SharedDoc {
-    /// Whoever planned the effect, for those who write the row next.
+    /// Shared with the leader's pending writes, for later writes to the same row.
     Planned(Arc<DocBuf>),
-    /// The entry that the effect was read from.
+    /// Shared with the log entry it was decoded from.
     Read(Bytes),
 }
 

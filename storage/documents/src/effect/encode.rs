@@ -24,11 +24,11 @@ use quire_bson::RawDoc;
 use quire_keys::SESSION_BYTES;
 use quire_log::{Bytes, Timestamp};
 
-/// The version of everything below. A new field or a changed meaning needs a new one, which differs
-/// from all before it in more than one bit.
+/// The current format version. Any format change needs a new number that differs from all earlier
+/// ones in at least two bits.
 pub(super) const VERSION: u8 = 8;
 
-/// The tag of each effect. A number is never used for something else.
+/// Effect tags. A number is never reused.
 pub(super) mod tag {
     pub(in crate::effect) const INSERT_ROW: u8 = 1;
     pub(in crate::effect) const REPLACE_ROW: u8 = 2;
@@ -58,7 +58,7 @@ pub(super) mod tag {
 }
 
 impl Effects {
-    /// The payload of an entry.
+    /// Encodes the effects as a log entry payload.
     pub fn encode(&self) -> Bytes {
         let bytes: usize = self.effects.iter().map(Effect::encoded_bytes).sum();
         let bytes = bytes.saturating_add(self.names.encoded_bytes());
@@ -73,14 +73,14 @@ impl Effects {
         out.seal().into()
     }
 
-    /// How long the documents are that they leave out.
+    /// Returns the total size of the updated documents that the entry omits in favour of diffs.
     pub fn left_out_bytes(&self) -> usize {
         self.effects.iter().map(Effect::left_out_bytes).fold(0, usize::saturating_add)
     }
 }
 
 impl Effect {
-    /// How long a document is that the effect leaves out, and that everybody has to make.
+    /// Returns the size of the updated document if the effect logs only a diff, and zero otherwise.
     pub fn left_out_bytes(&self) -> usize {
         match self {
             Effect::UpdateRow { row: UpdatedRow::Patched { bytes, .. }, .. } => *bytes,
@@ -88,7 +88,7 @@ impl Effect {
         }
     }
 
-    /// About how many bytes the effect takes in an entry, for cutting batches to size.
+    /// Estimates the encoded size, for limiting batch sizes.
     pub fn encoded_bytes(&self) -> usize {
         const FIXED: usize = 32;
         let more = match self {
@@ -286,7 +286,7 @@ fn write_part(out: &mut ShapeWriter, part: &TransactionPart) {
     out.revision(part.time_before);
 }
 
-/// A flag that says whether the document is there, and what goes with that.
+/// Writes a flag for whether the full document is included, then the variant's fields.
 fn write_updated(out: &mut ShapeWriter, row: &UpdatedRow) {
     match row {
         UpdatedRow::Whole { doc, before } => {
@@ -303,7 +303,7 @@ fn write_updated(out: &mut ShapeWriter, row: &UpdatedRow) {
     }
 }
 
-/// A document, or what differs in it, as it is from a revision on, and the partial indexes that take it in.
+/// Writes a revision, a document or diff, and the partial indexes that the document matches.
 fn write_document(
     out: &mut ShapeWriter,
     revision: Timestamp,

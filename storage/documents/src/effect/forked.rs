@@ -1,14 +1,15 @@
-//! A collection that begins as one was when a state was saved.
+//! The effect that forks a collection from a named snapshot.
 
 use crate::{CollectionId, IndexId, Namespace};
 use std::sync::Arc;
 
-/// See the module. Its indexes get ids one behind the other, from that of the one on `_id` on.
+/// A new collection forked from a named snapshot. Its indexes get consecutive ids, starting at
+/// `id_index`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForkedCollection {
-    /// The name of the saved state.
+    /// The name of the source snapshot.
     pub state: Arc<str>,
-    /// The collection as it was there.
+    /// The id of the source collection in the snapshot.
     pub from: CollectionId,
     pub id: CollectionId,
     pub namespace: Namespace,

@@ -1,23 +1,22 @@
-//! What the collections and indexes of an entry were called when it was planned.
+//! The collection names and index specifications recorded in a log entry for oplog readers.
 //!
-//! Owns a part of the entry that is for the oplog's readers alone. Effects go by ids, which stay when
-//! names change; whoever reads an entry long after it was applied could not tell otherwise what a
-//! dropped collection had been. Applying does not look at it.
+//! Effects refer to ids, which a later reader could not resolve after a rename or drop. Applying
+//! ignores this section.
 
 use super::Malformed;
 use crate::codec::{ShapeReader, ShapeWriter};
 use crate::{Catalog, CollectionId, Effect, IndexId, Namespace, TimeSeries};
 use quire_bson::DocBuf;
 
-/// What a view has in place of its own, which nobody ever sees. So it is told from a collection. To those who read the
-/// log a time series is a view too, as in MongoDB.
+/// The placeholder UUID that marks a view. As in MongoDB, oplog readers see a time series
+/// collection as a view too.
 const NO_UUID: [u8; 16] = [0; 16];
 
-/// One collection, as it was.
+/// A collection's identity at the time of the entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollectionName {
     pub id: CollectionId,
-    /// Zeros of a view or a time series.
+    /// All zeros for a view or time series.
     pub uuid: [u8; 16],
     pub namespace: Namespace,
     /// The time field and the meta field of a time series.
@@ -30,27 +29,27 @@ impl CollectionName {
         Some(TimeSeries { time_field, meta_field: meta_field.as_deref() })
     }
 
-    /// The UUID, unless it is a view or a time series.
+    /// Returns the UUID, or `None` for a view or time series.
     pub fn shown_uuid(&self) -> Option<&[u8; 16]> {
         Some(&self.uuid).filter(|uuid| **uuid != NO_UUID)
     }
 }
 
-/// The names behind the ids of one entry.
+/// The names of the collections and indexes that one log entry refers to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EntryNames {
-    /// Each collection that is not created by the entry itself.
+    /// The collections that existed before the entry.
     pub collections: Vec<CollectionName>,
-    /// The specifications of indexes that are dropped or complete.
+    /// The specifications of the indexes that the entry drops or completes.
     pub indexes: Vec<(IndexId, DocBuf)>,
 }
 
-/// A collection takes its id, its UUID and two lengths at least; an index its id and a document.
+/// Minimum encoded size of a collection name: id, UUID and two lengths.
 const COLLECTION_BYTES_LEAST: usize = 22;
 const INDEX_BYTES_LEAST: usize = 9;
 
 impl EntryNames {
-    /// Those that stand in the catalogue behind the ids of these effects.
+    /// Looks up the names for `effects` in the catalog.
     pub fn of(effects: &[Effect], catalog: &Catalog) -> EntryNames {
         let mut names = EntryNames::default();
         for effect in effects {
@@ -68,7 +67,7 @@ impl EntryNames {
     }
 
     fn add(&mut self, catalog: &Catalog, id: CollectionId) {
-        // An entry is about one collection nearly always, and about few in any case.
+        // A linear search suffices: an entry touches few collections, usually one.
         if self.collection(id).is_some() {
             return;
         }
@@ -83,8 +82,8 @@ impl EntryNames {
         }
     }
 
-    /// Adds collections that some of these effects create, and that others of them are about: those may stand in
-    /// other entries of their transaction.
+    /// Adds the collections that `effects` create, since other entries of the same transaction may
+    /// refer to them.
     pub fn add_created(&mut self, effects: &[Effect]) {
         for effect in effects {
             if let Effect::CreateCollection { id, uuid, namespace, .. } = effect
@@ -96,7 +95,7 @@ impl EntryNames {
         }
     }
 
-    /// Those of them that stand behind the ids of some effects on rows.
+    /// Returns only the collection names that the given row effects refer to.
     pub fn only_of(&self, effects: &[Effect]) -> EntryNames {
         let mut names = EntryNames::default();
         for id in effects.iter().filter_map(Effect::collection) {

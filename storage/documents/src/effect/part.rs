@@ -1,19 +1,20 @@
-//! Where an entry stands in a transaction that takes several.
+//! The header of one entry of a multi-entry transaction.
 
 use crate::session::SessionKey;
 use quire_log::Timestamp;
 
-/// What the readers of the log have to know of a part, because they read one at a time.
+/// An entry's position within a multi-entry transaction, for log readers that see one entry at a
+/// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionPart {
     pub session: SessionKey,
     pub number: i64,
-    /// The time of the entry that commits the transaction.
+    /// The timestamp of the commit entry.
     pub commit: Timestamp,
-    /// How many effects the parts before have; none, in the first one.
+    /// The number of effects in earlier parts.
     pub effects_before: u64,
-    /// So many of them are operations in the oplog.
+    /// The number of oplog operations in earlier parts.
     pub operations_before: u64,
-    /// When the last of them took place; zero in the first part.
+    /// The timestamp of the last operation in earlier parts; zero in the first part.
     pub time_before: Timestamp,
 }

@@ -244,20 +244,21 @@ fn effects() -> impl Strategy<Value = Effects> {
 
 proptest! {
     #[test]
-    fn effects_come_back_as_they_were_written(effects in effects()) {
+    fn effects_round_trip(effects in effects()) {
         prop_assert_eq!(Effects::decode(&effects.encode()), Ok(effects));
     }
 
     #[test]
-    fn cut_effects_are_refused(effects in effects(), part in 0.0..1.0_f64) {
+    fn truncated_payload_is_rejected(effects in effects(), part in 0.0..1.0_f64) {
         let bytes = effects.encode();
         let cut = (bytes.len() as f64 * part) as usize;
         prop_assert!(Effects::decode(&bytes.slice(..cut)).is_err());
     }
 
-    /// What a damaged payload decodes to has that payload as its only encoding.
+    /// The encoding is canonical: a corrupted payload that still decodes must re-encode to the same
+    /// bytes.
     #[test]
-    fn damaged_effects_are_refused_or_mean_something_else(
+    fn bit_flips_never_decode_to_original(
         effects in effects(), at in any::<prop::sample::Index>(), bit in 0..8_u8,
     ) {
         let mut damaged = effects.encode().to_vec();
@@ -276,7 +277,7 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in bytes()) {
         let _ = Effects::decode(&Bytes::from(bytes.clone()));
-        // past the version, so that the rest is reached
+        // Prepend a valid version, so that decoding reaches the rest.
         let _ = Effects::decode(&sealed(&[&[8], &bytes[..]].concat()));
     }
 }
@@ -287,16 +288,16 @@ fn sealed(body: &[u8]) -> Bytes {
 }
 
 #[test]
-fn an_unknown_version_is_named() {
+fn unknown_version_is_reported() {
     let mut bytes = Effects::default().encode().to_vec();
     bytes[0] = 9;
     assert_eq!(Effects::decode(&bytes.into()), Err(Malformed::Format(9)));
 }
 
 #[test]
-fn a_length_beyond_the_payload_allocates_nothing() {
+fn oversized_count_is_rejected_before_allocating() {
     const MANY: &[u8] = &[0xFF, 0xFF, 0xFF, 0xFF, 0x0F];
-    // version, wall clock, no names of collections or indexes, then four thousand million effects
+    // Version, wall clock, then a count of four billion collections, indexes or effects.
     for before in [&[][..], &[0], &[0, 0]] {
         let bytes = [&[8][..], &[0; 8], before, MANY].concat();
         assert_eq!(Effects::decode(&sealed(&bytes)), Err(Malformed::Short));
@@ -309,7 +310,7 @@ fn deletion(id: Option<DocBuf>, before: Option<PriorRow>) -> Effect {
 }
 
 #[test]
-fn the_bytes_of_an_effect_are_those_of_the_table() {
+fn encoding_matches_documented_format() {
     let collection = CollectionName {
         series_fields: None,
         id: CollectionId(2),

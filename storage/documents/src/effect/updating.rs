@@ -1,50 +1,51 @@
-//! What an update leaves in the log: what differs, and the new document only where it is small.
+//! How updates are logged: always as a diff, plus the full new document if it is small.
 //!
-//! Owns that choice. A document that is left out is made again by each other member of the row that it has,
-//! which has to be read for it; one that stands in the log costs its bytes there, on the way to other
-//! members and on their disks.
+//! Omitting the document saves log space, network traffic and disk writes, but each follower must
+//! then read the old row to rebuild it.
 
 use super::{PriorRow, SharedDoc};
 use quire_bson::difference::{self, WholeValues};
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_log::Timestamp;
 
-/// The length from which on a document is left out.
+/// The size from which an updated document is omitted from the log and only its diff is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeftOutFrom(pub usize);
 
 impl LeftOutFrom {
-    /// A disk writes so much at once, however little it is. Of a document of 4,200 bytes 0.4 KiB are written then
-    /// instead of 4.5, by every member (`tests/bench`).
+    /// The threshold with followers: one disk block. For a 4,200-byte document, each member then
+    /// writes 0.4 KiB instead of 4.5 (`tests/bench`).
     pub const WITH_OTHERS: LeftOutFrom = LeftOutFrom(4 << 10);
 
-    /// Without other members no row is read for it but after a crash. What is shorter takes less than its entry.
+    /// The threshold on a single node, which rebuilds documents only after a crash. Smaller
+    /// documents cost less than the entry itself.
     pub const ALONE: LeftOutFrom = LeftOutFrom(512);
 }
 
-/// Where the new document of an updated row comes from.
+/// How the new document of an updated row is obtained.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdatedRow {
-    /// It stands beside the difference, with what was in its place.
+    /// The entry contains the full document and the old row's metadata.
     Whole { doc: SharedDoc, before: PriorRow },
-    /// It is made of the row that is there, which has the revision `seen`, and is `bytes` long then. Its
-    /// `_id` stands alone in a document, for the oplog's readers. `made` is in no entry: who proposes the
-    /// effect has the new document, and knows what was in its place.
+    /// The document is rebuilt by applying the diff to the row at revision `seen`, giving `bytes`
+    /// bytes. `id` holds the `_id` for oplog readers. The optional document is not logged: it lets
+    /// the proposer skip the rebuild.
     Patched { seen: Timestamp, bytes: usize, id: DocBuf, made: Option<(SharedDoc, PriorRow)> },
 }
 
-/// What an update changes of a document.
+/// The diff that an update makes to a document.
 #[derive(Clone, Debug)]
 pub struct RowDifference {
-    /// In the form of [`quire_bson::difference`].
+    /// The diff, in MongoDB's `$v: 2` oplog delta format.
     pub document: DocBuf,
-    /// The `_id`, where the log needs no more than that and the difference.
+    /// The document's `_id`, set if the log needs only the diff and not the full document.
     pub suffices_with: Option<DocBuf>,
 }
 
 impl RowDifference {
-    /// `whole` are the values that operators have made, where the change is theirs. Who leaves a document
-    /// out has tried whether the others will have it: no two fields of it may have one name.
+    /// Computes the diff. `whole` lists the paths that update operators replaced, if any. A large
+    /// document is omitted only if the diff reproduces it exactly, which duplicate field names can
+    /// prevent.
     pub fn between(
         before: RawDoc<'_>,
         after: RawDoc<'_>,
@@ -65,7 +66,7 @@ impl RowDifference {
     }
 }
 
-/// The `_id` of a document, alone in one.
+/// Returns a document containing only the `_id` of `doc`.
 pub fn id_alone(doc: RawDoc<'_>) -> Option<DocBuf> {
     let mut alone = DocBuilder::new();
     alone.append("_id", doc.get("_id")?);
@@ -77,7 +78,7 @@ mod tests {
     use super::{LeftOutFrom, RowDifference};
     use quire_bson::{DocBuf, DocBuilder, RawValue};
 
-    /// A long document with these fields, and an array whose items have these names.
+    /// Builds a large document with the given fields and an array with the given element keys.
     fn document(fields: &[(&str, i32)], items: &[&str]) -> DocBuf {
         let mut list = DocBuilder::new();
         items.iter().for_each(|name| _ = list.append_i32(name, 0));
@@ -88,9 +89,9 @@ mod tests {
         document.finish()
     }
 
-    /// Other members would have another document than the primary.
+    /// Otherwise followers would diverge from the primary.
     #[test]
-    fn a_document_that_the_difference_does_not_make_to_the_byte_is_not_left_out() {
+    fn inexact_diff_keeps_full_document() {
         let plain = document(&[("a", 1)], &["0"]);
         for (before, after, is_left_out) in [
             (&plain, document(&[("a", 2)], &["0", "1"]), true),

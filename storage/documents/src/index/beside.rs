@@ -1,11 +1,11 @@
-//! The values of a document that stand in an index beside what is made of it.
+//! Key generation for the ordinary fields of a compound special index, such as a wildcard index.
 
 use super::expand::expand_fields;
 use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::RawDoc;
 use quire_keys::{IndexField, IndexSpec, skip_value};
 
-/// The keys that the fields which are not `made` would have alone. Where they have arrays is noted in
+/// Returns the keys of the fields for which `is_special` is false, and adds their array bits to
 /// `multikey`.
 pub(super) fn keys_beside(
     spec: &IndexSpec,
@@ -24,12 +24,12 @@ pub(super) fn keys_beside(
     Ok(keys)
 }
 
-/// The mark of one field.
+/// Returns the multikey bit of field `n`.
 pub(super) fn bit(n: usize) -> u32 {
     u32::try_from(n).ok().and_then(|n| 1_u32.checked_shl(n)).unwrap_or(0)
 }
 
-/// Divides encoded values behind the first `count`.
+/// Splits a sequence of encoded values after the first `count`.
 pub(super) fn split_values(values: &[u8], count: usize) -> (&[u8], &[u8]) {
     let end = (0..count).fold(0, |end, _| {
         let next = values.get(end..).and_then(skip_value);

@@ -1,26 +1,27 @@
-//! Bounds the memory and CPU time that the index entries of one document cost.
+//! Bounds the memory and CPU time that one document's index entries can cost.
 //!
-//! The cost is measured in bytes: those of the index entries, each of which repeats the row key, plus
-//! a charge for work that produces no bytes, such as scanning fields. One unit stands for a few dozen
-//! nanoseconds at most. Charges are deterministic, so the leader computes before it proposes an entry
-//! exactly what every member computes when it applies the entry.
+//! Cost is measured in bytes: those of the index entries, each of which repeats the row key, plus a
+//! charge for work that produces no bytes, such as scanning fields. One unit is at most a few dozen
+//! nanoseconds. Charges are deterministic, so the leader computes before proposing exactly what
+//! every member computes when applying.
 //!
-//! All indexes of a collection share one budget, in catalogue order. A document gets entries in an index
-//! only if the budget lasts up to and including that index; writers and index builds both check this.
-//! New indexes are appended, and dropping one only frees budget, so the budget always suffices to find
-//! all entries of a stored document again. Deleting it is therefore always possible, at a bounded cost.
-//! For the same reason, charges must never be raised for documents that are already stored.
+//! All indexes of a collection share one budget, in catalog order. A document gets entries in an
+//! index only if the budget lasts through that index; writes and index builds both check this. New
+//! indexes are appended and dropping one only frees budget, so a stored document's entries can
+//! always be regenerated and deleted at bounded cost. For the same reason, charges must never be
+//! raised for documents that are already stored.
 
 use super::{IndexKeys, KeyError, add_keys};
 use crate::{Index, IndexPlace};
 use quire_bson::{RawDoc, RawValue};
 use quire_collation::ValueOrder;
 
-/// The most that one version of a document may cost in all indexes together. An update can cost twice
-/// as much: it removes the old entries and adds the new ones.
+/// The maximum cost of one document version across all indexes. An update can cost twice this,
+/// since it removes the old entries and adds new ones.
 pub const KEY_COST_MAX: usize = 64 << 20;
 
-/// What an entry costs besides its key and row key: index id, arrival time and the engine's record.
+/// Per-entry overhead besides the key and row key: index id, insertion timestamp and the engine's
+/// record.
 const ENTRY_COST: usize = 20;
 
 /// Entries of this length and above cost double if a document has several in one index: the engine also keeps
@@ -30,7 +31,7 @@ const LONG_ENTRY_BYTES: usize = 4 << 10;
 /// Reading this many bytes of a stored document costs one unit.
 const READ_BYTES_PER_UNIT: usize = 16;
 
-/// An interruptible generator asks whether to continue after this much work.
+/// An interruptible generator polls for interruption after this much work.
 const POLL_EVERY: usize = 64 << 10;
 
 /// The cost spent so far on one document.
@@ -48,7 +49,7 @@ impl KeyBudget {
         KEY_COST_MAX.saturating_sub(self.spent)
     }
 
-    /// Once this has failed, every later charge fails too.
+    /// Adds to the cost. After one failure, all later charges fail too.
     pub(super) fn charge(&mut self, cost: usize) -> Result<(), KeyError> {
         self.spent = self.spent.saturating_add(cost);
         if self.spent < self.checked_up_to { Ok(()) } else { self.check() }
@@ -84,7 +85,7 @@ impl KeyBudget {
         if is_charged { self.charge(bytes) } else { Ok(()) }
     }
 
-    /// [`RawDoc::get`], charged by the number of fields that it skips.
+    /// Like [`RawDoc::get`], but charges for each field scanned.
     pub(super) fn field<'d>(
         &mut self,
         doc: RawDoc<'d>,
@@ -99,7 +100,7 @@ impl KeyBudget {
         Ok(found.map(|element| element.value()))
     }
 
-    /// The element of `array` that a path component names by its position, charged likewise.
+    /// Returns the array element at the position that `name` spells, charging for the scan.
     pub(super) fn element<'d>(
         &mut self,
         array: RawDoc<'d>,
@@ -133,7 +134,7 @@ impl<'d> KeyGenerator<'d> {
     }
 
     /// Returns the keys for the next index, ignoring its partial filter. Indexes must be passed in
-    /// catalogue order.
+    /// catalog order.
     pub fn keys(&mut self, index: &Index) -> Result<IndexKeys, KeyError> {
         let mut keys = IndexKeys::default();
         match index.place {
@@ -158,7 +159,7 @@ impl<'d> KeyGenerator<'d> {
         Ok(keys)
     }
 
-    /// The cost of all calls so far, including those that failed.
+    /// Returns the cost of all calls so far, including failed ones.
     pub fn cost(&self) -> usize {
         self.budget.spent.min(KEY_COST_MAX)
     }

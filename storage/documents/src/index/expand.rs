@@ -1,13 +1,12 @@
-//! Turning one document into the keys it has, arrays expanded.
+//! Key generation for regular and hashed indexes, including multikey expansion.
 //!
-//! All fields of an index are followed at once. When their paths end without meeting an array there
-//! is one key. When some meet the *same* array there is one key (or more, further down) for each of
-//! its elements, and every field whose path runs through that array takes its value from the same
-//! element. Two different arrays at one level would need their product and are refused.
+//! All field paths are followed together. Without arrays there is one key. Fields that pass through
+//! the *same* array produce keys per element, each taking its value from that element. Different
+//! arrays at one level (parallel arrays) are rejected.
 //!
-//! The rules that clients see: a missing value is null, an empty array at the end of a path is
-//! undefined, an array inside an array is a value of its own, and a number in a path names a
-//! position of an array or a field of its elements but never both.
+//! As in MongoDB, a missing value is indexed as null, an empty array at the end of a path as
+//! undefined, and a nested array as a single value. A numeric path component may match an array
+//! position or a field of the elements, but not both.
 
 use super::path::{PathEnd, Positional, follow, follow_position, split};
 use super::{IndexKeys, KeyBudget, KeyError};
@@ -15,28 +14,28 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_collation::ValueOrder;
 use quire_keys::{FieldOrder, IndexField, IndexSpec, MISSING_TYPE, encode_field, value_type};
 
-/// How far one field of the index has come: its path still to go, or its value.
+/// The traversal state of one index field: its remaining path, or its value.
 #[derive(Clone, Copy)]
 enum Slot<'d, 'p> {
     Path(&'p str),
     /// The path ended at an array whose elements are the values.
     Elements,
     Value(RawValue<'d>),
-    /// There is none, which has the key of null.
+    /// The field is missing, and is indexed as null.
     Missing,
 }
 
-/// The array that the fields have met at one level.
+/// The array that the field paths reached at one level.
 struct Met<'d, 'p> {
     array: RawDoc<'d>,
     name: &'p str,
-    /// The fields whose paths run through it.
+    /// Bit mask of the fields whose paths pass through the array.
     fields: u32,
-    /// A position led to an array inside an array, which is one value and not expanded.
+    /// A positional path reached a nested array, which is indexed as one value.
     whole: bool,
 }
 
-/// One key of a document, and where its values go when it is met.
+/// A key to search for, and the output slot for the values that produce it.
 struct Sought<'k> {
     key: &'k [u8],
     values: &'k mut Option<DocBuf>,
@@ -45,11 +44,11 @@ struct Sought<'k> {
 struct Expansion<'s, 'k> {
     fields: &'s [IndexField],
     order: &'s ValueOrder,
-    /// A document without any of the fields has no key.
+    /// If set, a document that lacks all indexed fields has no key.
     sparse: bool,
     keys: &'k mut IndexKeys,
     budget: &'k mut KeyBudget,
-    /// The type of the document's `_id`, where types are noted.
+    /// The type of the document's `_id`, if types are being recorded.
     id_type: Option<u8>,
     sought: Option<Sought<'k>>,
 }
@@ -65,7 +64,7 @@ pub(super) fn expand(
     Expansion { id_type: Some(id_type), ..Expansion::of(spec, keys, budget) }.run(doc)
 }
 
-/// The same for some fields of an index, of which each document has a key.
+/// Adds the unsorted keys for a subset of an index's fields, treating the index as non-sparse.
 pub(super) fn expand_fields(
     fields: &[IndexField],
     order: &ValueOrder,
@@ -76,7 +75,7 @@ pub(super) fn expand_fields(
     Expansion { fields, order, sparse: false, keys, budget, id_type: None, sought: None }.run(doc)
 }
 
-/// The values from which `doc` has this key, each under its field's path.
+/// Returns the field values, named by path, that produce `key` for `doc`.
 pub(super) fn values(spec: &IndexSpec, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
     let (mut keys, mut values) = (IndexKeys::default(), None);
     let sought = Some(Sought { key, values: &mut values });
@@ -145,7 +144,7 @@ impl<'d, 's> Expansion<'s, '_> {
         }
     }
 
-    /// Makes the keys of each element of the array that was met.
+    /// Generates the keys for each element of an array.
     fn array(
         &mut self,
         met: &Met<'d, 's>,
@@ -195,7 +194,8 @@ impl<'d, 's> Expansion<'s, '_> {
         self.within(value, RawDoc::EMPTY, slots, positions, missing)
     }
 
-    /// Gives `value` to the fields that end at the array and follows the others into `inside`.
+    /// Assigns `value` to the fields whose paths end at the array, and follows the other paths into
+    /// `inside`.
     fn within(
         &mut self,
         value: RawValue<'d>,
@@ -211,8 +211,8 @@ impl<'d, 's> Expansion<'s, '_> {
                 Slot::Path(_) | Slot::Value(_) | Slot::Missing => *slot,
             })
             .collect();
-        // Each level takes a component off some path and one level of nesting off the document, so
-        // the depth is bounded by that of documents.
+        // Each call descends one level into the document, so recursion is bounded by the document
+        // depth.
         self.object(inside, slots, positions, missing)
     }
 
@@ -242,7 +242,8 @@ impl<'d, 's> Expansion<'s, '_> {
             }
         }
         self.keys.push(self.budget, write)?;
-        // Without arrays there is one key. Of several none tells what the document has.
+        // Types are recorded only if there are no arrays, since multikey entries cannot cover a
+        // query.
         if let Some(id_type) = self.id_type.filter(|_| self.keys.multikey == 0) {
             let types = slots.iter().map(|slot| match slot {
                 Slot::Value(value) => value_type(*value),
@@ -253,8 +254,8 @@ impl<'d, 's> Expansion<'s, '_> {
         Ok(())
     }
 
-    /// An index with a hashed field takes no array in any of its fields. `fields` run through the array
-    /// that was met.
+    /// Rejects an array in any field of a hashed index. `fields` is the bit mask of the fields that
+    /// reached the array.
     fn refuse_if_hashed(&self, fields: u32, slots: &[Slot<'d, 's>]) -> Result<(), KeyError> {
         if self.fields.iter().all(|field| field.order != FieldOrder::Hashed) {
             return Ok(());
@@ -270,7 +271,8 @@ impl<'d, 's> Expansion<'s, '_> {
     }
 }
 
-/// What a path leads to from `object`, or from a position of the array that `object` is in.
+/// Follows a path from `object`, or uses the positional match in the enclosing array. Fails if both
+/// match.
 fn next<'d, 'p>(
     object: RawDoc<'d>,
     path: &'p str,

@@ -1,19 +1,19 @@
-//! Walking a dotted path through documents, up to the first array.
+//! Follows a dotted path through a document, stopping at the first array.
 
 use super::{KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
 
-/// What stands at the end of a path, or the array that is in its way.
+/// The value at the end of a path, or the first array on it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PathEnd<'d, 'p> {
-    /// The field's own name, for messages.
+    /// The field name, for error messages.
     pub(super) name: &'p str,
     pub(super) value: RawValue<'d>,
-    /// What is left of the path behind an array; `None` at the end of the path.
+    /// The rest of the path after the array, or `None` at the end of the path.
     pub(super) rest: Option<&'p str>,
 }
 
-/// Follows `path` from `doc` on. Stops at an array, which has to be expanded first.
+/// Follows `path` from `doc`, stopping at an array, which the caller must expand.
 pub(super) fn follow<'d, 'p>(
     doc: RawDoc<'d>,
     path: &'p str,
@@ -35,7 +35,7 @@ pub(super) fn follow<'d, 'p>(
     }
 }
 
-/// What a path finds by naming a position of an array.
+/// The result of following a path that starts with an array position.
 #[derive(Clone, Copy)]
 pub(super) struct Positional<'d, 'p> {
     pub(super) found: Option<PathEnd<'d, 'p>>,
@@ -43,7 +43,7 @@ pub(super) struct Positional<'d, 'p> {
     pub(super) nested: bool,
 }
 
-/// [`follow`] for a path whose first component is a position in `array`.
+/// Like [`follow`], for a path whose first component is a position in `array`.
 pub(super) fn follow_position<'d, 'p>(
     array: RawDoc<'d>,
     path: &'p str,
@@ -60,7 +60,7 @@ pub(super) fn follow_position<'d, 'p>(
     Ok(Some(Positional { found, nested }))
 }
 
-/// The first component of a path and what follows it.
+/// Splits a path into its first component and the rest.
 pub(super) fn split(path: &str) -> (&str, Option<&str>) {
     match path.split_once('.') {
         Some((name, rest)) => (name, Some(rest)),

@@ -1,8 +1,9 @@
-//! Keys of an index on places: one for each cell that a place is in.
+//! Key generation for geospatial (2dsphere and 2d) indexes: one key per cell that covers a
+//! geometry.
 //!
-//! A document without any place is not in the index. What stands at the end of a path is one place, also
-//! when it is an array; through arrays on the way a path may lead to several. Each place stands beside each
-//! value of the other fields: unlike elsewhere, two of these may have arrays.
+//! A document without a geometry is not indexed. The value at the end of a path is one geometry,
+//! even if it is an array; arrays along the path can yield several. Keys are the Cartesian product
+//! of all fields, so parallel arrays are allowed here.
 
 use super::beside::bit;
 use super::expand::expand_fields;
@@ -19,11 +20,11 @@ const COMPARISONS_PER_UNIT: usize = 4;
 /// Reading this many bytes of coordinates costs one unit.
 const COORDINATE_BYTES_PER_UNIT: usize = 4;
 
-/// Adds the cells of the place that a value is.
+/// A function that adds the cells covering a geometry value.
 pub(super) type AddCells<'c> =
     dyn Fn(RawValue<'_>, &mut BTreeSet<i64>, &mut KeyBudget) -> Result<(), KeyError> + 'c;
 
-/// Adds the keys of `doc`.
+/// Adds the geospatial index keys of `doc`.
 pub(super) fn add(
     spec: &IndexSpec,
     cells_of: &AddCells<'_>,
@@ -43,7 +44,7 @@ pub(super) fn add(
             }
         };
         has_place |= field.is_place() && !part.is_empty();
-        // Several cells are several keys, as those of an array are.
+        // Several cells make the field multikey, as an array would.
         if part.multikey() != 0 {
             keys.multikey |= bit(n);
         }
@@ -69,7 +70,7 @@ pub(super) fn add(
     }
 }
 
-/// The cells that a document has in one field.
+/// Returns the cell keys of one geospatial field.
 fn cells_in(
     field: &IndexField,
     cells_of: &AddCells<'_>,
@@ -96,7 +97,7 @@ fn null_key(field: &IndexField) -> Vec<u8> {
     key
 }
 
-/// The cells of the sphere.
+/// Adds the cells of a geometry for a 2dsphere index.
 pub(super) fn on_sphere(
     value: RawValue<'_>,
     cells: &mut BTreeSet<i64>,
@@ -114,7 +115,7 @@ pub(super) fn on_sphere(
     Ok(())
 }
 
-/// The cells of the plane.
+/// Adds the cells of the points in a value for a 2d index.
 pub(super) fn on_plane(
     grid: &PlaneGrid,
     value: RawValue<'_>,
@@ -133,8 +134,8 @@ pub(super) fn on_plane(
     Ok(())
 }
 
-/// The pairs of numbers that a value has for its places: it is one, or a list of them, be they named. What
-/// is neither document nor array has none.
+/// Returns the coordinate pairs in a value, which is one pair or an array or document of pairs. A
+/// scalar has none.
 fn pairs(value: RawValue<'_>) -> Result<Vec<RawDoc<'_>>, KeyError> {
     let (RawValue::Array(list) | RawValue::Document(list)) = value else { return Ok(Vec::new()) };
     if list.nth(0).is_some_and(|first| first.value().is_number()) {
@@ -161,7 +162,7 @@ fn is_nowhere(value: RawValue<'_>) -> bool {
 
 type VisitValue<'v, 'd> = dyn FnMut(RawValue<'d>, &mut KeyBudget) -> Result<(), KeyError> + 'v;
 
-/// Shows what a path leads to.
+/// Visits each value that `path` reaches.
 fn each_value<'d>(
     doc: RawDoc<'d>,
     path: &str,
@@ -199,7 +200,7 @@ mod tests {
     use super::*;
     use quire_bson::{DocBuf, Document, bson, doc};
 
-    /// How many keys a document has, and which fields have several values; or why it has none.
+    /// Returns a document's key count and multikey mask.
     fn keys(pattern: Document, doc: &Document) -> Result<(usize, u32), KeyError> {
         let spec = doc! { "v": 2, "key": pattern, "name": "test" };
         let spec = IndexSpec::parse(DocBuf::from(&spec)).unwrap();
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_is_in_the_index_once_for_each_cell_of_its_places() {
+    fn one_key_per_geometry_cell() {
         let point = |x: i32, y: i32| bson!({ "type": "Point", "coordinates": [x, y] });
         let sphere = || doc! { "a": 1, "p.q": "2dsphere" };
         for (doc, expected) in [
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn each_place_goes_with_each_of_another_field() {
+    fn compound_keys_are_cartesian_product() {
         let line = bson!({ "type": "LineString", "coordinates": [[0, 0], [90, 0]] });
         let pattern = |p: &str, q: &str| doc! { p: "2dsphere", q: "2dsphere" };
         let doc = doc! { "p": &line, "q": [0, 0] };
@@ -252,7 +253,7 @@ mod tests {
         assert_eq!(keys(pattern("p", "r"), &doc), Ok((alone, 1)));
         let both = doc! { "p": &line, "q": &line };
         assert_eq!(keys(pattern("p", "q"), &both), Ok((alone * alone, 3)));
-        // Arrays side by side, which other indexes refuse.
+        // Parallel arrays, which other index types reject.
         let beside = doc! { "p": "2dsphere", "a": 1, "b": -1 };
         let doc = doc! { "p": [0, 0], "a": [1, 2], "b": [3, 4, 5] };
         assert_eq!(keys(beside, &doc), Ok((6, 0b110)));

@@ -22,7 +22,7 @@ fn keys(index: &Index, doc: &Document) -> Result<IndexKeys, KeyError> {
     keys_of(index, DocBuf::from(doc).as_raw())
 }
 
-/// The bytes that a key of these values has.
+/// Encodes the given values as a key of `index`.
 fn encoded(index: &Index, values: &[Bson]) -> Vec<u8> {
     let mut out = Vec::new();
     for (field, value) in index.spec.fields.iter().zip(values) {
@@ -58,7 +58,7 @@ fn pair(a: impl Into<Bson>, b: impl Into<Bson>) -> Vec<Bson> {
 }
 
 #[test]
-fn single_values_give_one_key() {
+fn scalars_produce_one_key() {
     check(
         &doc! {},
         vec![
@@ -77,7 +77,7 @@ fn single_values_give_one_key() {
 }
 
 #[test]
-fn arrays_give_a_key_for_each_different_element() {
+fn arrays_produce_key_per_distinct_element() {
     check(
         &doc! {},
         vec![
@@ -93,7 +93,7 @@ fn arrays_give_a_key_for_each_different_element() {
 }
 
 #[test]
-fn paths_run_through_arrays_of_documents() {
+fn paths_traverse_arrays_of_documents() {
     let rows = doc! {"a": [{"b": 1, "c": 2}, {"b": 3}, 7]};
     check(
         &doc! {},
@@ -119,7 +119,7 @@ fn paths_run_through_arrays_of_documents() {
                 vec![key(1), key(4), key(5)],
                 1,
             ),
-            // the array itself beside a field of its elements
+            // The array itself, together with a field of its elements.
             (
                 doc! {"a": 1, "a.b": 1},
                 doc! {"a": [{"b": 1}, 2]},
@@ -131,7 +131,7 @@ fn paths_run_through_arrays_of_documents() {
 }
 
 #[test]
-fn numbers_in_paths_name_positions_or_fields() {
+fn numeric_components_match_positions_or_fields() {
     check(
         &doc! {},
         vec![
@@ -157,7 +157,7 @@ fn numbers_in_paths_name_positions_or_fields() {
 }
 
 #[test]
-fn sparse_indexes_leave_out_documents_without_any_field() {
+fn sparse_index_skips_missing_fields() {
     check(
         &doc! {"sparse": true},
         vec![
@@ -172,7 +172,7 @@ fn sparse_indexes_leave_out_documents_without_any_field() {
 }
 
 #[test]
-fn hashed_indexes_keep_values_and_refuse_arrays() {
+fn hashed_index_rejects_arrays() {
     check(
         &doc! {},
         vec![
@@ -184,7 +184,7 @@ fn hashed_indexes_keep_values_and_refuse_arrays() {
         (doc! {"a": "hashed"}, doc! {"a": [1]}, "a"),
         (doc! {"a.b": "hashed"}, doc! {"a": [{"b": 1}]}, "a"),
         (doc! {"a.b.c": "hashed"}, doc! {"a": {"b": [{"c": 1}]}}, "a.b"),
-        // Not in the fields beside it either.
+        // Arrays are rejected in the non-hashed fields too.
         (doc! {"a": "hashed", "b": -1}, doc! {"a": 5, "b": [1]}, "b"),
         (doc! {"b.x": 1, "a": "hashed"}, doc! {"a": 5, "b": []}, "b"),
     ] {
@@ -194,7 +194,7 @@ fn hashed_indexes_keep_values_and_refuse_arrays() {
 }
 
 #[test]
-fn a_text_index_has_a_key_for_each_word() {
+fn text_index_has_key_per_term() {
     let spec = doc! {"weights": {"t": 2}};
     check(
         &spec,
@@ -222,7 +222,7 @@ fn a_text_index_has_a_key_for_each_word() {
 }
 
 #[test]
-fn a_wildcard_index_has_a_key_for_each_field() {
+fn wildcard_index_has_key_per_field() {
     let all = || doc! {"$**": 1};
     check(
         &doc! {},
@@ -262,23 +262,23 @@ fn a_wildcard_index_has_a_key_for_each_field() {
 }
 
 #[test]
-fn a_long_path_over_a_long_array_is_refused_before_its_keys_are_built() {
+fn oversized_wildcard_keys_are_rejected_early() {
     let numbers: Vec<i32> = (0..10_000).collect();
     let refused = keys(&index(&doc! {"$**": 1}, &doc! {}), &doc! {"x".repeat(1 << 20): numbers});
     assert_eq!(refused, Err(KeyError::TooLarge));
 }
 
 #[test]
-fn two_arrays_side_by_side_are_refused() {
+fn parallel_arrays_are_rejected() {
     let index = index(&doc! {"a": 1, "b": 1}, &doc! {});
     let error = keys(&index, &doc! {"a": [1], "b": [2]}).unwrap_err();
     assert_eq!(error.to_string(), "cannot index parallel arrays [b] [a]");
-    // an empty one counts as well
+    // Empty arrays count as parallel arrays too.
     assert!(keys(&index, &doc! {"a": [], "b": []}).is_err());
 }
 
 #[test]
-fn the_product_of_a_long_array_and_a_long_field_is_refused_before_it_is_built() {
+fn oversized_compound_keys_are_rejected_early() {
     let index = index(&doc! {"a": 1, "b": 1}, &doc! {});
     let numbers: Vec<i32> = (0..10_000).collect();
     let document = doc! {"a": numbers, "b": "x".repeat(1 << 20)};
@@ -286,7 +286,7 @@ fn the_product_of_a_long_array_and_a_long_field_is_refused_before_it_is_built() 
 }
 
 #[test]
-fn an_entry_is_split_where_its_fields_end() {
+fn entry_splits_into_fields_and_reference() {
     let index = index(&doc! {"a": 1, "b": -1}, &doc! {});
     let fields = encoded(&index, &pair("x", 3));
     let entry = [fields.as_slice(), b"row"].concat();

@@ -1,6 +1,7 @@
-//! Keys of a text index: one for each word, with what it counts.
+//! Key generation for text indexes: one key per term, with its score.
 //!
-//! The fields beside the words have one value for all of them, so that a search can ask for it too.
+//! The other fields of a compound text index must be scalars and are repeated in every key, so that
+//! a search can filter on them.
 
 use super::path::{PathEnd, follow};
 use super::{IndexKeys, KeyBudget, KeyError};
@@ -8,7 +9,7 @@ use quire_bson::{RawDoc, RawValue};
 use quire_keys::{FieldOrder, IndexField, IndexSpec, encode_field};
 use quire_text::TextRules;
 
-/// Adds the keys of `doc`.
+/// Adds the text index keys of `doc`.
 pub(super) fn add(
     spec: &IndexSpec,
     rules: &TextRules,
@@ -18,7 +19,7 @@ pub(super) fn add(
 ) -> Result<(), KeyError> {
     let words = spec.fields.iter().take_while(|field| field.order != FieldOrder::Words).count();
     let before = encoded(spec.fields.iter().take(words), doc, budget)?;
-    // Behind the words stands the field of what they count.
+    // Skip the term field and the score field.
     let after = encoded(spec.fields.iter().skip(words + 2), doc, budget)?;
     // Tokenising is linear in the document, but each field is also compared with the weighted paths.
     let passes = 1 + spec.document.as_bytes().len() / 4096;

@@ -1,14 +1,14 @@
-//! Keys of a wildcard index: one for each field of a document, with its path in front.
+//! Key generation for wildcard indexes: one key per leaf value, prefixed with its path.
 //!
-//! A document or an array is not a value there, its fields and elements are. What has none (`{}`, `[]`) and
-//! an array that is an element itself are values as they are. Positions are no part of a path.
+//! Documents and arrays are traversed, but empty ones and directly nested arrays are leaves. Paths
+//! do not include array positions.
 
 use super::beside::{bit, keys_beside, split_values};
 use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::{FieldOrder, IndexSpec, WildcardScope, encode_field};
 
-/// Adds the keys of `doc`.
+/// Adds the wildcard index keys of `doc`.
 pub(super) fn add(
     spec: &IndexSpec,
     scope: &WildcardScope,
@@ -28,7 +28,8 @@ pub(super) fn add(
         return Ok(());
     }
     if entries.is_empty() {
-        // A document without any such field is found by the fields beside the wildcard.
+        // Add a placeholder, so that a document with no wildcard field can still be found by the
+        // other fields.
         entries.push(budget, |out| encode_entry(out, "", RawValue::Null, FieldOrder::Ascending))?;
     }
     let others = keys_beside(spec, |n| n == at || n == at + 1, doc, &mut keys.multikey, budget)?;
@@ -42,7 +43,7 @@ pub(super) fn add(
     Ok(())
 }
 
-/// A path and a value as they stand in an entry.
+/// Encodes a path and a value for an index entry.
 fn encode_entry(out: &mut Vec<u8>, path: &str, value: RawValue<'_>, order: FieldOrder) {
     encode_field(out, FieldOrder::Paths, RawValue::String(path));
     encode_field(out, order, value);
@@ -51,7 +52,7 @@ fn encode_entry(out: &mut Vec<u8>, path: &str, value: RawValue<'_>, order: Field
 struct FieldWalk<'s> {
     spec: &'s IndexSpec,
     scope: &'s WildcardScope,
-    /// That of the values.
+    /// The sort order of the values.
     order: FieldOrder,
     path: String,
     entries: IndexKeys,
@@ -60,7 +61,7 @@ struct FieldWalk<'s> {
 }
 
 impl<'s> FieldWalk<'s> {
-    /// `values` is the place of the values among the fields of the index.
+    /// `values` is the position of the value field in the index's key pattern.
     fn new(
         spec: &'s IndexSpec,
         scope: &'s WildcardScope,

@@ -1,4 +1,4 @@
-//! Writing: each change goes into the newest layer of what it changes.
+//! Routes each write to the top layer of its collection or index.
 
 use super::{DELETED, KeyLayer, LayerMap};
 use crate::engine_keys::key_range;
@@ -6,17 +6,17 @@ use quire_engine::{Batch, BatchOperation, Direction, EngineError, Read};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// So many keys are deleted one by one, without a range's tombstone.
+/// Layers with at most this many keys are deleted key by key, to avoid a range tombstone.
 const DELETED_SINGLY_MAX: usize = 16;
 
-/// What a batch writes, where it belongs by the layers `before` it. Those that nobody reads any more `after` it go.
-/// `is_apart` says that it writes no rows and no entries.
+/// Maps a batch's keys to their layers using the map `before`, and deletes the layers that `after`
+/// no longer references. `is_isolated` means that the batch writes no rows or index entries.
 pub(crate) fn place(
     batch: Batch,
     (before, after): (Option<&Arc<LayerMap>>, Option<&Arc<LayerMap>>),
     (stored, is_apart): (&dyn Read, bool),
 ) -> Result<Batch, EngineError> {
-    // Most batches leave the catalogue alone, and it has the same map as before.
+    // Most batches do not change the catalog, so both maps are the same object.
     let changed = before.filter(|before| after.is_none_or(|after| !Arc::ptr_eq(before, after)));
     if changed.is_none() && before.is_some_and(|before| is_in_place(&batch, before)) {
         return Ok(batch);
@@ -38,9 +38,10 @@ pub(crate) fn place(
                 Some((key, [])) => placed.delete(space, &key),
                 None => placed.delete(space, key),
             },
-            // Ranges are deleted as a whole, with what they belong to: so their layers go below.
+            // A range delete drops a whole collection or index. Layered data is instead deleted
+            // below, once unreferenced.
             BatchOperation::DeleteRange { from, to } => {
-                // The same entry may have saved what it drops.
+                // The same entry may have captured the dropped range in a snapshot.
                 let is_saved = KeyLayer::of(space, from)
                     .zip(after)
                     .is_some_and(|((own, _), after)| after.used.contains(&own));
@@ -57,7 +58,7 @@ pub(crate) fn place(
     Ok(placed)
 }
 
-/// Whether all that a batch changes lies where its keys say, as it does for collections that share nothing.
+/// Returns whether no key in the batch needs mapping to a layer.
 fn is_in_place(batch: &Batch, map: &LayerMap) -> bool {
     batch.iter().all(|(space, operation)| match operation {
         BatchOperation::Put { key, .. }
@@ -66,7 +67,8 @@ fn is_in_place(batch: &Batch, map: &LayerMap) -> bool {
     })
 }
 
-/// Most layers of a test hold a few documents or none, and each tombstone of a range costs readers something.
+/// Deletes a layer. Small layers, which are common in tests, are deleted key by key because range
+/// tombstones slow down reads.
 fn drop_layer(
     layer: KeyLayer,
     stored: &dyn Read,

@@ -1,4 +1,4 @@
-//! Reading through layers: of each key the newest one decides.
+//! Reads through layer stacks: for each key, the newest layer wins.
 
 use super::walk::{LayerWalk, merge};
 use super::{DELETED, KeyLayer, LayerMap};
@@ -6,7 +6,8 @@ use quire_engine::{Direction, EngineResult, EntryVisitor, KeyRange, PassingVisit
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// See the module. Ranges that begin with no id are read as they are stored.
+/// A reader that resolves keys through layer stacks. Ranges that do not start with an id pass
+/// through unchanged.
 pub(crate) struct LayeredReader {
     below: Arc<dyn Read>,
     layers: Arc<LayerMap>,
@@ -70,7 +71,8 @@ impl Read for LayeredReader {
         self.scan_past(space, range, direction, visit, &mut |_| ControlFlow::Continue(()))
     }
 
-    /// Of a live state the newest layer is read piece by piece, each as it is then; the others do not change.
+    /// On live state the top layer is read in batches, which may see different states. Lower layers
+    /// are immutable.
     fn scan_past(
         &self,
         space: Space,
@@ -99,7 +101,8 @@ impl Read for LayeredReader {
     }
 }
 
-/// The end of a range of keys of one id as that of keys in a layer; `open` where it lies outside of them.
+/// Translates a range bound from a logical id to a layer. Returns `open` if the bound lies outside
+/// that id.
 fn in_layer(
     layer: KeyLayer,
     own: &[u8; 4],

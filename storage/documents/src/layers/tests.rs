@@ -8,11 +8,11 @@ use quire_keys::KeySpace;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// The collection that is read, and the layers that it lies in.
+/// The logical id of the collection under test.
 const OWN: KeyLayer = KeyLayer::Rows(3);
 const LAYERS: [KeyLayer; 3] = [KeyLayer::Rows(9), KeyLayer::Rows(7), OWN];
 
-/// A change of one row: its new value, or nothing.
+/// A row key and its new value, or `None` for a delete.
 type Change = (u8, Option<u8>);
 
 fn changes() -> impl Strategy<Value = Vec<Change>> {
@@ -27,7 +27,7 @@ fn batch(changes: &[Change]) -> Batch {
     let mut batch = Batch::new();
     for (key, value) in changes {
         match value {
-            // Longer than what stands for a row that was deleted, as every row is.
+            // Like any real row, the value is longer than the tombstone.
             Some(value) => batch.put(OWN.space(), &OWN.key(&[*key]), &[*value, 1]),
             None => batch.delete(OWN.space(), &OWN.key(&[*key])),
         }
@@ -35,7 +35,7 @@ fn batch(changes: &[Change]) -> Batch {
     batch
 }
 
-/// The collection over the last of its layers.
+/// Builds a layer map that gives the collection these layers.
 fn map(layers: &[KeyLayer]) -> Arc<LayerMap> {
     let used = layers.iter().copied().collect();
     Arc::new(LayerMap { layers: [(OWN, layers.to_vec())].into(), used })
@@ -45,7 +45,7 @@ fn write(engine: &MemoryEngine, batch: &Batch) {
     engine.write(batch, Durability::Unsynced).unwrap();
 }
 
-/// The first entries of a range.
+/// Reads up to `wanted` entries of a range.
 fn read(
     reader: &dyn Read,
     (from, to): (u8, u8),
@@ -67,7 +67,7 @@ fn read(
 
 proptest! {
     #[test]
-    fn layers_read_as_if_all_had_been_written_in_one(
+    fn layered_reads_match_flat_store(
         all in [changes(), changes(), changes()],
         range in (0_u8..13, 0_u8..13), wanted in 1_usize..14,
     ) {
@@ -98,7 +98,7 @@ proptest! {
 }
 
 #[test]
-fn a_long_walk_goes_through_all_that_is_read_ahead() {
+fn long_scan_spans_prefetch_batches() {
     let stored = engine();
     let map = map(&LAYERS);
     let mut batch = Batch::new();
@@ -126,7 +126,7 @@ fn a_long_walk_goes_through_all_that_is_read_ahead() {
 }
 
 #[test]
-fn what_nobody_reads_any_more_is_deleted_and_the_rest_stays() {
+fn only_unreferenced_layers_are_deleted() {
     let stored = engine();
     let mut filled = Batch::new();
     for (n, layer) in (1..).zip(LAYERS) {
@@ -140,7 +140,7 @@ fn what_nobody_reads_any_more_is_deleted_and_the_rest_stays() {
         let ranges = placed
             .iter()
             .filter(|(_, operation)| matches!(operation, BatchOperation::DeleteRange { .. }));
-        // Ten rows one by one, and twenty at once.
+        // Ten point deletes, and one range delete for the layer with twenty rows.
         assert_eq!((placed.len(), ranges.count()), if is_apart { (11, 1) } else { (2, 2) });
         let copy = engine();
         write(&copy, &filled);

@@ -1,31 +1,31 @@
-//! Several layers as one walk.
+//! A merging scan over several layers.
 //!
-//! Engines call a visitor and cannot be asked for one entry at a time, so a little is read ahead of each layer: more
-//! and more, for most walks end soon.
+//! Engines scan by callback and have no iterator, so each layer is prefetched in batches. Batches
+//! start small and grow, since most scans end early.
 
 use super::DELETED;
 use quire_engine::{Direction, EngineResult, EntryVisitor, KeyRange, PassingVisitor, Read, Space};
 use std::collections::VecDeque;
 use std::ops::{Bound, ControlFlow};
 
-/// How many entries are read ahead at first, and at last.
+/// The size of the first prefetch batch, in entries.
 const AHEAD_FIRST: usize = 8;
 const AHEAD_MAX: usize = 1024;
 
-/// The bytes that are read ahead of a layer, but for the entry that fills them.
+/// Soft limit on the bytes prefetched from one layer.
 const AHEAD_BYTES_MAX: usize = 1 << 20;
 
-/// After so many deleted keys whoever walks is asked whether to go on.
+/// The caller gets a chance to stop the scan each time this many tombstones have been skipped.
 const PASSED_AT_ONCE: u32 = 1024;
 
-/// The entries of one layer in a range.
+/// A prefetching cursor over a key range of one layer.
 pub(super) struct LayerWalk<'r> {
     reader: &'r dyn Read,
     space: Space,
-    /// What was not read yet.
+    /// The part of the range not yet read.
     left: (Bound<Vec<u8>>, Bound<Vec<u8>>),
     direction: Direction,
-    /// Keys without their id, and values.
+    /// Prefetched keys (without their id) and values.
     ahead: VecDeque<(Vec<u8>, Vec<u8>)>,
     wanted: usize,
     is_over: bool,
@@ -42,7 +42,7 @@ impl<'r> LayerWalk<'r> {
         LayerWalk { reader, space, left, direction, ahead, wanted, is_over: false }
     }
 
-    /// Has the next entry at hand, if there is one.
+    /// Refills the prefetch buffer if it is empty.
     fn look_ahead(&mut self) -> EngineResult<()> {
         if !self.ahead.is_empty() || self.is_over {
             return Ok(());
@@ -76,8 +76,8 @@ impl<'r> LayerWalk<'r> {
     }
 }
 
-/// Shows what the walks, the newest layer's first, have together, as keys of the id `own`. What was deleted is
-/// shown to `pass`, a key of many.
+/// Merges the cursors (newest layer first) and visits each live entry under the logical id `own`.
+/// Calls `pass` periodically while skipping tombstones.
 pub(super) fn merge(
     mut walks: Vec<LayerWalk<'_>>,
     own: [u8; 4],

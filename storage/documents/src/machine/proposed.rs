@@ -1,18 +1,17 @@
-//! Effects that this member has put into the log itself, until they come back to be applied.
+//! A cache of the effects that this member proposed, so that applying them needs no decoding.
 //!
-//! Owns that they need not be read again: whoever wrote an entry's bytes holds what they say. An entry is
-//! known by those very bytes, in their place in memory. What never comes back, because it was refused or
-//! lost, is forgotten with the next entry that does.
+//! An entry is recognised by the address of its payload. Rejected or lost proposals are evicted
+//! when a later entry is applied.
 
 use crate::effect::Effects;
 use parking_lot::Mutex;
 use quire_log::{Bytes, Entry, Timestamp};
 use std::collections::VecDeque;
 
-/// Bytes of entries that are kept. What is proposed beyond that is read when it comes back.
+/// Cache capacity in bytes. Entries proposed beyond it are decoded when applied.
 const BYTES_MAX: usize = 32 << 20;
 
-/// What an entry takes besides its payload.
+/// Per-entry overhead besides the payload.
 const ENTRY_BYTES: usize = 512;
 
 #[derive(Default)]
@@ -22,7 +21,7 @@ pub(super) struct ProposedEffects {
 
 #[derive(Default)]
 struct Kept {
-    /// In the order of the log.
+    /// Cached entries in log order.
     entries: VecDeque<(Timestamp, Bytes, Effects)>,
     bytes: usize,
 }
@@ -35,7 +34,7 @@ impl Kept {
     }
 }
 
-/// With the documents that the effects have and the payload has not.
+/// Returns an entry's memory cost, including the documents that its payload omits.
 fn bytes_of(payload: &Bytes, effects: &Effects) -> usize {
     payload.len().saturating_add(effects.left_out_bytes()).saturating_add(ENTRY_BYTES)
 }
@@ -50,7 +49,7 @@ impl ProposedEffects {
         }
     }
 
-    /// The effects of an entry, if they were proposed here.
+    /// Removes and returns an entry's effects, if this member proposed and cached it.
     pub(super) fn take(&self, entry: &Entry) -> Option<Effects> {
         let mut kept = self.kept.lock();
         while kept.entries.front()?.0 < entry.timestamp {

@@ -1,7 +1,8 @@
-//! About how many bytes collections and indexes take where they are stored.
+//! Estimates of the storage size of collections and indexes.
 //!
-//! The engine sizes its files well, and can only guess at what is still in memory, which is all of a small
-//! collection. Here the rows are counted, so the guess is never more than they take uncompressed.
+//! The engine measures its files well but only guesses at memtables, which may hold all of a small
+//! collection. Estimates are therefore capped at the uncompressed size computed from the row
+//! counts.
 
 use super::Documents;
 use crate::engine_keys::key_range;
@@ -12,27 +13,27 @@ use quire_engine::Direction;
 use quire_keys::Range;
 use std::ops::ControlFlow;
 
-/// Keys that are looked at for how long they are: of rows few, whose documents may be long.
+/// Rows sampled for the average key length. Few, because documents can be large.
 const ROWS_SAMPLED: u64 = 8;
 const ENTRIES_SAMPLED: u64 = 64;
 
-/// So many ranges are looked up in the files.
+/// The maximum number of key ranges whose size is measured.
 const RANGES_SIZED: usize = 16;
 
-/// What stands before a document in its row.
+/// The size of the revision that precedes the document in a row.
 const REVISION_BYTES: u64 = 8;
 
-/// What a collection takes.
+/// The estimated storage size of a collection, in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredBytes {
-    /// The documents.
+    /// The size of the documents.
     pub rows: u64,
-    /// Each index, in the order of the collection. Where rows are keyed by `_id`, their keys are the index
-    /// on it.
+    /// The size of each index, in catalog order. If rows are keyed by `_id`, their keys count as
+    /// the `_id` index.
     pub indexes: Vec<u64>,
-    /// What the documents have left behind: the engine has yet to give it back.
+    /// Space of old document versions that compaction has not reclaimed yet.
     pub free_rows: u64,
-    /// The same of all indexes.
+    /// Space of old index entries that compaction has not reclaimed yet.
     pub free_entries: u64,
 }
 
@@ -62,7 +63,7 @@ impl Documents {
             indexes.push(match index.place {
                 IndexPlace::Rows => {
                     rows = rows.saturating_sub(keys);
-                    // The order of arrival, where it is noted, is kept under the same number.
+                    // The insertion-order index, if any, is stored under the same id.
                     let noted = collection.arrivals.is_some();
                     let order = noted.then(|| entries(index));
                     keys.saturating_add(order.unwrap_or(0))
@@ -74,7 +75,7 @@ impl Documents {
         StoredBytes { rows, indexes, free_rows: occupied.saturating_sub(stored), free_entries }
     }
 
-    /// About how many bytes of the store are a collection's, with what was deleted and is still there.
+    /// Estimates a collection's total disk use, including deleted data that awaits compaction.
     pub fn occupied_bytes(&self, collection: &Collection) -> u64 {
         let entries = |index: &Index| self.guess(KeyLayer::Entries(index.id.0));
         let indexes = collection.indexes.iter().map(|index| entries(index));
@@ -82,8 +83,8 @@ impl Documents {
         indexes.fold(rows, u64::saturating_add)
     }
 
-    /// About which part of an index lies in these ranges of its keys. Where there are many, the first ones
-    /// stand for all.
+    /// Estimates the fraction of an index that lies in the given key ranges, extrapolating from the
+    /// first few.
     pub fn part_in(&self, index: &Index, ranges: &[Range]) -> f64 {
         let own = match index.place {
             IndexPlace::Rows => KeyLayer::Rows(index.collection.0),
@@ -99,11 +100,11 @@ impl Documents {
         (bytes as f64 / whole as f64 * unsized_too).min(1.0)
     }
 
-    /// What the entries of an index take, and what they have left behind.
+    /// Estimates an index's live and reclaimable bytes.
     fn stored_entries(&self, index: &Index, documents: u64) -> (u64, u64) {
         let own = KeyLayer::Entries(index.id.0);
         let guess = self.guess(own);
-        // An array has an entry for each element, and nobody counts those.
+        // The number of entries in a multikey index is unknown, so the estimate cannot be capped.
         if index.is_multikey() {
             return (guess, 0);
         }
@@ -116,7 +117,8 @@ impl Documents {
         self.guess_in(own, &Range::ALL)
     }
 
-    /// What a saved state holds as well counts for each that lies over it.
+    /// Returns the engine's size estimate for a key range. A shared layer counts fully for each
+    /// collection that uses it.
     fn guess_in(&self, own: KeyLayer, range: &Range) -> u64 {
         let layers = self.layers_behind(own).into_iter();
         let bytes = |layer: KeyLayer| {
@@ -126,7 +128,8 @@ impl Documents {
         layers.map(bytes).fold(0, u64::saturating_add)
     }
 
-    /// How long the keys of an id are, by the first of them. What entries note besides counts too.
+    /// Returns the average key length over the first `sampled` keys, including the values of index
+    /// entries.
     fn key_length(&self, own: KeyLayer, sampled: u64) -> u64 {
         let (mut count, mut bytes) = (0_u64, 0_u64);
         let mut look = |key: &[u8], value: &[u8]| {
@@ -135,7 +138,7 @@ impl Documents {
             bytes = bytes.saturating_add(key.len() as u64 + noted as u64);
             if count < sampled { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
-        // What cannot be read now is as long as nothing, and the figure is an estimate.
+        // Ignore read errors: this is only an estimate.
         let (live, range) = (self.live(), own.range());
         let all = key_range(&range);
         let _ = live.reader().scan(own.space(), all, Direction::Forward, &mut look);
@@ -143,7 +146,7 @@ impl Documents {
     }
 }
 
-/// What of `stored` bytes is due to `part` of the `plain` ones.
+/// Returns `stored * part / plain`.
 fn share(stored: u64, part: u64, plain: u64) -> u64 {
     let share = u128::from(stored).saturating_mul(u128::from(part)).checked_div(u128::from(plain));
     u64::try_from(share.unwrap_or(0)).unwrap_or(u64::MAX)

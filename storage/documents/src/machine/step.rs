@@ -1,8 +1,8 @@
-//! One step of the state machine: effects in, one batch out.
+//! One apply step: turns effects into a single engine batch.
 //!
-//! Owns the changes between what the engine holds and what it will hold, or what a transaction alone shall
-//! see. A later effect of a step sees the rows, counts and catalogue that an earlier one made. An
-//! effect that does not match the state is a corruption error, and nothing of the step is written.
+//! Also builds a transaction's private view of its own writes. Each effect sees the rows, counts
+//! and catalog left by earlier ones. An effect that does not match the state is a corruption error,
+//! and then nothing is written.
 
 mod entries;
 mod recording;
@@ -30,50 +30,50 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 pub(super) struct Step<'a> {
-    /// What is there before.
+    /// The state before this step.
     below: &'a dyn Read,
-    /// The same as it is stored.
+    /// The state before this step as physically stored, without resolving layers.
     stored: &'a dyn Read,
     batch: Batch,
     before: Arc<Catalog>,
     catalog: Arc<Catalog>,
-    /// Collections whose catalogue record is to be written or deleted.
+    /// Collections whose catalog record must be written or deleted.
     edited: BTreeSet<CollectionId>,
     counts_before: &'a BTreeMap<CollectionId, CollectionCounts>,
-    /// `None` for a collection that is gone.
+    /// Changed counts; `None` for a dropped collection.
     counts: BTreeMap<CollectionId, Option<CollectionCounts>>,
     rows: WrittenRows,
-    /// Records of sessions that this step has written.
+    /// The session records written by this step.
     sessions: WrittenSessions,
-    /// What is known of sessions without a look at what is there.
+    /// The cache of session records, if available.
     recent_sessions: Option<&'a RecentSessions>,
-    /// Names of states that were saved or forgotten.
+    /// Names of the snapshots created, changed or dropped.
     states: BTreeSet<Arc<str>>,
-    /// Nothing but one entry is in this step, which may save states.
+    /// Whether the step holds a single entry, as named snapshot effects require.
     is_apart: bool,
-    /// The entry that is being applied.
+    /// The entry being applied.
     origin: EntryOrigin,
     configuration: Option<Arc<[u8]>>,
-    /// Effects of this step are left out, as none were before.
+    /// Whether this step is the first to skip effects.
     left_out: bool,
-    /// For a key, kept over the effects of a step.
+    /// A scratch buffer for keys.
     key: Vec<u8>,
 }
 
-/// What a step leads to.
+/// The result of an apply step.
 pub(super) struct StepOutcome {
     pub(super) batch: Batch,
-    /// The new catalogue when it is another one.
+    /// The new catalog, if it changed.
     pub(super) catalog: Option<Arc<Catalog>>,
-    /// What changed; `None` for a collection that is gone.
+    /// Changed counts; `None` for a dropped collection.
     pub(super) counts: BTreeMap<CollectionId, Option<CollectionCounts>>,
     pub(super) sessions: WrittenSessions,
-    /// Users, their roles or the catalogue are others than before.
+    /// Whether users, roles or the catalog changed.
     pub(super) changes_server_data: bool,
 }
 
 impl<'a> Step<'a> {
-    /// `bytes` are those of the entries, and so about those of what they will write.
+    /// Starts a step. `bytes` is the size of the entries, used to presize the batch.
     pub(super) fn new(
         below: &'a dyn Read,
         catalog: Arc<Catalog>,
@@ -83,7 +83,7 @@ impl<'a> Step<'a> {
         Step {
             below,
             stored: below,
-            // Each row's key is written besides, and what it is written with.
+            // Leave extra capacity for row keys and batch overhead.
             batch: Batch::with_capacity(bytes.saturating_add(bytes / 8 + 256)),
             before: Arc::clone(&catalog),
             catalog,
@@ -102,17 +102,17 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Marks the store as one that effects were left out of.
+    /// Records that the store has skipped effects and so holds no valid data.
     pub(super) fn leave_out(&mut self) {
         self.left_out = true;
     }
 
-    /// Keeps the payload of a configuration entry.
+    /// Sets the replica set configuration to persist.
     pub(super) fn set_configuration(&mut self, payload: Option<Arc<[u8]>>) {
         self.configuration = payload;
     }
 
-    /// The approximate memory that its batch takes so far.
+    /// Returns the approximate memory use of the batch.
     pub(super) fn bytes(&self) -> usize {
         const RECORD_BYTES: usize = 24;
         self.batch.bytes() + self.batch.len() * RECORD_BYTES
@@ -152,7 +152,8 @@ impl<'a> Step<'a> {
             Effect::SaveState { .. } | Effect::ForkCollection(_) | Effect::ForgetState { .. } => {
                 self.change_states(effect)
             }
-            // What parts of transactions wait for is the affair of whole entries.
+            // These change no data here. Staging and committing transaction parts is handled per
+            // entry.
             Effect::StagePart(_)
             | Effect::PublishParts { .. }
             | Effect::KeepImage { .. }
@@ -170,7 +171,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Adds what is written once a step, and ends it.
+    /// Writes the changed metadata and the applied position, and returns the outcome.
     pub(super) fn finish(mut self, position: AppliedPosition) -> StepOutcome {
         let meta = space(KeySpace::Meta);
         let is_layered = self.before.layers().is_some() || !self.states.is_empty();
@@ -196,7 +197,7 @@ impl<'a> Step<'a> {
             }
         }
         for (id, counts) in &self.counts {
-            // Most updates leave a document as long as it was.
+            // Most updates do not change the document's size.
             if self.counts_before.get(id) == counts.as_ref() {
                 continue;
             }
@@ -228,7 +229,7 @@ impl<'a> Step<'a> {
         StepOutcome { batch, catalog, counts, sessions, changes_server_data }
     }
 
-    /// Whether a collection is one in which `admin` keeps what the server goes by.
+    /// Returns whether the collection is one of `admin.system.*`.
     fn is_server_data(&self, id: CollectionId) -> bool {
         let found = self.catalog.collection(id).map(|collection| &collection.namespace);
         found.is_some_and(|namespace| namespace.is_system() && namespace.database() == "admin")
@@ -263,7 +264,7 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// Deletes the rows and index entries of a collection that is gone.
+    /// Deletes the rows and index entries of a dropped collection.
     fn drop_keys(&mut self, collection: &Collection) {
         let counts = self.counts.insert(collection.id, None);
         let counts = counts.unwrap_or_else(|| self.counts_before.get(&collection.id).copied());
@@ -279,7 +280,8 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Deletes the keys of one id, whose range always has both ends but for the very last id.
+    /// Deletes the key range of one id. Only the maximum id, which is never assigned, has an
+    /// unbounded range.
     fn delete_range(&mut self, key_space: KeySpace, range: &Range) {
         if let (Bound::Included(from), Bound::Excluded(to)) = (&range.lower, &range.upper) {
             self.batch.delete_range(space(key_space), from, to);
@@ -299,33 +301,33 @@ impl<'a> Step<'a> {
             .ok_or_else(|| mismatch(format!("the counts of collection {id} would be negative")))
     }
 
-    /// The collection that an effect on rows refers to.
+    /// Returns the collection that a row effect refers to, which must exist and not be a view.
     fn collection_with_rows(&self, id: CollectionId) -> Result<Arc<Collection>, EngineError> {
         let found = self.catalog.collection(id).filter(|c| !c.is_view()).cloned();
         found.ok_or_else(|| mismatch(format!("collection {id} does not exist")))
     }
 }
 
-/// The error for an effect that was planned for a different state: either this member has diverged, or
-/// the leader has a bug.
+/// Returns the corruption error for an effect planned against a different state: this member has
+/// diverged, or the leader has a bug.
 fn mismatch(why: impl std::fmt::Display) -> EngineError {
     EngineError::Corruption(format!("an effect does not match the stored data: {why}"))
 }
 
 fn catalog_mismatch(error: crate::CatalogError) -> EngineError {
-    mismatch(format!("a catalogue change failed: {error}"))
+    mismatch(format!("catalog change failed: {error}"))
 }
 
-/// Whether nothing has to be deleted with a collection. Tests drop thousands of empty ones, and each deleted range is
-/// looked at by whoever reads until it is compacted away. Where keys lie in layers, or beside the rows, some may be
-/// left of documents that are gone.
+/// Returns whether a dropped collection has no keys to delete. Tests drop thousands of empty
+/// collections, and range tombstones slow reads until compaction. Layers and the insertion-order
+/// index may hold keys even if there are no documents.
 fn has_no_keys(collection: &Collection, counts: Option<CollectionCounts>) -> bool {
     counts.is_some_and(|counts| counts.documents == 0)
         && collection.layers.is_empty()
         && collection.arrivals.is_none()
 }
 
-/// A row that arrives now.
+/// Returns a row whose insertion timestamp is its revision.
 fn new_row(revision: Timestamp, doc: &SharedDoc) -> Row<'_> {
     Row { revision, arrival: revision, doc: doc.as_raw() }
 }

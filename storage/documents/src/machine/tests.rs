@@ -77,7 +77,7 @@ fn replace(revision: u64, doc: Document) -> Effect {
     }
 }
 
-/// An update that leaves the document out, which is `before` up to then.
+/// Builds a diff-only update from `before` to `after`.
 fn patch((seen, before): (u64, Document), revision: u64, after: Document) -> Effect {
     let (before, after) = (buf(before), buf(after));
     let id = crate::id_alone(after.as_raw()).unwrap();
@@ -111,7 +111,7 @@ fn id_key(doc: &DocBuf) -> Vec<u8> {
     crate::id_row_key(doc.as_raw().get("_id").unwrap())
 }
 
-/// A store with these effects applied, one entry each.
+/// Returns a store with each effect applied as its own entry.
 fn applied(effects: Vec<Effect>) -> (Arc<MemoryEngine>, Documents) {
     let engine = memory();
     let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
@@ -130,7 +130,7 @@ fn rows(view: &ReadView) -> Vec<Document> {
     found
 }
 
-/// The `_id`s that the index leads to, in its order.
+/// Returns the `_id`s in index order.
 fn ids(view: &ReadView) -> Vec<i32> {
     let catalog = view.catalog();
     let index = catalog.collection(COLLECTION).unwrap().index(INDEX).unwrap();
@@ -145,7 +145,7 @@ fn ids(view: &ReadView) -> Vec<i32> {
         let known = view.get_row(COLLECTION, &key, &mut |row| {
             ids.push(row.doc.to_document().get_i32("_id").unwrap());
         });
-        assert!(known.unwrap(), "an entry leads nowhere");
+        assert!(known.unwrap(), "dangling index entry");
     }
     ids
 }
@@ -191,7 +191,7 @@ fn rows_are_inserted_replaced_and_deleted() {
 }
 
 #[test]
-fn a_difference_changes_the_row_that_it_was_made_for_and_no_other() {
+fn diff_requires_matching_row_revision() {
     let (first, second) = (doc! { "_id": 1, "a": 10, "b": 1 }, doc! { "_id": 1, "a": 20, "b": 1 });
     let third = doc! { "_id": 1, "a": 20, "b": 1, "c": [1] };
     let (_, documents) = applied(vec![
@@ -201,7 +201,7 @@ fn a_difference_changes_the_row_that_it_was_made_for_and_no_other() {
         insert(1, first.clone()),
         patch((1, first.clone()), 2, second.clone()),
     ]);
-    // Once more, as if the position had not been written with it; and where there is no row.
+    // A diff applied twice, or to a missing row, is corruption.
     let elsewhere = doc! { "_id": 2 };
     let misplaced =
         [patch((1, first), 2, second.clone()), patch((1, elsewhere.clone()), 3, elsewhere)];
@@ -209,7 +209,7 @@ fn a_difference_changes_the_row_that_it_was_made_for_and_no_other() {
         assert_corrupt(&documents, entry(6, vec![effect]));
     }
     assert_eq!(rows(&documents.view()), std::slice::from_ref(&second));
-    // The second effect of an entry changes what the first has made.
+    // The second diff of an entry applies to the result of the first.
     let fourth = doc! { "_id": 1, "a": 30 };
     let both = vec![patch((2, second), 4, third.clone()), patch((4, third), 5, fourth.clone())];
     documents.apply(&[entry(6, both)]).unwrap();
@@ -217,11 +217,11 @@ fn a_difference_changes_the_row_that_it_was_made_for_and_no_other() {
     is_sound(&documents);
 }
 
-/// What was proposed here is known by its place in memory, and not by what it looks like.
+/// A cached proposal is matched by the address of its payload, not by its content.
 #[test]
-fn the_very_entry_that_was_proposed_here_is_not_read_again() {
+fn own_proposal_is_not_decoded_again() {
     let (_, documents) = applied(vec![create(COLLECTION, "c", Layout::ById)]);
-    // So that it shows whether the payload was read, the effects that are kept are others.
+    // Cache effects that differ from the payload, to reveal which of the two is applied.
     let kept = |id: i32| {
         let effects = vec![insert(1, doc! { "_id": id })];
         Effects { effects, ..Effects::default() }
@@ -236,9 +236,9 @@ fn the_very_entry_that_was_proposed_here_is_not_read_again() {
     assert_eq!(rows(&documents.view()), [doc! { "_id": -1 }, doc! { "_id": 2 }]);
 }
 
-/// So that it shows, the document that is known is not the one that the difference makes.
+/// The cached document differs from the diff's result, to reveal which of the two is used.
 #[test]
-fn a_document_that_is_left_out_is_not_made_again_by_who_proposed_it() {
+fn proposer_does_not_reapply_diff() {
     let (before, after) = (doc! { "_id": 1, "n": 1 }, doc! { "_id": 1, "n": 2 });
     let (_, documents) =
         applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, before.clone())]);
@@ -256,10 +256,10 @@ fn a_document_that_is_left_out_is_not_made_again_by_who_proposed_it() {
     assert_eq!(rows(&documents.view()), [known]);
 }
 
-/// A few bytes in the log may write megabytes, so a step may take several batches. What became of the
-/// first of them must not be done once more when a later one fails.
+/// Small diffs can write megabytes, so one apply call may need several batches. Earlier batches
+/// must not be repeated when a later one fails.
 #[test]
-fn short_entries_that_write_much_take_effect_once() {
+fn multi_batch_apply_is_exactly_once() {
     for done in [Done::Nothing, Done::Complete] {
         let engine = Arc::new(FaultyEngine::new(memory()));
         let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
@@ -284,7 +284,7 @@ fn short_entries_that_write_much_take_effect_once() {
 }
 
 #[test]
-fn index_entries_follow_the_rows() {
+fn index_entries_track_row_changes() {
     let (_, documents) = applied(vec![
         create(COLLECTION, "c", Layout::ById),
         create_index(doc! { "key": { "a": -1 }, "name": "a" }),
@@ -300,7 +300,7 @@ fn index_entries_follow_the_rows() {
 }
 
 #[test]
-fn entries_note_the_types_of_values_that_have_one_key() {
+fn single_key_entries_record_value_types() {
     let (_, documents) = applied(vec![
         create(COLLECTION, "c", Layout::ById),
         create_index(doc! { "key": { "a": 1, "b": 1 }, "name": "a" }),
@@ -309,7 +309,7 @@ fn entries_note_the_types_of_values_that_have_one_key() {
         insert(2, doc! { "_id": 2_i64, "a": 20, "b": null }),
         insert(3, doc! { "_id": 3, "a": 30 }),
         replace(4, doc! { "_id": 1, "a": 10.0 }),
-        // Of several keys none tells what the document has.
+        // Multikey entries record no types.
         replace(5, doc! { "_id": 3, "a": [30] }),
     ]);
     let view = documents.view();
@@ -326,7 +326,7 @@ fn entries_note_the_types_of_values_that_have_one_key() {
 }
 
 #[test]
-fn one_batch_sees_its_own_earlier_effects() {
+fn batch_sees_its_own_earlier_effects() {
     let engine = memory();
     let documents = Documents::open(engine as _).unwrap();
     let all = vec![
@@ -347,7 +347,7 @@ fn one_batch_sees_its_own_earlier_effects() {
 }
 
 #[test]
-fn nothing_is_left_of_a_dropped_collection() {
+fn drop_removes_all_collection_keys() {
     for last in [
         Effect::DropCollection { id: COLLECTION },
         Effect::RenameCollection {
@@ -372,7 +372,7 @@ fn nothing_is_left_of_a_dropped_collection() {
     }
 }
 
-/// How many ranges are deleted when the collection is dropped.
+/// Returns the number of range deletes that dropping the collection would issue.
 fn ranges_to_drop(engine: &MemoryEngine, documents: &Documents) -> usize {
     let counts = documents.counts.lock();
     let mut step = Step::new(engine, documents.catalog(), &counts, 0);
@@ -384,7 +384,7 @@ fn ranges_to_drop(engine: &MemoryEngine, documents: &Documents) -> usize {
 }
 
 #[test]
-fn counts_are_written_where_they_change() {
+fn counts_are_written_only_when_changed() {
     let (engine, documents) =
         applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, doc! { "_id": 1, "a": 10 })]);
     let written_beside_rows = |effect: Effect| {
@@ -395,14 +395,14 @@ fn counts_are_written_where_they_change() {
         let meta = crate::engine_keys::space(KeySpace::Meta);
         batch.iter().filter(|(space, _)| *space == meta).count()
     };
-    // The position always is.
+    // The applied position is always written.
     assert_eq!(written_beside_rows(replace(2, doc! { "_id": 1, "a": 11 })), 1);
     assert_eq!(written_beside_rows(replace(2, doc! { "_id": 1, "a": "longer" })), 2);
     assert_eq!(written_beside_rows(insert(2, doc! { "_id": 2 })), 2);
 }
 
 #[test]
-fn no_ranges_are_deleted_with_an_empty_collection() {
+fn dropping_empty_collection_needs_no_range_delete() {
     let (engine, documents) = applied(vec![
         create(COLLECTION, "c", Layout::ById),
         create_index(doc! { "key": { "a": 1 }, "name": "a" }),
@@ -418,7 +418,7 @@ fn no_ranges_are_deleted_with_an_empty_collection() {
 }
 
 #[test]
-fn a_view_keeps_its_catalogue_and_its_rows() {
+fn view_is_isolated_from_later_changes() {
     let (_, documents) =
         applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, doc! { "_id": 1 })]);
     let before = documents.view();
@@ -432,7 +432,7 @@ fn a_view_keeps_its_catalogue_and_its_rows() {
 }
 
 #[test]
-fn a_background_build_leaves_to_writers_what_they_changed() {
+fn index_build_skips_concurrently_changed_rows() {
     let key = |id: i32| id_key(&buf(doc! { "_id": id }));
     let seen = [(1, 1), (2, 2), (3, 3)].map(|(id, at)| (key(id), Timestamp(at)));
     let (_, documents) = applied(vec![
@@ -441,7 +441,7 @@ fn a_background_build_leaves_to_writers_what_they_changed() {
         insert(2, doc! { "_id": 2, "a": 20 }),
         insert(3, doc! { "_id": 3, "a": 30 }),
         create_index(doc! { "key": { "a": 1 }, "name": "a" }),
-        // the indexed field stays: the writer may not take the entry for granted
+        // The indexed field is unchanged, but the write must still create the missing entry.
         replace(4, doc! { "_id": 1, "a": 10, "b": 1 }),
         delete(2),
         insert(5, doc! { "_id": 4, "a": 5 }),
@@ -453,7 +453,7 @@ fn a_background_build_leaves_to_writers_what_they_changed() {
 }
 
 #[test]
-fn a_partial_index_holds_the_documents_it_is_told_to() {
+fn partial_index_holds_only_listed_documents() {
     let wanted = |effect: Effect| match effect {
         Effect::InsertRow { collection, revision, doc, .. } => {
             Effect::InsertRow { collection, revision, doc, partial: vec![INDEX] }
@@ -473,7 +473,7 @@ fn a_partial_index_holds_the_documents_it_is_told_to() {
         wanted(insert(2, doc! { "_id": 2, "a": 20, "p": 1 })),
         wanted(insert(3, doc! { "_id": 3, "a": 30, "p": 1 })),
         wanted(insert(4, doc! { "_id": 4, "a": 40, "p": 1 })),
-        // in with the same key, out with the same key, and gone
+        // One row enters the index and one leaves it, both with unchanged keys; a third is deleted.
         wanted(replace(5, doc! { "_id": 1, "a": 10, "p": 1 })),
         replace(6, doc! { "_id": 2, "a": 20 }),
         delete(3),
@@ -483,7 +483,7 @@ fn a_partial_index_holds_the_documents_it_is_told_to() {
     let collection = view.catalog().collection(COLLECTION).unwrap();
     let has_p = |_: &crate::Index, doc: quire_bson::RawDoc<'_>| doc.get("p").is_some();
     assert!(view.validate(collection, Some(&has_p)).unwrap().is_valid());
-    // seen with another filter, one entry is too many and one is missing
+    // Validating with a different filter finds one extra and one missing entry.
     let other = |_: &crate::Index, doc: quire_bson::RawDoc<'_>| match doc.get("_id") {
         Some(quire_bson::RawValue::Int32(id)) => id == 2 || id == 4,
         _ => false,
@@ -494,7 +494,7 @@ fn a_partial_index_holds_the_documents_it_is_told_to() {
 }
 
 #[test]
-fn rows_of_a_capped_collection_stand_in_the_order_of_insertion() {
+fn capped_rows_are_in_insertion_order() {
     let (_, documents) = applied(vec![
         create(COLLECTION, "c", Layout::ByRevision),
         insert(1, doc! { "_id": 9 }),
@@ -521,7 +521,7 @@ fn rows_of_a_capped_collection_stand_in_the_order_of_insertion() {
 }
 
 #[test]
-fn the_rows_are_the_index_on_id() {
+fn rows_serve_as_id_index() {
     let (_, documents) =
         applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, doc! { "_id": 7 })]);
     let view = documents.live();
@@ -541,7 +541,7 @@ fn the_rows_are_the_index_on_id() {
 }
 
 #[test]
-fn many_rows_are_looked_up_in_the_order_asked_for() {
+fn get_rows_preserves_request_order() {
     let (_, documents) = applied(vec![
         create(COLLECTION, "c", Layout::ById),
         insert(1, doc! { "_id": 1 }),
@@ -557,7 +557,7 @@ fn many_rows_are_looked_up_in_the_order_asked_for() {
 }
 
 #[test]
-fn effects_that_do_not_match_the_state_are_corruption() {
+fn mismatched_effects_report_corruption() {
     let (_, documents) = applied(vec![
         create(COLLECTION, "c", Layout::ById),
         create_index(doc! { "key": { "a": 1, "b": 1 }, "name": "a" }),
@@ -579,14 +579,14 @@ fn effects_that_do_not_match_the_state_are_corruption() {
 }
 
 #[test]
-fn a_build_chunk_may_follow_the_drop_of_its_index_or_collection() {
+fn build_batch_after_drop_is_ignored() {
     let chunk = || Effect::IndexRows { collection: COLLECTION, index: INDEX, rows: vec![] };
     let dropped = Effect::DropCollection { id: COLLECTION };
     applied(vec![create(COLLECTION, "c", Layout::ById), chunk(), dropped, chunk()]);
 }
 
 #[test]
-fn a_document_that_is_too_expensive_for_unfinished_indexes_is_deleted_at_a_bounded_cost() {
+fn delete_cost_is_bounded_during_index_builds() {
     let doc = doc! { "_id": 1, "a": "x".repeat(20_000), "b": (0..1_000).collect::<Vec<i32>>() };
     let building = (0..10).map(|n| Effect::CreateIndex {
         collection: COLLECTION,
@@ -602,7 +602,7 @@ fn a_document_that_is_too_expensive_for_unfinished_indexes_is_deleted_at_a_bound
 }
 
 #[test]
-fn an_entry_out_of_order_or_unreadable_stops_the_node() {
+fn out_of_order_or_malformed_entry_fails() {
     let (_, documents) = applied(vec![create(COLLECTION, "c", Layout::ById)]);
     let gap = documents.apply(&[entry(3, vec![])]).unwrap_err();
     assert_eq!(gap.reason, "entry 3 does not follow entry 1");
@@ -614,7 +614,7 @@ fn an_entry_out_of_order_or_unreadable_stops_the_node() {
 }
 
 #[test]
-fn entries_without_effects_move_the_position() {
+fn entries_without_effects_advance_position() {
     let (_, documents) = applied(vec![]);
     let mut start = entry(1, vec![]);
     start.kind = EntryKind::TermStart;
@@ -625,7 +625,7 @@ fn entries_without_effects_move_the_position() {
 }
 
 #[test]
-fn a_repeated_entry_counts_once_whatever_the_failed_write_has_done() {
+fn retry_after_failed_write_applies_once() {
     for done in [Done::Nothing, Done::Complete] {
         let engine = Arc::new(FaultyEngine::new(memory()));
         let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
@@ -658,7 +658,7 @@ fn a_repeated_entry_counts_once_whatever_the_failed_write_has_done() {
 }
 
 #[test]
-fn entries_that_fail_again_and_again_take_effect_once() {
+fn repeated_failures_apply_entries_once() {
     let engine = Arc::new(FaultyEngine::new(memory()));
     let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
     let entries = [
@@ -667,7 +667,7 @@ fn entries_that_fail_again_and_again_take_effect_once() {
         entry(3, vec![insert(2, doc! { "_id": 2 })]),
     ];
     documents.apply(&entries[..1]).unwrap();
-    // Each attempt holds more than the one before it, and has taken effect though it failed.
+    // Each attempt covers more entries than the last, and takes effect despite reporting failure.
     for attempt in [&entries[1..2], &entries[1..]] {
         let error = EngineError::NoSpace("full".to_owned());
         let fault = EngineFault::once(EngineCall::Write, 1, error);
@@ -681,7 +681,7 @@ fn entries_that_fail_again_and_again_take_effect_once() {
 }
 
 #[test]
-fn durable_is_what_was_flushed() {
+fn durable_position_advances_on_flush() {
     let (_, documents) = applied(vec![create(COLLECTION, "c", Layout::ById)]);
     assert_eq!(documents.durable().unwrap(), LogIndex::ZERO);
     documents.flush().unwrap();
@@ -690,7 +690,7 @@ fn durable_is_what_was_flushed() {
 }
 
 #[test]
-fn a_store_is_found_again_as_it_was_left() {
+fn reopen_restores_state() {
     let (engine, documents) = applied(vec![
         create(COLLECTION, "c", Layout::ById),
         create_index(doc! { "key": { "a": 1 }, "name": "a" }),
@@ -705,7 +705,7 @@ fn a_store_is_found_again_as_it_was_left() {
 }
 
 #[test]
-fn a_store_of_a_newer_format_or_of_something_else_is_not_touched() {
+fn newer_or_foreign_store_is_left_untouched() {
     let newer = memory();
     put(newer.as_ref(), KeySpace::Meta, &[0], &4_u32.to_le_bytes());
     let foreign = memory();
@@ -719,7 +719,7 @@ fn a_store_of_a_newer_format_or_of_something_else_is_not_touched() {
 }
 
 #[test]
-fn validation_finds_what_does_not_agree() {
+fn validation_detects_each_inconsistency() {
     let row = |id: i32| id_key(&buf(doc! { "_id": id }));
     let in_collection = |key: &[u8]| [&COLLECTION.0.to_be_bytes(), key].concat();
     let in_index = |value: i32, id: i32| {
@@ -786,7 +786,7 @@ fn dump(engine: &MemoryEngine, space: KeySpace) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 #[test]
-fn counts_follow_what_effects_tell_of_the_documents_they_take_away() {
+fn counts_use_prior_row_metadata() {
     let told = |effect: Effect, before: &Document| {
         let (bytes, arrival) = (buf(before.clone()).as_bytes().len(), Timestamp(1));
         let before = Some(PriorRow { bytes, arrival });
@@ -809,12 +809,12 @@ fn counts_follow_what_effects_tell_of_the_documents_they_take_away() {
         told(delete(2), &doc! { "_id": 2 }),
     ]);
     assert_eq!(rows(&documents.view()), [longer]);
-    // Counts what is there and compares.
+    // Validation recounts the rows and compares.
     is_sound(&documents);
 }
 
 #[test]
-fn a_change_of_users_is_told_from_one_of_other_documents() {
+fn user_changes_bump_server_data_version() {
     let users = CollectionId(2);
     let create_users = Effect::CreateCollection {
         id: users,

@@ -1,7 +1,7 @@
-//! A state with effects over it that are in no log yet.
+//! A transaction's private view: uncommitted effects overlaid on a snapshot.
 //!
-//! Owns that whoever makes them reads what everybody will read once they are there: rows, index entries,
-//! counts and catalogue come out of the very code that applies entries. Nothing of it is ever stored.
+//! It uses the same code as applying log entries, so the transaction reads exactly what others will
+//! read after the commit. Nothing is persisted.
 
 use super::step::{Step, StepOutcome};
 use crate::catalog::Catalog;
@@ -12,23 +12,24 @@ use quire_log::{AppliedPosition, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// See the module.
+/// A snapshot with uncommitted effects applied in memory.
 #[derive(Clone)]
 pub struct UncommittedState {
     rows: Overlay,
     catalog: Arc<Catalog>,
-    /// Those of the collections that were written to.
+    /// The counts of the collections that were written to.
     counts: BTreeMap<CollectionId, CollectionCounts>,
     position: AppliedPosition,
 }
 
 impl UncommittedState {
-    /// Nothing is changed yet of what the view shows, which must be one of one moment.
+    /// Creates an empty overlay on `view`, which must be a snapshot.
     pub fn over(view: &ReadView) -> Result<UncommittedState, EngineError> {
         Ok(UncommittedState::over_all_through(view.applied()?, view))
     }
 
-    /// The same, where the view is known to have everything up to a position, and perhaps more.
+    /// Creates an empty overlay on a view that is known to include at least everything up to
+    /// `position`.
     pub fn over_all_through(position: AppliedPosition, view: &ReadView) -> UncommittedState {
         UncommittedState {
             rows: Overlay::over(view.shared_reader()),
@@ -38,7 +39,7 @@ impl UncommittedState {
         }
     }
 
-    /// Everything up to there is below.
+    /// Returns the timestamp up to which the underlying snapshot is complete.
     pub fn read_at(&self) -> Timestamp {
         self.position.timestamp
     }
@@ -47,22 +48,22 @@ impl UncommittedState {
         &self.catalog
     }
 
-    /// The state as it is now, unchanged by what is added later.
+    /// Returns a snapshot of the current state, including the uncommitted effects.
     pub fn view(&self) -> ReadView {
         ReadView::new(self.rows.reader(), Arc::clone(&self.catalog))
     }
 
-    /// About how many bytes the changes take.
+    /// Returns the approximate memory use of the changes.
     pub fn bytes(&self) -> usize {
         self.rows.bytes()
     }
 
-    /// Forgets the changes of rows: nobody reads them any more.
+    /// Discards the row changes, once nothing will read them.
     pub fn forget(&mut self) {
         self.rows.forget();
     }
 
-    /// Adds effects. They must fit, as those of an entry do.
+    /// Applies effects to the overlay. They must be valid for the state, as in a log entry.
     pub fn apply(&mut self, effects: &[Effect]) -> Result<(), EngineError> {
         for id in effects.iter().filter_map(Effect::collection) {
             if !self.counts.contains_key(&id) {
@@ -138,7 +139,7 @@ mod tests {
         documents.apply(&[entry]).unwrap();
     }
 
-    /// The values in the index, and the number of documents.
+    /// Returns the number of index entries and of documents.
     fn seen(view: &ReadView) -> (usize, u64) {
         let collection = view.catalog().collection(COLLECTION).unwrap();
         let (mut entries, index) = (0, collection.index_by_name("n_1").unwrap());
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn effects_are_seen_as_if_they_were_applied_and_by_nobody_else() {
+    fn uncommitted_effects_are_visible_only_to_owner() {
         let engine = Arc::new(MemoryEngine::new(KeySpace::ALL.len()));
         let documents = Documents::open(engine).unwrap();
         apply(&documents, 1, created());
@@ -175,6 +176,6 @@ mod tests {
         let index = own.catalog().collection(COLLECTION).unwrap().index_by_name("n_1").unwrap();
         assert!(index.is_multikey());
         assert_eq!((seen(&before), seen(&documents.view())), ((1, 1), (1, 1)));
-        assert!(own.apply(&[delete(row_key)]).is_err(), "what does not fit is told");
+        assert!(own.apply(&[delete(row_key)]).is_err(), "an invalid effect must be rejected");
     }
 }

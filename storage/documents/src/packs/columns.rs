@@ -1,21 +1,20 @@
-//! Entries of the same length, byte by byte.
+//! Byte-wise columnar delta encoding of equal-length entries.
 //!
-//! Of neighbouring measurements most bytes are the same, and others grow by the same: names, what was measured, the
-//! higher bytes of times. So of each byte only the step from that of the entry before is stored, in as few bits as
-//! the steps in this place need, which mostly is none. What is left is small enough in memory, and the engine's own
-//! compression finds what repeats in it.
+//! Most bytes of neighbouring measurements are constant or grow steadily. Each byte offset is a
+//! column, stored as bit-packed deltas from the previous entry, which usually take zero bits. The
+//! engine's compression removes the remaining repetition.
 //!
-//! | bytes | what |
+//! | encoding | content |
 //! |---|---|
-//! | `len`, and each `len`, u8 | which numbers are stored as whole ones: where they begin, and their digits ([`decimals`]) |
-//! | as many as an entry has | the first entry |
-//! | each byte of an entry, where there are several: u8 | 0 where it stays the same, else one more than the bits of a step |
-//! | u8, and the steps | only if it changes: the least step, and by how much each is more, lowest bits first |
+//! | `len`, then `len`, u8 each | the doubles stored as scaled integers: offset and decimal digits |
+//! | one entry | the first entry, verbatim |
+//! | u8 per column, if there are several entries | 0 if constant, otherwise the delta width in bits plus one |
+//! | u8, then packed bits | if not constant: the minimum delta, and each delta's excess over it, low bits first |
 
 use super::decimals;
 use crate::codec::{Malformed, ShapeReader, ShapeWriter};
 
-/// Entries begin with keys of this length.
+/// Encodes entries of equal length, each starting with a key of `key_bytes` bytes.
 pub(super) fn write(key_bytes: usize, mut entries: Vec<Vec<u8>>, out: &mut ShapeWriter) {
     let whole = decimals::make_whole(key_bytes, &mut entries);
     out.len(whole.len());
@@ -60,7 +59,7 @@ fn write_column(entries: &[Vec<u8>], place: usize, out: &mut ShapeWriter) {
     }
 }
 
-/// A byte that is not the same in all entries.
+/// A byte offset whose value varies between entries.
 struct Column<'a> {
     place: usize,
     least: u8,
@@ -78,7 +77,7 @@ impl Column<'_> {
     }
 }
 
-/// Appends `count` entries of this length, which is not 0.
+/// Decodes `count` entries of `length` bytes and appends them to `out`. `length` must not be zero.
 pub(super) fn read(
     input: &mut ShapeReader<'_>,
     length: usize,

@@ -1,20 +1,20 @@
-//! Numbers with few digits behind the point, as whole ones.
+//! Stores doubles with few decimal places as scaled integers, which compress better.
 //!
-//! 21.37 and 21.38 have hardly a byte in common as they stand in documents; 2137 and 2138 have nearly all. A number
-//! is only made whole if its very bits come back from it, and only if all that stand in the same place can be.
+//! As doubles, 21.37 and 21.38 share hardly a byte; 2137 and 2138 share almost all. A column is
+//! converted only if every value in it round-trips bit for bit.
 
 use crate::codec::Malformed;
 use crate::row::Row;
 use quire_bson::RawDoc;
 
-/// What numbers are multiplied with, by how many digits they have.
+/// Scale factors by number of decimal places.
 const POWERS: [f64; 5] = [1.0, 10.0, 100.0, 1_000.0, 10_000.0];
 
-/// Up to here doubles tell whole numbers apart.
+/// 2^52, below which doubles represent every integer exactly.
 const WHOLE_MAX: f64 = 4_503_599_627_370_496.0;
 
-/// Makes numbers whole in entries of the same length, which begin with keys of this one. Gives where they begin, and
-/// how many digits they had.
+/// Converts columns of doubles to scaled integers in equal-length entries. Returns the offset and
+/// decimal places of each converted column.
 pub(super) fn make_whole(key_bytes: usize, entries: &mut [Vec<u8>]) -> Vec<(usize, u8)> {
     let mut doubles = Vec::new();
     if let [first, _, ..] = &*entries
@@ -41,8 +41,8 @@ pub(super) fn make_whole(key_bytes: usize, entries: &mut [Vec<u8>]) -> Vec<(usiz
     made
 }
 
-/// Where the doubles of a document stand that begins at `at`. Other entries have their numbers elsewhere if they are
-/// of other fields, and then those cannot be made whole.
+/// Collects the offsets of the doubles in a document that starts at offset `at`. Entries with a
+/// different layout may fail the round-trip check later.
 fn find_doubles(doc: RawDoc<'_>, at: usize, found: &mut Vec<usize>) {
     let mut begin = at + 4;
     for element in doc {
@@ -62,7 +62,7 @@ fn number_at(entry: &mut [u8], begin: usize) -> Option<&mut [u8; 8]> {
     entry.get_mut(begin..)?.first_chunk_mut()
 }
 
-/// The number times a power of ten, folded so that small ones have few bytes on both sides of zero.
+/// Returns the double at `begin` as a scaled, zigzag-encoded integer, if that is lossless.
 fn whole(entry: &[u8], begin: usize, power: f64) -> Option<u64> {
     let number = f64::from_le_bytes(*entry.get(begin..)?.first_chunk()?);
     let rounded = (number * power).round();
@@ -76,7 +76,7 @@ fn unfolded(folded: u64, power: f64) -> f64 {
     whole as f64 / power
 }
 
-/// Puts back a number that was made whole.
+/// Converts a scaled integer back to a double in place.
 pub(super) fn restore(entry: &mut [u8], begin: usize, digits: u8) -> Result<(), Malformed> {
     let power = POWERS.get(usize::from(digits)).ok_or(Malformed::Number)?;
     let number = number_at(entry, begin).ok_or(Malformed::Short)?;

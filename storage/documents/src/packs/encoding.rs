@@ -1,14 +1,12 @@
-//! One pack: entries in, few bytes out, and back.
+//! The encoding of a column block, using the primitives of [`crate::codec`].
 //!
-//! | bytes | what |
+//! | encoding | content |
 //! |---|---|
-//! | 1 | 40 |
-//! | `bytes` | the key of the first entry, which is asked for more often than all the others |
-//! | `len`, `len` | the number of entries, and that of their shapes: how long key and value are |
-//! | `len` each | which shape each entry has, where there are several |
-//! | each shape | `len` of the key, `len` of the value, [`columns`] |
-//!
-//! The shapes of numbers are those of [`crate::codec`].
+//! | u8 | the marker 0x40 |
+//! | `bytes` | the first key, readable without decoding the block |
+//! | `len`, `len` | the number of entries and of shapes (distinct key and value lengths) |
+//! | `len` per entry | its shape, if there are several |
+//! | per shape | key length, value length, and the entries encoded by [`columns`] |
 
 use super::{KeyValue, PACKED, columns, damaged};
 use crate::codec::{Malformed, ShapeReader, ShapeWriter};
@@ -17,25 +15,25 @@ use quire_engine::EngineResult;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// What is believed of a pack before memory is taken for it. Those that are made are far smaller.
+/// Limits checked before allocating for a decoded block. Real blocks are far smaller.
 const ENTRIES_MAX: usize = 1 << 16;
 const BYTES_MAX: usize = 4 << 20;
 
-/// So many packs are kept unpacked.
+/// The capacity of the decoded block cache.
 const RECENT_MAX: usize = 16;
 
-/// The entries of a pack in their order.
+/// A decoded column block.
 pub(super) struct Pack {
-    /// What it was made of.
+    /// The encoded block.
     stored: Vec<u8>,
-    /// Keys with their values, not in their order.
+    /// Concatenated keys and values, grouped by shape.
     bytes: Vec<u8>,
-    /// Where each entry begins there, in order, and the lengths of its key and value.
+    /// The offset, key length and value length of each entry, in key order.
     places: Vec<(usize, usize, usize)>,
 }
 
 impl Pack {
-    /// The value that holds these entries, which come in order.
+    /// Encodes entries, which must be sorted by key.
     pub(super) fn encode(entries: &[KeyValue<'_>]) -> Vec<u8> {
         let mut shapes: BTreeMap<(usize, usize), Vec<Vec<u8>>> = BTreeMap::new();
         for (key, value) in entries {
@@ -107,7 +105,7 @@ impl Pack {
         self.places.iter().map(|place| self.at(place))
     }
 
-    /// The value of a key.
+    /// Returns the value of `key`, if the block contains it.
     pub(super) fn find(&self, key: &[u8]) -> Option<&[u8]> {
         let found = self.places.binary_search_by(|place| self.at(place).0.cmp(key)).ok()?;
         self.places.get(found).map(|place| self.at(place).1)
@@ -115,12 +113,12 @@ impl Pack {
 
     fn at(&self, &(begin, key_bytes, value_bytes): &(usize, usize, usize)) -> KeyValue<'_> {
         let behind = begin + key_bytes + value_bytes;
-        // `decode` has checked every place against the length of `bytes`.
+        // `decode` has checked every span against the length of `bytes`.
         self.bytes[begin..behind].split_at(key_bytes)
     }
 }
 
-/// The key that the pack begins with which is stored as these bytes.
+/// Returns the first key of an encoded block.
 pub(super) fn first_key(stored: &[u8]) -> Result<&[u8], Malformed> {
     read_first_key(&mut ShapeReader::new(stored))
 }
@@ -132,12 +130,13 @@ fn read_first_key<'a>(input: &mut ShapeReader<'a>) -> Result<&'a [u8], Malformed
     }
 }
 
-/// The packs that were read last. Whoever looks up single rows comes by the same ones many times.
+/// A cache of recently decoded blocks, since point lookups often hit the same block.
 #[derive(Default)]
 pub(crate) struct RecentPacks(Mutex<VecDeque<Arc<Pack>>>);
 
 impl RecentPacks {
-    /// The pack that is stored under a key. It is known again by all its bytes, so a state of any time may ask.
+    /// Returns the decoded block. The cache matches on the full encoded bytes, so it is valid for
+    /// any snapshot.
     pub(super) fn unpacked(&self, key: &[u8], stored: &[u8]) -> EngineResult<Arc<Pack>> {
         let known = self.0.lock().iter().find(|pack| pack.stored == stored).cloned();
         if let Some(known) = known {

@@ -1,4 +1,5 @@
-//! Writing: entries go into the packs that they lie in, and now and then neighbours become a pack.
+//! The write path for column blocks: merges changes into existing blocks and compresses runs of
+//! single entries into new ones.
 
 use super::encoding::{Pack, first_key};
 use super::{KeyValue, PackedLayers, damaged, is_pack, packed_layer};
@@ -8,35 +9,36 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
-/// Fewer are no pack.
+/// The minimum number of entries in a block.
 const ENTRIES_LEAST: usize = 64;
 
-/// A pack of fewer goes into the next one that is made behind it.
+/// A block with fewer entries is merged into the next block created after it.
 const ENTRIES_FEW: usize = 512;
 
-/// More are several packs. Whoever looks up a row unpacks all that lie with it.
+/// The maximum number of entries in a block. A point lookup decodes the whole block.
 const ENTRIES_MAX: usize = 1024;
 const BYTES_MAX: usize = 256 << 10;
 
-/// Where a pack is written to again for a few entries, it becomes packs of so many: more will come late there, and each
-/// has its pack written anew.
+/// A block that receives a few out-of-order writes is split to this size, since more are likely and
+/// each rewrites its block.
 const ENTRIES_OF_RESTLESS: usize = 128;
-/// Few are so many times less than the pack has.
+/// A write counts as small if the block has more than this many entries per change.
 const FEW_CHANGES: usize = 16;
 
-/// A longer entry stays alone: it would win little, and cost its neighbours much.
+/// Larger entries are stored singly: they compress little and make their block expensive to decode.
 const ENTRY_BYTES_MAX: usize = 16 << 10;
 
-/// At one new entry in so many it is looked whether there are neighbours enough.
+/// About one in this many new entries triggers a check for enough neighbours to form a block.
 const LOOKED_AT_ONE_IN: u32 = 128;
 
-/// What becomes of keys: their values, or nothing where they are deleted.
+/// New values by key; `None` is a delete.
 type Changes<'b> = BTreeMap<&'b [u8], Option<&'b [u8]>>;
 
-/// Entries as the engine gets them.
+/// Keys and values to write to the engine.
 type Written<'e> = Vec<(&'e [u8], Cow<'e, [u8]>)>;
 
-/// What a batch writes, where `stored` is what the engine has.
+/// Rewrites a batch so that time series changes go into column blocks. `stored` is the engine's
+/// current state.
 pub(crate) fn pack(batch: Batch, packed: &PackedLayers, stored: &dyn Read) -> EngineResult<Batch> {
     let layer_of = |space: Space, key: &[u8]| packed_layer(packed, space, key);
     let is_for_packs = |(space, operation): (Space, BatchOperation<'_>)| match operation {
@@ -60,7 +62,8 @@ pub(crate) fn pack(batch: Batch, packed: &PackedLayers, stored: &dyn Read) -> En
                 Some(layer) => _ = changes.entry(layer).or_default().insert(key, None),
                 None => out.delete(space, key),
             },
-            // Ranges are deleted as a whole, with what they belong to, and no id is used again.
+            // A range delete drops a whole layer, and ids are never reused, so its pending changes
+            // can be discarded.
             BatchOperation::DeleteRange { from, to } => {
                 if let Some(layer) = layer_of(space, from) {
                     changes.remove(&layer);
@@ -75,27 +78,27 @@ pub(crate) fn pack(batch: Batch, packed: &PackedLayers, stored: &dyn Read) -> En
     Ok(out)
 }
 
-/// Writes the changes of one layer in the order of their keys.
+/// Writes the changes of one layer in key order.
 struct Packer<'s> {
     layer: KeyLayer,
     stored: &'s dyn Read,
-    /// The last key up to which nothing is any more as it was stored.
+    /// The last key already rewritten by this batch. Stored data up to it is stale.
     done: Option<Vec<u8>>,
     out: &'s mut Batch,
 }
 
-/// What is stored under some key or right behind it.
+/// The first stored item at or after a given key.
 enum StoredNext {
     Nothing,
-    /// An entry alone, by its key.
+    /// A single entry with this key.
     Single(Vec<u8>),
-    /// The pack that the key lies in, with the key that it has itself.
+    /// The block that spans the given key, and the key it is stored under.
     Around(Vec<u8>, Pack),
-    /// A pack that begins with this key, which lies behind.
+    /// A later block, which starts at this key.
     PackFrom(Vec<u8>),
 }
 
-/// What is stored right before some key and may become a pack, with the keys that it has now.
+/// The stored entries before a key that can join a new block, and the keys they are stored under.
 #[derive(Default)]
 struct StoredBefore {
     entries: Vec<(Vec<u8>, Vec<u8>)>,
@@ -106,7 +109,7 @@ impl Packer<'_> {
     fn write(mut self, mut changes: Changes<'_>) -> EngineResult<()> {
         while let Some((&first, _)) = changes.first_key_value() {
             let next = self.next(first)?;
-            // What lies between two packs goes together, and so does what lies in one.
+            // Process the changes in groups: those inside one block, or those between two blocks.
             let end = match &next {
                 StoredNext::Nothing => None,
                 StoredNext::Single(last) | StoredNext::Around(last, _) => {
@@ -149,7 +152,7 @@ impl Packer<'_> {
         next
     }
 
-    /// Changes entries of a pack, or puts others between them.
+    /// Applies changes that fall inside an existing block, and rewrites it.
     fn write_into(&mut self, pack: &Pack, key: &[u8], changes: &Changes<'_>) {
         let mut entries: BTreeMap<&[u8], &[u8]> = pack.iter().collect();
         for (key, value) in changes {
@@ -164,8 +167,8 @@ impl Packer<'_> {
         self.put(&entries, &[key.to_vec()], most);
     }
 
-    /// Writes changes between packs, where nothing is stored but, perhaps, a `single` entry that is the last of
-    /// them or lies behind them.
+    /// Writes changes that fall between blocks. `single` is the stored entry at or after the last
+    /// change, if any.
     fn add(&mut self, changes: &Changes<'_>, single: Option<Vec<u8>>) -> EngineResult<()> {
         let put = changes.iter().filter_map(|(key, value)| Some((*key, (*value)?)));
         let put: Vec<KeyValue<'_>> = put.collect();
@@ -193,7 +196,8 @@ impl Packer<'_> {
         Ok(())
     }
 
-    /// The entries before a key that lie in no pack, and those of a pack before them that has few.
+    /// Collects the single entries before `key`, and the entries of the block before them if it is
+    /// small.
     fn before(&self, key: &[u8]) -> EngineResult<StoredBefore> {
         let all = self.layer.range();
         let done = self.done.as_deref().map(Bound::Excluded);
@@ -226,7 +230,7 @@ impl Packer<'_> {
         outcome.map(|()| before)
     }
 
-    /// Writes entries in the place of what is stored under some keys, in packs of so many at the `most`.
+    /// Replaces the stored keys `replaced` with `entries`, in blocks of at most `most` entries.
     fn put(&mut self, entries: &[KeyValue<'_>], replaced: &[Vec<u8>], most: usize) {
         let mut written = Written::new();
         for alike in entries.chunk_by(|one, next| is_short(one) == is_short(next)) {
@@ -250,7 +254,7 @@ fn is_short((key, value): &KeyValue<'_>) -> bool {
     key.len() + value.len() <= ENTRY_BYTES_MAX
 }
 
-/// Makes one pack of entries, or two where one would be too large, and so on.
+/// Encodes entries as one block, halving recursively while it would be too large.
 fn pack_up<'e>(entries: &[KeyValue<'e>], most: usize, written: &mut Written<'e>) {
     let bytes: usize = entries.iter().map(|(key, value)| key.len() + value.len()).sum();
     match entries {

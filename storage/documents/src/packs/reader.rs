@@ -1,4 +1,4 @@
-//! Reading: packs look like the entries that are in them.
+//! The read path for column blocks: presents each block as its individual entries.
 
 use super::encoding::{Pack, RecentPacks, first_key};
 use super::{KeyValue, PackedLayers, damaged, is_pack, packed_layer};
@@ -7,11 +7,11 @@ use quire_engine::{Direction, Engine, EngineResult, EntryVisitor, KeyRange, Read
 use std::ops::{Bound, ControlFlow, RangeBounds};
 use std::sync::Arc;
 
-/// What the engine has.
+/// A source of physically stored keys.
 pub(crate) enum StoredKeys {
-    /// At one moment.
+    /// A fixed snapshot.
     Still(Arc<dyn Read>),
-    /// As it is at each call.
+    /// The engine's latest state at each call.
     Live(Arc<dyn Engine>),
 }
 
@@ -23,7 +23,7 @@ impl StoredKeys {
         }
     }
 
-    /// For whoever looks twice and must not see two states.
+    /// Returns a snapshot, for operations that read twice and need a consistent state.
     fn still(&self) -> Arc<dyn Read> {
         match self {
             StoredKeys::Still(reader) => Arc::clone(reader),
@@ -31,7 +31,7 @@ impl StoredKeys {
         }
     }
 
-    /// Without packs.
+    /// Returns the underlying reader, which does not expand blocks.
     pub(crate) fn into_reader(self) -> Arc<dyn Read> {
         match self {
             StoredKeys::Still(reader) => reader,
@@ -40,14 +40,14 @@ impl StoredKeys {
     }
 }
 
-/// See the module. Ranges that begin with an id are of keys of that id alone.
+/// A reader that expands column blocks. A range that starts with an id must stay within that id.
 pub(crate) struct PackReader {
     stored: StoredKeys,
     packed: Arc<PackedLayers>,
     recent: Arc<RecentPacks>,
 }
 
-/// Where an entry was found.
+/// The result of a point lookup: a single entry, or the block that may contain the key.
 enum Found {
     Alone(Vec<u8>),
     Within(Arc<Pack>),
@@ -62,7 +62,8 @@ impl PackReader {
         PackReader { stored, packed, recent }
     }
 
-    /// Looks at what is stored under a key or right behind it, for a pack has the key of its last entry.
+    /// Seeks to the first stored key at or after `key`, since a block is stored under its last
+    /// entry's key.
     fn find(&self, layer: KeyLayer, key: &[u8]) -> EngineResult<Option<Found>> {
         let all = layer.range();
         let behind = KeyRange { lower: Bound::Included(key), upper: all.bounds().1 };
@@ -84,7 +85,7 @@ impl PackReader {
         found
     }
 
-    /// A pack, unless all that it holds lies beyond `upper`.
+    /// Decodes a block, unless it lies entirely beyond `upper`.
     fn unpacked(
         &self,
         key: &[u8],
@@ -104,7 +105,7 @@ impl PackReader {
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
         let mut outcome = Ok(());
-        // The last entries of the range may be in a pack whose key lies behind it.
+        // The last entries of the range may be in a block stored under a key past the range.
         let all = KeyRange { lower: range.lower, upper: end };
         self.stored.reader().scan(space, all, Direction::Forward, &mut |key, value| {
             if is_pack(value) {
@@ -199,7 +200,7 @@ impl Read for PackReader {
         if keys.iter().all(|key| packed_layer(&self.packed, space, key).is_none()) {
             return self.stored.reader().get_many(space, keys, visit);
         }
-        // What is asked for together mostly lies together.
+        // Keys requested together are often in the same block.
         let mut last: Option<Arc<Pack>> = None;
         for (position, key) in keys.iter().enumerate() {
             if let Some(value) = last.as_ref().and_then(|pack| pack.find(key)) {
@@ -239,7 +240,7 @@ impl Read for PackReader {
                 };
                 Some(layer)
             }
-            // All that a space has, if it is one that has packs.
+            // A scan of a whole key space that contains blocks.
             Bound::Unbounded if self.packed.iter().any(|layer| layer.space() == space) => None,
             Bound::Unbounded => return self.stored.reader().scan(space, range, direction, visit),
         };
@@ -252,7 +253,7 @@ impl Read for PackReader {
     }
 }
 
-/// Shows those of a pack's entries that are in a range.
+/// Visits the block entries that lie within `range`.
 fn show<'p>(
     range: KeyRange<'_>,
     mut entries: impl Iterator<Item = KeyValue<'p>>,

@@ -16,7 +16,7 @@ type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 const ROWS: Space = Space(KeySpace::Rows.number());
 const SERIES: u32 = 7;
 
-/// Only the rows of [`SERIES`] are packed here.
+/// Enables column blocks for the rows of [`SERIES`] only.
 fn packed() -> PackedLayers {
     PackedLayers::from([KeyLayer::Rows(SERIES)])
 }
@@ -33,7 +33,7 @@ fn unpacked(entries: &[(Vec<u8>, Vec<u8>)]) -> Entries {
     pack.iter().map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
 }
 
-/// The rows of a sensor that measured these values, one a second.
+/// Returns the rows of a sensor that reports these values, one per second.
 fn measurements(values: impl IntoIterator<Item = f64>) -> Entries {
     let measured = values.into_iter().zip(0_u16..).map(|(value, n)| {
         let at = DateTime::from_millis(1_766_000_000_000 + i64::from(n) * 1000);
@@ -46,7 +46,7 @@ fn measurements(values: impl IntoIterator<Item = f64>) -> Entries {
     measured.collect()
 }
 
-/// Changes of neighbouring keys, as many as are told. Nothing comes after all were deleted: ids are not used twice.
+/// A change to a run of consecutive keys. `DeleteAll` ends the batch, since ids are never reused.
 #[derive(Clone, Debug)]
 enum Change {
     Put(u16, u16, u8),
@@ -88,7 +88,7 @@ fn batch(changes: &[Change]) -> Batch {
     batch
 }
 
-/// The first entries of a range.
+/// Reads up to `wanted` entries of a range.
 fn read(reader: &dyn Read, range: KeyRange<'_>, direction: Direction, wanted: usize) -> Entries {
     let mut found = Vec::new();
     reader
@@ -113,7 +113,7 @@ fn looked_up(reader: &dyn Read, keys: &[&[u8]]) -> Vec<Option<Vec<u8>>> {
 
 proptest! {
     #[test]
-    fn whatever_is_packed_comes_back(
+    fn blocks_round_trip(
         entries in btree_map(vec(any::<u8>(), 4..8), vec(any::<u8>(), 0..6), 1..60),
         values in vec(prop_oneof![any::<f64>(), (-5000_i32..5000).prop_map(|x| f64::from(x) / 100.0)], 1..60),
     ) {
@@ -124,13 +124,13 @@ proptest! {
     }
 
     #[test]
-    fn packs_read_like_the_entries_that_are_in_them(
+    fn block_reads_match_flat_store(
         batches in vec(changes(), 1..8),
         ends in ((0_u16..700, any::<bool>()), (0_u16..700, any::<bool>())),
         wanted in 1_usize..400,
     ) {
         let (plain, engine) = (MemoryEngine::new(4), Arc::new(MemoryEngine::new(4)));
-        // What lies on both sides belongs to others.
+        // Surround the series with keys of other collections.
         let mut others = Batch::new();
         for id in [SERIES - 1, SERIES + 1] {
             (0..3).for_each(|n| others.put(ROWS, &key(id, n), &[1]));
@@ -171,7 +171,7 @@ proptest! {
 }
 
 #[test]
-fn a_sensor_that_measures_again_and_again_takes_a_tenth() {
+fn sensor_data_compresses_tenfold() {
     let engine = MemoryEngine::new(4);
     let measured = measurements((0..5000).map(|n| f64::from(2000 + n * 7 % 90) / 100.0));
     let plain: usize = measured.iter().map(|(key, value)| key.len() + value.len()).sum();
@@ -184,7 +184,7 @@ fn a_sensor_that_measures_again_and_again_takes_a_tenth() {
     let stored = read(&engine, KeyRange::ALL, Direction::Forward, usize::MAX);
     assert!(stored.iter().any(|(_, value)| is_pack(value)));
     let packed: usize = stored.iter().map(|(key, value)| key.len() + value.len()).sum();
-    // Those that came last are still single.
+    // The newest entries are not in a block yet.
     assert!(packed * 5 < plain, "{packed} of {plain} bytes");
     let closed: Vec<_> = stored.iter().filter(|(_, value)| is_pack(value)).collect();
     let entries: usize =
@@ -194,7 +194,7 @@ fn a_sensor_that_measures_again_and_again_takes_a_tenth() {
 }
 
 #[test]
-fn bytes_that_are_no_pack_are_refused() {
+fn corrupt_blocks_are_rejected() {
     let entries = measurements((0..70).map(f64::from));
     let borrowed: Vec<(&[u8], &[u8])> =
         entries.iter().map(|(key, value)| (key.as_slice(), value.as_slice())).collect();
@@ -205,7 +205,7 @@ fn bytes_that_are_no_pack_are_refused() {
     for place in 0..whole.len() {
         let mut damaged = whole.clone();
         damaged[place] ^= 0xFF;
-        // What can be read at all has as many bytes as are allowed, and nothing panics.
+        // A corrupted block that still decodes must not cause a panic.
         if let Ok(pack) = Pack::decode(&damaged) {
             pack.iter().for_each(|(key, _)| _ = pack.find(key));
         }

@@ -1,4 +1,4 @@
-//! Reading what is remembered of sessions.
+//! Reading session records.
 
 use super::ReadView;
 use crate::codec::Malformed;
@@ -8,18 +8,18 @@ use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
 use std::ops::{Bound, ControlFlow};
 
-/// All that is remembered of a session's last numbered command.
+/// The complete record of a session's latest transaction number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionRecord {
     pub number: i64,
-    /// Every part is there, so what is not among the statements was not carried out.
+    /// Whether all parts were found, so that an unlisted statement is known not to have executed.
     pub is_complete: bool,
-    /// In the order of their ids.
+    /// Sorted by statement id.
     statements: Vec<Statements>,
 }
 
 impl SessionRecord {
-    /// What a statement did, if it was carried out and changed something.
+    /// Returns a statement's result, if it executed and changed something.
     pub fn result(&self, id: i32) -> Option<&StatementResult> {
         let behind = self.statements.partition_point(|range| range.first <= id);
         let range = self.statements.get(behind.checked_sub(1)?)?;
@@ -28,7 +28,7 @@ impl SessionRecord {
 }
 
 impl ReadView {
-    /// The beginning of a session's record.
+    /// Reads the header of a session's record.
     pub fn session_header(
         &self,
         session: &SessionKey,
@@ -38,7 +38,7 @@ impl ReadView {
         stored.map(|bytes| header(session, &bytes)).transpose()
     }
 
-    /// The whole record that begins with this header.
+    /// Reads the full record for a header.
     pub fn session_record(
         &self,
         session: &SessionKey,
@@ -71,9 +71,8 @@ impl ReadView {
         Ok(SessionRecord { number: header.number, is_complete, statements })
     }
 
-    /// Walks the headers of all records behind one of them, in the order of their keys, until the
-    /// visitor breaks. Looks at about `keys_max` keys at most, and gives the session to go on behind;
-    /// `None` at the end.
+    /// Visits the session headers after `after` in key order, examining about `keys_max` keys.
+    /// Returns the session to resume after, or `None` at the end.
     pub fn scan_sessions(
         &self,
         after: Option<SessionKey>,
@@ -82,7 +81,7 @@ impl ReadView {
     ) -> Result<Option<SessionKey>, EngineError> {
         let lower = match after {
             None => Bound::Unbounded,
-            // Behind the last part that the session can have.
+            // Start after the session's last possible part.
             Some(session) => {
                 let part = Key::SessionPart { session: &session.to_bytes(), part: u32::MAX };
                 Bound::Excluded(part.encode())
@@ -110,7 +109,8 @@ impl ReadView {
                         }
                     }
                 }
-                // A session that has more parts than that is passed all the same: `last` is behind it.
+                // Stopping among a session's parts is safe, since the next call resumes after that
+                // session.
                 if seen >= keys_max {
                     flow = ControlFlow::Break(());
                 }
@@ -128,5 +128,5 @@ fn header(session: &SessionKey, bytes: &[u8]) -> Result<SessionHeader, EngineErr
 }
 
 fn damaged(session: &SessionKey, why: Malformed) -> EngineError {
-    EngineError::Corruption(format!("the record of session {:02x?}: {why}", session.id))
+    EngineError::Corruption(format!("corrupt record for session {:02x?}: {why}", session.id))
 }

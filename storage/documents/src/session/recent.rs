@@ -1,25 +1,25 @@
-//! The beginnings of the records that were written last.
+//! A cache of recently written session headers.
 //!
-//! Owns that a session in use is not looked up in the store for each of its commands, once by who takes the command
-//! and once by who applies it. What is known here is what the store has: it is noted between a batch's write and the
-//! moment in which anybody may take that batch for applied, and forgotten where the outcome of a write is not known.
+//! It saves two engine lookups per retryable write, one when executing and one when applying. The
+//! cache is updated after a batch is written and before it counts as applied, and is cleared if a
+//! write's outcome is unknown.
 
 use super::{SessionHeader, SessionKey};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// So many are known at most. A driver has as many sessions in use as commands on their way.
+/// Cache capacity. A driver uses about one session per command in flight.
 const SESSIONS_MAX: usize = 4096;
 
-/// The records that a batch has written; `None` for one that is gone.
+/// The session headers written by a batch; `None` marks a removed session.
 pub(crate) type WrittenSessions = BTreeMap<SessionKey, Option<SessionHeader>>;
 
 #[derive(Default)]
 pub(crate) struct RecentSessions(Mutex<HashMap<SessionKey, SessionHeader>>);
 
 impl RecentSessions {
-    /// `None` where only the store can tell.
+    /// Returns the cached header. On `None` the caller must read the store.
     pub(crate) fn header(&self, session: &SessionKey) -> Option<SessionHeader> {
         self.0.lock().get(session).cloned()
     }
@@ -35,7 +35,7 @@ impl RecentSessions {
                 continue;
             };
             if known.len() >= SESSIONS_MAX && !known.contains_key(&session) {
-                // Those that are in use are soon known again.
+                // Evict everything: active sessions are soon cached again.
                 known.clear();
             }
             known.insert(session, header);
@@ -53,7 +53,7 @@ mod tests {
     use quire_log::{Term, Timestamp};
 
     #[test]
-    fn no_more_are_known_than_there_is_room_for() {
+    fn cache_size_is_bounded() {
         let known = RecentSessions::default();
         let session = |n: usize| SessionKey { id: (n as u128).to_be_bytes(), user: [0; 32] };
         for n in 0..=SESSIONS_MAX {

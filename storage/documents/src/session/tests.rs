@@ -16,7 +16,7 @@ fn session(n: u8) -> SessionKey {
     SessionKey { id: [n; 16], user: [0xEE; 32] }
 }
 
-/// An entry's effect: the statements from `first` on did the same.
+/// Builds an effect that records `count` statements from `first` on, all with the same result.
 fn recorded(number: i64, revision: u64, first: i32, count: u32, result: StatementResult) -> Effect {
     Effect::RecordStatements {
         session: session(1),
@@ -45,7 +45,7 @@ fn open(engine: &Arc<MemoryEngine>) -> Documents {
     Documents::open(Arc::clone(engine) as _).unwrap()
 }
 
-/// A store after each entry, once applied one by one and once all together.
+/// Applies the entries both singly and in one batch, asserts equal states, and returns the store.
 fn applied(effects: Vec<Vec<Effect>>) -> Documents {
     let entries = entries(effects);
     let one_by_one = open(&Arc::new(MemoryEngine::new(KeySpace::ALL.len())));
@@ -67,14 +67,14 @@ fn upserted() -> StatementResult {
     StatementResult::Upserted(DocBuf::from(&doc! { "_id": "new" }))
 }
 
-/// A document that was shown, too long for a header.
+/// Returns a `findAndModify` result too large to be inlined in the header.
 fn shown() -> StatementResult {
     let reply = DocBuf::from(&doc! { "value": { "_id": 1, "text": "x".repeat(5000) } });
     StatementResult::Shown { change: ShownChange::Updated, after: true, reply }
 }
 
 #[test]
-fn every_statement_of_a_command_is_found_with_its_result_however_many_entries_it_took() {
+fn results_are_found_across_parts() {
     let documents = applied(vec![
         vec![recorded(5, 10, 0, 3, StatementResult::Inserted)],
         vec![recorded(5, 11, 3, 1, StatementResult::Updated)],
@@ -101,7 +101,7 @@ fn every_statement_of_a_command_is_found_with_its_result_however_many_entries_it
 }
 
 #[test]
-fn a_header_tells_of_the_last_write_and_of_its_entry() {
+fn header_describes_last_write() {
     let documents = applied(vec![
         vec![recorded(5, 10, 0, 1, StatementResult::Deleted)],
         vec![recorded(5, 12, 1, 1, StatementResult::Deleted)],
@@ -113,7 +113,7 @@ fn a_header_tells_of_the_last_write_and_of_its_entry() {
 }
 
 #[test]
-fn a_higher_number_ends_the_record_of_the_one_before_and_leaves_nothing_of_it() {
+fn higher_txn_number_replaces_record() {
     for parts in [1, 5, 40] {
         let mut effects: Vec<_> = (0..parts)
             .map(|id| vec![recorded(5, 10 + id as u64, id, 1, StatementResult::Updated)])
@@ -130,7 +130,7 @@ fn a_higher_number_ends_the_record_of_the_one_before_and_leaves_nothing_of_it() 
 }
 
 #[test]
-fn a_session_keeps_the_record_of_its_highest_number() {
+fn lower_txn_number_is_ignored() {
     let documents = applied(vec![
         vec![recorded(5, 10, 0, 1, StatementResult::Inserted)],
         vec![recorded(4, 11, 1, 1, StatementResult::Inserted)],
@@ -139,7 +139,7 @@ fn a_session_keeps_the_record_of_its_highest_number() {
 }
 
 #[test]
-fn a_record_is_forgotten_unless_it_was_written_again() {
+fn removal_skips_recently_written_record() {
     let twice = || {
         vec![
             vec![recorded(5, 10, 0, 1, StatementResult::Inserted)],
@@ -148,16 +148,16 @@ fn a_record_is_forgotten_unless_it_was_written_again() {
     };
     let mut effects = twice();
     effects.push(vec![forgotten(10)]);
-    assert!(record(&applied(effects).view()).is_some(), "written after it was looked at");
+    assert!(record(&applied(effects).view()).is_some(), "a record written after the expiry check must survive");
     let mut effects = twice();
     effects.push(vec![forgotten(11)]);
     let documents = applied(effects);
     assert_eq!(record(&documents.view()), None);
-    assert_eq!(keys(&documents), 0, "parts and all");
+    assert_eq!(keys(&documents), 0, "all parts must be deleted");
 }
 
 #[test]
-fn what_is_known_of_a_session_is_what_the_store_has() {
+fn session_cache_matches_store() {
     let engine = Arc::new(FaultyEngine::new(Arc::new(MemoryEngine::new(KeySpace::ALL.len()))));
     let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
     let check = |number: Option<i64>| {
@@ -177,7 +177,7 @@ fn what_is_known_of_a_session_is_what_the_store_has() {
         documents.apply(std::slice::from_ref(entry)).unwrap();
         check(Some(number));
     }
-    // It fails, and has taken effect all the same.
+    // The write reports failure but takes effect.
     let fault = EngineFault::once(EngineCall::Write, 1, EngineError::NoSpace("full".to_owned()));
     engine.fail(EngineFault { effect: FailedCallEffect::Complete, ..fault });
     documents.apply(&entries[3..4]).unwrap_err();
@@ -186,7 +186,7 @@ fn what_is_known_of_a_session_is_what_the_store_has() {
     check(None);
 }
 
-/// How many keys the sessions take.
+/// Returns the number of keys in the sessions key space.
 fn keys(documents: &Documents) -> usize {
     let mut count = 0;
     let all = crate::engine_keys::key_range(&quire_keys::Range::ALL);
@@ -202,14 +202,14 @@ fn keys(documents: &Documents) -> usize {
 }
 
 #[test]
-fn all_records_are_walked_a_few_keys_at_a_time() {
+fn session_scan_resumes_in_batches() {
     let of = |n: u8, id: i32| Effect::RecordStatements {
         session: session(n),
         number: i64::from(n),
         revision: Timestamp(1),
         statements: vec![Statements { first: id, count: 1, result: StatementResult::Updated }],
     };
-    // the third one has many parts, and the last is the last that there can be
+    // Session 3 has many parts, and session 0xFF has the highest id.
     let mut effects = vec![vec![of(1, 0), of(2, 0), of(0xFF, 0)]];
     effects.extend((0..20).map(|id| vec![of(3, id)]));
     let documents = applied(effects);
@@ -234,14 +234,14 @@ fn all_records_are_walked_a_few_keys_at_a_time() {
 }
 
 #[test]
-fn a_walk_ends_where_the_visitor_says() {
+fn session_scan_stops_on_break() {
     let documents = applied(vec![vec![recorded(1, 1, 0, 1, StatementResult::Inserted)]]);
     let stopped = documents.view().scan_sessions(None, 100, &mut |_, _| ControlFlow::Break(()));
     assert_eq!(stopped.unwrap(), Some(session(1)));
 }
 
 #[test]
-fn consecutive_statements_with_the_same_result_are_one_range() {
+fn consecutive_equal_results_share_one_run() {
     let mut list = Vec::new();
     for id in [0, 1, 2, 4] {
         Statements::push(&mut list, id, StatementResult::Inserted);
@@ -256,7 +256,7 @@ fn consecutive_statements_with_the_same_result_are_one_range() {
 }
 
 #[test]
-fn a_part_that_is_gone_is_noticed() {
+fn missing_part_marks_record_incomplete() {
     let documents = applied(vec![
         vec![recorded(5, 10, 0, 1, StatementResult::Inserted)],
         vec![recorded(5, 11, 1, 1, StatementResult::Inserted)],
@@ -268,7 +268,7 @@ fn a_part_that_is_gone_is_noticed() {
 }
 
 #[test]
-fn a_crash_leaves_the_record_exactly_if_it_leaves_the_write() {
+fn record_and_write_are_atomic_across_crashes() {
     let insert = |id: i32| Effect::InsertRow {
         collection: crate::CollectionId(1),
         revision: Timestamp(id as u64),
@@ -306,7 +306,7 @@ fn a_crash_leaves_the_record_exactly_if_it_leaves_the_write() {
 }
 
 #[test]
-fn an_entry_tells_of_the_transaction_that_it_commits() {
+fn commit_entry_identifies_its_transaction() {
     let commit = |number| Effect::RecordStatements {
         session: session(1),
         number,

@@ -1,18 +1,17 @@
-//! The bytes of a chunk.
+//! The wire format of a Raft snapshot chunk, using the primitives of [`crate::codec`].
 //!
-//! | part | bytes |
+//! | field | encoding |
 //! |---|---|
-//! | format | 1, now always 1 |
-//! | format of the store it was read from | u32 |
-//! | position of the copy: index, term, timestamp | u64 each |
-//! | number of the chunk, from 0 | u64 |
-//! | kind | 1: 1 pairs, 2 end |
-//! | of pairs: space, key, value; again and again | u8, `bytes`, `bytes` |
-//! | of the end: number of pairs, their bytes, CRC-32C of all of these bytes in order | u64, u64, u32 |
-//! | CRC-32C of everything before it | u32 |
+//! | format | u8, currently 1 |
+//! | format version of the source store | u32 |
+//! | snapshot position: index, term, timestamp | u64 each |
+//! | chunk number, from 0 | u64 |
+//! | kind | u8: 1 data, 2 end |
+//! | data: repeated key space, key, value | u8, `bytes`, `bytes` |
+//! | end: total pairs, total bytes, CRC-32C of all data | u64, u64, u32 |
+//! | CRC-32C of all preceding bytes | u32 |
 //!
-//! The shapes are those of [`crate::codec`]. The position stands in every chunk, so that chunks of
-//! two copies are never taken for one.
+//! Every chunk carries the position, so chunks of different snapshots cannot be mixed.
 
 use crate::codec::{Malformed, ShapeReader, ShapeWriter};
 use crate::open::FORMAT_VERSION;
@@ -24,21 +23,21 @@ const PAIRS: u8 = 1;
 const END: u8 = 2;
 const CHECKSUM_BYTES: usize = 4;
 
-/// What a pair takes besides its key and value, at most.
+/// Maximum encoding overhead of a key-value pair.
 pub(super) const PAIR_OVERHEAD_BYTES: usize = 11;
 
-/// Why bytes are not a chunk that can be used.
+/// Why a snapshot chunk could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unusable {
-    #[error("its checksum does not hold")]
+    #[error("checksum mismatch")]
     Checksum,
-    #[error("it was read from a store of format {0}, this version knows up to {FORMAT_VERSION}")]
+    #[error("the source store has format version {0}, but this server supports up to {FORMAT_VERSION}")]
     StoreFormat(u32),
     #[error(transparent)]
     Malformed(#[from] Malformed),
 }
 
-/// What was sent, or has arrived, so far.
+/// Running totals of the snapshot data sent or received.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub(super) pairs: u64,
@@ -47,7 +46,7 @@ pub(super) struct Totals {
 }
 
 impl Totals {
-    /// The totals after `pairs` more, whose bytes are `body`.
+    /// Returns the totals after adding `pairs` pairs encoded as `body`.
     pub(super) fn with(self, pairs: u64, body: &[u8]) -> Totals {
         Totals {
             pairs: self.pairs.saturating_add(pairs),
@@ -59,7 +58,7 @@ impl Totals {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content<'a> {
-    /// Pairs one behind the other; see [`pairs`].
+    /// Concatenated key-value pairs.
     Pairs(&'a [u8]),
     End(Totals),
 }
@@ -71,17 +70,17 @@ pub(super) struct SnapshotChunk<'a> {
     pub(super) content: Content<'a>,
 }
 
-/// A key of some space and its value.
+/// A key space, key and value.
 pub(super) type Pair<'a> = (KeySpace, &'a [u8], &'a [u8]);
 
-/// Appends a pair to a body.
+/// Appends a pair to a chunk body.
 pub(super) fn put_pair((space, key, value): Pair<'_>, body: &mut ShapeWriter) {
     body.u8(space.number());
     body.bytes(key);
     body.bytes(value);
 }
 
-/// Takes a body apart.
+/// Iterates over the pairs in a chunk body.
 pub(super) fn pairs(body: &[u8]) -> impl Iterator<Item = Result<Pair<'_>, Malformed>> {
     let mut input = ShapeReader::new(body);
     let mut failed = false;
@@ -132,8 +131,8 @@ impl<'a> SnapshotChunk<'a> {
         bytes
     }
 
-    /// Reads a chunk. Nothing in it is believed before its checksum was compared; only the format
-    /// comes before that, because a newer one may keep the checksum elsewhere.
+    /// Decodes a chunk. The format byte is checked before the checksum, because a newer format may
+    /// store the checksum elsewhere.
     pub(super) fn decode(bytes: &'a [u8]) -> Result<SnapshotChunk<'a>, Unusable> {
         match bytes.first() {
             Some(&FORMAT) => {}

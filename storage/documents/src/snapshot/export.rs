@@ -1,7 +1,7 @@
-//! Reading the state out, chunk by chunk.
+//! Exports the state as Raft snapshot chunks.
 //!
-//! Everything is read from one snapshot, so the copy stands at one position of the log whatever is
-//! applied meanwhile. Between two chunks there is no open iterator, only the key to go on behind.
+//! All chunks come from one engine snapshot, so they reflect a single log position. Between chunks
+//! only a resume key is held, not an open iterator.
 
 use super::chunk::{Content, PAIR_OVERHEAD_BYTES, SnapshotChunk, Totals, put_pair};
 use super::travels;
@@ -20,9 +20,9 @@ use std::sync::Arc;
 impl Documents {
     pub(crate) fn start_export(&self) -> Result<SnapshotExporter, Fatal> {
         let reader = self.engine().snapshot();
-        // Asked of the snapshot: the store may begin to receive a copy at any time.
+        // Check the marker in the snapshot itself, since an installation can start at any time.
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
-            return Err(stopped("a state that is still arriving cannot be copied".to_owned()));
+            return Err(stopped("cannot export a snapshot while one is being installed".to_owned()));
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;
         let (place, totals) = (Place::default(), Totals::default());
@@ -31,12 +31,12 @@ impl Documents {
 }
 
 impl Documents {
-    /// What an arbiter gets: where the log stands, who is in the set, and the mark that says that
-    /// there is nothing else.
+    /// Starts an export for an arbiter: only the log position, the configuration and the no-data
+    /// marker.
     pub(crate) fn start_export_of_position(&self) -> Result<PositionExporter, Fatal> {
         let reader = self.engine().snapshot();
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
-            return Err(stopped("a state that is still arriving cannot be copied".to_owned()));
+            return Err(stopped("cannot export a snapshot while one is being installed".to_owned()));
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;
         let key = Key::Configuration.encode();
@@ -51,10 +51,10 @@ impl Documents {
     }
 }
 
-/// The two pairs of a position.
+/// Exports a snapshot without data, for an arbiter.
 pub(crate) struct PositionExporter {
     applied: AppliedPosition,
-    /// Until it was given.
+    /// `None` once the data chunk has been sent.
     body: Option<Body>,
     number: u64,
     totals: Totals,
@@ -84,7 +84,7 @@ impl SnapshotExport for PositionExporter {
     }
 }
 
-/// A snapshot and how far it was read.
+/// An engine snapshot and the progress of its export.
 pub(crate) struct SnapshotExporter {
     reader: Arc<dyn Read>,
     applied: AppliedPosition,
@@ -94,22 +94,22 @@ pub(crate) struct SnapshotExporter {
     ended: bool,
 }
 
-/// Where the next chunk begins.
+/// The position at which the next chunk starts.
 #[derive(Clone, Default)]
 struct Place {
-    /// The position of the space in [`KeySpace::ALL`].
+    /// The index of the key space in [`KeySpace::ALL`].
     space: usize,
-    /// The last key that was read there.
+    /// The last key exported from that key space.
     after: Option<Vec<u8>>,
 }
 
-/// The pairs of one chunk.
+/// A chunk body under construction.
 #[derive(Default)]
 struct Body {
     out: ShapeWriter,
     bytes: usize,
     pairs: u64,
-    /// The last key of the space that is being read.
+    /// The last key added from the current key space.
     last: Option<Vec<u8>>,
 }
 
@@ -123,7 +123,7 @@ impl Body {
         last.extend_from_slice(key);
     }
 
-    /// Whether a pair no longer fits. The first one always does.
+    /// Returns whether adding a pair would exceed the size limit. The first pair always fits.
     fn is_full(&self, key: &[u8], value: &[u8], bytes_max: usize) -> bool {
         self.pairs > 0 && self.bytes.saturating_add(size(key, value)) > bytes_max
     }
@@ -134,7 +134,7 @@ fn size(key: &[u8], value: &[u8]) -> usize {
 }
 
 impl SnapshotExporter {
-    /// Reads on from `place`, which moves along, until the body is full or the state at its end.
+    /// Reads pairs from the cursor, advancing it, until the body is full or the state is exhausted.
     fn read(&self, place: &mut Place, bytes_max: usize) -> Result<Body, EngineError> {
         let mut body = Body::default();
         while let Some(&key_space) = KeySpace::ALL.get(place.space) {
@@ -172,7 +172,7 @@ impl SnapshotExport for SnapshotExporter {
         if self.ended {
             return Ok(None);
         }
-        // Nothing moves before the reads have succeeded, so a failed call can be made again.
+        // Advance only after the reads succeed, so that a failed call can be retried.
         let mut place = self.place.clone();
         let body = self.read(&mut place, bytes_max).map_err(fatal)?;
         let pairs = body.pairs;

@@ -1,8 +1,8 @@
-//! Taking in a copy.
+//! Installs a Raft snapshot.
 //!
-//! Owns the order of what is made durable: first the mark, together with the end of what was here;
-//! then the pairs, in any state of durability; last the position, with which the copy is a state.
-//! Chunks are believed only one behind the other, so a lost, repeated or foreign one is refused.
+//! Writes become durable in this order: the marker with the deletion of the old state, then the
+//! data, then the applied position, which completes the installation. Chunks must arrive in
+//! sequence; a missing, repeated or foreign one is rejected.
 
 use super::chunk::{Content, SnapshotChunk, Totals, pairs};
 use super::travels;
@@ -16,38 +16,38 @@ use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal};
 use std::ops::ControlFlow;
 
-/// How much of a copy has come.
+/// The progress of a snapshot installation.
 #[derive(Default)]
 pub(crate) struct InstalledSoFar {
-    /// The position of the copy, once its first chunk is here.
+    /// The snapshot's log position, known from the first chunk.
     applied: Option<AppliedPosition>,
     next_number: u64,
     totals: Totals,
-    /// The place of the last pair, which the next one comes after.
+    /// The key space and key of the last pair, for checking the order.
     last: Option<(u8, Vec<u8>)>,
     complete: bool,
 }
 
-/// A chunk that fits: what to write, and the arrival once it is written.
+/// An accepted chunk: the batch to write, and the progress after writing it.
 struct Step {
     batch: Batch,
     after: InstalledSoFar,
 }
 
 impl InstalledSoFar {
-    /// Checks that the chunk is the next one of this copy.
+    /// Validates that the chunk is the next one of this snapshot.
     fn accept(&self, chunk: &[u8]) -> Result<Step, Fatal> {
-        let refused = |why: String| stopped(format!("a chunk of a copy cannot be used: {why}"));
+        let refused = |why: String| stopped(format!("invalid snapshot chunk: {why}"));
         let chunk = SnapshotChunk::decode(chunk).map_err(|why| refused(why.to_string()))?;
         if self.complete {
-            return Err(refused("the copy was complete before it".to_owned()));
+            return Err(refused("the snapshot is already complete".to_owned()));
         }
         if chunk.number != self.next_number {
             let (expected, found) = (self.next_number, chunk.number);
-            return Err(refused(format!("it has number {found} where {expected} is due")));
+            return Err(refused(format!("expected chunk {expected}, got {found}")));
         }
         if self.applied.is_some_and(|applied| applied != chunk.applied) {
-            return Err(refused("it belongs to another copy".to_owned()));
+            return Err(refused("it belongs to a different snapshot".to_owned()));
         }
         let mut after = InstalledSoFar {
             applied: Some(chunk.applied),
@@ -61,7 +61,7 @@ impl InstalledSoFar {
             Content::Pairs(body) => after.take(body, &mut batch).map_err(refused)?,
             Content::End(totals) if totals == self.totals => after.complete = true,
             Content::End(totals) => {
-                return Err(refused(format!("{totals:?} were sent and {:?} arrived", self.totals)));
+                return Err(refused(format!("totals mismatch: sent {totals:?}, received {:?}", self.totals)));
             }
         }
         Ok(Step { batch, after })
@@ -74,10 +74,10 @@ impl InstalledSoFar {
             let number = key_space.number();
             let place = || format!("{} {key:02x?}", key_space.name());
             if self.last.as_ref().is_some_and(|(space, last)| (*space, &**last) >= (number, key)) {
-                return Err(format!("the key {} is out of order", place()));
+                return Err(format!("key {} is out of order", place()));
             }
             if Key::decode(key_space, key).is_none() || !travels(key_space, key) {
-                return Err(format!("the key {} has no place in a copy", place()));
+                return Err(format!("key {} is not allowed in a snapshot", place()));
             }
             batch.put(space(key_space), key, value);
             let (last_space, last_key) = self.last.get_or_insert_default();
@@ -99,7 +99,7 @@ impl Documents {
         put_mark(&mut batch, Completeness::Partial);
         let begun = self.exchange(Stored::arriving(), &batch, Durability::Unsynced);
         begun.inspect_err(|_| self.look_again())?;
-        // Nothing of the copy may be on its way before the mark is on the disk.
+        // The marker must be durable before any snapshot data is written.
         self.engine().flush().map_err(fatal)?;
         *arrival = Some(InstalledSoFar::default());
         Ok(())
@@ -108,7 +108,7 @@ impl Documents {
     pub(crate) fn take_chunk(&self, chunk: &[u8]) -> Result<(), Fatal> {
         let mut arrival = self.arrival().lock();
         let step = arrival.as_ref().ok_or_else(no_arrival)?.accept(chunk)?;
-        // A failed write may have taken effect: then the same pairs are written once more.
+        // A failed write may have taken effect. Retrying is safe, since it writes the same pairs.
         self.engine().write(&step.batch, Durability::Unsynced).map_err(fatal)?;
         *arrival = Some(step.after);
         Ok(())
@@ -118,18 +118,18 @@ impl Documents {
         let mut arrival = self.arrival().lock();
         let came = arrival.as_ref().ok_or_else(no_arrival)?;
         let Some(applied) = came.applied.filter(|_| came.complete) else {
-            return Err(stopped("the copy has not arrived whole".to_owned()));
+            return Err(stopped("the snapshot is incomplete".to_owned()));
         };
         self.engine().flush().map_err(fatal)?;
-        // A copy that cannot be read must not become the state.
+        // Load the metadata first, so that an unreadable snapshot never becomes the state.
         let loaded = Stored::load_as(self.engine(), Completeness::Arrived);
         let mut stored = loaded.map_err(|error| match error {
             OpenError::Engine(error) => fatal(error),
-            other => stopped(format!("what was copied: {other}")),
+            other => stopped(format!("the received snapshot is unreadable: {other}")),
         })?;
         stored.store_state.applied = applied;
         let mut batch = Batch::new();
-        // A store that nothing was applied to has no position, and its copy holds the same bytes.
+        // A store with nothing applied has no position key, so its copy must not have one either.
         if applied != AppliedPosition::default() {
             put_applied(&mut batch, applied);
         }
@@ -143,7 +143,7 @@ impl Documents {
         match self.store_state().completeness {
             Completeness::Whole => Ok(()),
             Completeness::Partial => {
-                Err(stopped("a state that is still arriving cannot be used".to_owned()))
+                Err(stopped("cannot activate a snapshot that is still being installed".to_owned()))
             }
             Completeness::Arrived => {
                 let mut batch = Batch::new();
@@ -157,10 +157,10 @@ impl Documents {
 }
 
 fn no_arrival() -> Fatal {
-    stopped("no copy is arriving".to_owned())
+    stopped("no snapshot installation is in progress".to_owned())
 }
 
-/// Deletes every key but the format of the store.
+/// Returns a batch that deletes every key except the format version.
 fn drop_everything(engine: &dyn Engine) -> Result<Batch, EngineError> {
     let mut batch = Batch::new();
     for key_space in KeySpace::ALL {
@@ -181,7 +181,7 @@ fn drop_everything(engine: &dyn Engine) -> Result<Batch, EngineError> {
     Ok(batch)
 }
 
-/// The first key behind another.
+/// Returns the smallest key greater than `key`.
 fn behind(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }

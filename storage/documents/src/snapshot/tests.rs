@@ -1,4 +1,4 @@
-//! A copy is the state it was taken of, or nothing at all.
+//! Tests of Raft snapshot export and installation.
 
 mod crashes;
 mod no_data;
@@ -52,14 +52,15 @@ fn insert(revision: u64, doc: &Document) -> Effect {
     Effect::InsertRow { collection: COLLECTION, revision: Timestamp(revision), doc, partial }
 }
 
-/// A statement of the last session that there can be.
+/// Builds a statement record for the highest possible session key.
 fn recorded(id: i32, result: StatementResult) -> Effect {
     let statements = vec![Statements { first: id, count: 1, result }];
     let session = SessionKey { id: [0xFF; 16], user: [0xFF; 32] };
     Effect::RecordStatements { session, number: 7, revision: Timestamp(300), statements }
 }
 
-/// Something in every space: a collection with an index, `rows` rows, a session, a configuration.
+/// Returns entries that populate every key space: an indexed collection with `rows` rows, a session
+/// and a configuration.
 fn history(name: &str, rows: u64) -> Vec<Entry> {
     let mut all = vec![
         entry(1, EntryKind::TermStart, Vec::new()),
@@ -132,7 +133,7 @@ fn rows(view: &crate::ReadView) -> usize {
 }
 
 #[test]
-fn a_copy_takes_the_place_of_what_was_there() {
+fn snapshot_replaces_existing_state() {
     let (_, source) = state("new", 30);
     let (engine, target) = state("old", 50);
     let applied = receive(&target, &chunks(&source, SMALL)).unwrap();
@@ -147,7 +148,7 @@ fn a_copy_takes_the_place_of_what_was_there() {
     assert_eq!(target.durable().unwrap(), applied.index);
     assert_eq!(hash(&target), hash(&source));
 
-    // it goes on like the one it was copied from, after a crash too
+    // The receiver continues like the source, even after a crash.
     let target = open(&Arc::new(engine.after_crash(0)));
     assert_eq!(hash(&target), hash(&source));
     let next = effects(applied.index.0 + 1, vec![insert(9_000, &doc! { "_id": "next", "a": 1 })]);
@@ -158,7 +159,7 @@ fn a_copy_takes_the_place_of_what_was_there() {
 }
 
 #[test]
-fn a_state_with_nothing_in_it_can_be_copied() {
+fn empty_state_can_be_exported() {
     let (_, target) = state("old", 3);
     let nothing = open(&memory());
     receive(&target, &chunks(&nothing, SMALL)).unwrap();
@@ -169,7 +170,7 @@ fn a_state_with_nothing_in_it_can_be_copied() {
 }
 
 #[test]
-fn the_copy_stands_where_it_was_taken_while_entries_are_applied() {
+fn export_is_isolated_from_later_entries() {
     let entries = history("c", 40);
     let (before, after) = entries.split_at(20);
     let source = open(&memory());
@@ -192,7 +193,7 @@ fn the_copy_stands_where_it_was_taken_while_entries_are_applied() {
 }
 
 #[test]
-fn a_chunk_is_as_large_as_was_asked_unless_one_row_is_larger() {
+fn chunks_respect_size_limit_except_large_rows() {
     let (_, source) = state("c", 100);
     let large = doc! { "_id": 0, "a": 7, "text": "x".repeat(50_000) };
     source.apply(&[effects(104, vec![insert(104, &large)])]).unwrap();
@@ -203,7 +204,7 @@ fn a_chunk_is_as_large_as_was_asked_unless_one_row_is_larger() {
         for chunk in &chunks {
             if chunk.len() > bytes_max.max(400) + AROUND {
                 larger += 1;
-                assert!(chunk.len() < 50_000 + 400, "something stands beside the large row");
+                assert!(chunk.len() < 50_000 + 400, "the large row must be alone in its chunk");
             }
         }
         assert_eq!(larger, 1, "at {bytes_max}");
@@ -214,7 +215,7 @@ fn a_chunk_is_as_large_as_was_asked_unless_one_row_is_larger() {
 }
 
 #[test]
-fn views_opened_earlier_keep_what_they_had() {
+fn open_views_survive_installation() {
     let (_, source) = state("new", 10);
     let (_, target) = state("old", 5);
     let chunks = chunks(&source, SMALL);
@@ -236,7 +237,7 @@ fn views_opened_earlier_keep_what_they_had() {
 }
 
 #[test]
-fn a_failed_read_of_the_copy_can_be_repeated() {
+fn failed_export_read_can_be_retried() {
     let (engine, _) = state("c", 20);
     let (faults, source) = failing(&engine);
     let expected = chunks(&source, SMALL);
@@ -256,7 +257,7 @@ fn a_failed_read_of_the_copy_can_be_repeated() {
 }
 
 #[test]
-fn the_configuration_is_that_of_the_entry_applied_last() {
+fn configuration_follows_last_applied_entry() {
     let engine = memory();
     let documents = open(&engine);
     assert_eq!(documents.configuration(), None);

@@ -1,25 +1,25 @@
-//! Entries of indexes as they are, and as they should be.
+//! Expected and scanned index entries, for validation.
 
 use crate::catalog::{Collection, Index};
 use crate::row::Row;
 use crate::{IndexEntry, IndexId};
 use quire_keys::Key;
 
-/// An entry that a row should have.
+/// An index entry that a row should have.
 pub(super) struct ExpectedEntry {
     pub(super) index: IndexId,
     pub(super) key: Vec<u8>,
     pub(super) types: Box<[u8]>,
-    /// False while the index is being built, and if its partial filter cannot be evaluated.
+    /// False while the index is building, or if its partial filter cannot be evaluated.
     pub(super) is_required: bool,
 }
 
-/// The entries that a chunk of rows should have.
+/// The index entries that a batch of rows should have.
 pub(super) struct ExpectedEntries {
     pub(super) entries: Vec<ExpectedEntry>,
-    /// The approximate memory that they take.
+    /// The approximate memory use of `entries`.
     pub(super) bytes: usize,
-    /// The order of arrival, where that is noted.
+    /// The insertion-order index, if the collection has one.
     order: Option<Index>,
 }
 
@@ -38,7 +38,8 @@ impl ExpectedEntries {
         self.order.as_ref().is_some_and(|order| order.id == entry.index)
     }
 
-    /// Adds the entry in the order of arrival; false for a row that is not noted there.
+    /// Adds the row's insertion-order entry. Returns false if that index exists but does not cover
+    /// the row.
     pub(super) fn add_arrival(
         &mut self,
         collection: &Collection,
@@ -54,7 +55,7 @@ impl ExpectedEntries {
     }
 }
 
-/// An entry that was read.
+/// An owned copy of a scanned index entry.
 pub(super) struct Walked {
     pub(super) key: Vec<u8>,
     pub(super) fields: Vec<u8>,
@@ -67,7 +68,8 @@ impl From<IndexEntry<'_>> for Walked {
     }
 }
 
-/// The key of the entry that a row has in an index for these fields; `None` where it has none.
+/// Returns the entry key that a row should have for these fields, or `None` if it should have no
+/// entry.
 pub(super) fn key_of(
     collection: &Collection,
     index: &Index,

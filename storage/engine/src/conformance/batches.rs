@@ -1,4 +1,4 @@
-//! What a batch does.
+//! Conformance tests for write batches.
 
 use super::{Bed, Durability, FIRST, KeyRange, SECOND, SPACES, UNKNOWN, everything, put, scanned};
 use crate::{Batch, Direction};

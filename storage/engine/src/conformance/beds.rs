@@ -1,10 +1,10 @@
-//! The engines under test, and how each is closed, cut off and opened again.
+//! Conformance test fixtures for each engine implementation.
 
 use super::{Bed, SPACE_NAMES};
 use crate::{Engine, MemoryEngine};
 use std::sync::Arc;
 
-/// The in-memory engine. Its closing in order is a flush, since nothing of it outlives the process.
+/// The in-memory engine, for which a clean close is simulated by a flush.
 pub(super) struct MemoryBed {
     current: Arc<MemoryEngine>,
 }
@@ -35,7 +35,7 @@ impl Bed for MemoryBed {
     }
 }
 
-/// The failing engine with no failure planned.
+/// The fault-injecting engine, with no faults configured.
 pub(super) struct FaultyBed {
     memory: MemoryBed,
 }
@@ -80,7 +80,7 @@ pub(super) mod rocks {
         Arc::new(RocksEngine::open(options.clone()).unwrap())
     }
 
-    /// RocksDB on a disk. A power cut is a copy of the files of the running store.
+    /// RocksDB on disk. A power loss is simulated by copying the running store's files.
     pub(in super::super) struct Disk {
         directory: TempDir,
         stores: usize,
@@ -91,7 +91,7 @@ pub(super) mod rocks {
         pub(in super::super) fn data() -> Disk {
             let mut options = RocksOptions::data("", SPACE_NAMES);
             (options.looked_up, options.rewritten) = (&["first", "second"], &["second", "third"]);
-            // Small enough for a few short entries.
+            // Use tiny cache pages, which hold only a few short entries.
             Disk::with(RocksOptions { page_bytes: 64, ..options })
         }
 
@@ -125,7 +125,7 @@ pub(super) mod rocks {
         }
     }
 
-    /// RocksDB in memory: closed and opened again within one process, but never cut off.
+    /// RocksDB on an in-memory file system, which can be reopened but not crashed.
     pub(in super::super) struct InMemory {
         disk: Disk,
     }

@@ -1,9 +1,9 @@
-//! What is left after a close and after a power cut.
+//! Conformance tests for durability across clean closes and power loss.
 
 use super::{Bed, Durability, Engine, FIRST, SECOND, SPACES, everything, put};
 use crate::Batch;
 
-/// Writes the number into every space with one batch.
+/// Writes `number` to every key space in one batch.
 fn step(engine: &dyn Engine, number: u32, durability: Durability) {
     let mut batch = Batch::new();
     for space in SPACES {
@@ -13,13 +13,13 @@ fn step(engine: &dyn Engine, number: u32, durability: Durability) {
     engine.write(&batch, durability).unwrap();
 }
 
-/// The number all spaces agree on.
+/// Returns the last number written, asserting that all key spaces agree.
 fn reached(engine: &dyn Engine) -> u32 {
     let found = SPACES.map(|space| {
         let number = engine.get(space, b"number").unwrap();
         number.map_or(0, |bytes| u32::from_be_bytes(bytes.try_into().unwrap()))
     });
-    assert_eq!(found, [found[0]; 3], "spaces agree");
+    assert_eq!(found, [found[0]; 3], "all key spaces must agree");
     for number in 1..=found[0] {
         assert!(engine.get(FIRST, &number.to_be_bytes()).unwrap().is_some(), "batch {number}");
     }
@@ -83,7 +83,7 @@ pub(super) fn the_durable_value_is_what_a_crash_leaves(bed: &mut impl Bed) {
     let durable = engine.get_durable(FIRST, b"key").unwrap().unwrap();
     let Some(engine) = bed.crash(engine, 0) else { return };
     let left = engine.get(FIRST, b"key").unwrap().unwrap();
-    assert!(left == durable || durable == b"second", "a crash may leave more, never less");
+    assert!(left == durable || durable == b"second", "a crash must not lose the durable value");
 }
 
 pub(super) fn a_store_works_on_after_a_crash(bed: &mut impl Bed) {
@@ -95,7 +95,7 @@ pub(super) fn a_store_works_on_after_a_crash(bed: &mut impl Bed) {
     assert_eq!(reached(&*engine), 2);
 }
 
-/// What taking in a copy of a whole state relies on.
+/// Raft snapshot installation relies on this.
 pub(super) fn a_space_can_be_emptied_and_filled_anew(bed: &mut impl Bed) {
     let engine = bed.open();
     let key = |n: u16| n.to_be_bytes();

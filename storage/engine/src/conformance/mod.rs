@@ -1,7 +1,5 @@
-//! The suite that every engine passes: what the traits promise, one test for each promise.
-//!
-//! Owns the promises, the beds on which engines are tried, and nothing else. A promise that holds
-//! for one implementation only is tested beside it instead.
+//! The conformance test suite, which runs every guarantee of the engine traits against every
+//! implementation.
 
 mod batches;
 mod beds;
@@ -20,15 +18,15 @@ const SECOND: Space = Space(1);
 const SPACES: [Space; 3] = [FIRST, SECOND, Space(2)];
 const UNKNOWN: Space = Space(3);
 
-/// Where an engine is opened, closed and cut off.
+/// A test fixture that opens, reopens and crashes one engine implementation.
 trait Bed {
-    /// A store of its own, empty.
+    /// Opens a new, empty store.
     fn open(&mut self) -> Arc<dyn Engine>;
 
-    /// Closes the store in order and opens it again.
+    /// Closes the store cleanly and reopens it.
     fn reopen(&mut self, engine: Arc<dyn Engine>) -> Arc<dyn Engine>;
 
-    /// Opens what a power cut now would leave; nothing when the store does not outlive its process.
+    /// Simulates a power loss and reopens the store. Returns `None` if the store is not persistent.
     fn crash(&mut self, engine: Arc<dyn Engine>, seed: u64) -> Option<Arc<dyn Engine>>;
 }
 
@@ -48,14 +46,13 @@ fn everything(from: &dyn Read) -> Vec<Entries> {
     SPACES.iter().map(|space| scanned(from, *space, KeyRange::ALL, Direction::Forward)).collect()
 }
 
-/// Writes one value.
 fn put(engine: &dyn Engine, space: Space, key: &[u8], value: &[u8], durability: Durability) {
     let mut batch = Batch::new();
     batch.put(space, key, value);
     engine.write(&batch, durability).unwrap();
 }
 
-/// Makes every promise a test of every engine.
+/// Generates a test for each conformance check on each engine.
 macro_rules! promises {
     ($($module:ident: $($promise:ident),+;)+) => {
         promises!(@engine memory, beds::MemoryBed::new(), $($module: $($promise),+;)+);

@@ -1,4 +1,4 @@
-//! Any engine against a sorted map.
+//! Model-based test: compares an engine with a sorted map.
 
 use super::{Bed, Durability, Entries, SPACES, everything, scanned};
 use crate::{Batch, Direction, KeyRange, Read, Space};
@@ -33,7 +33,7 @@ enum Step {
 
 type Model = [BTreeMap<Vec<u8>, Vec<u8>>; 3];
 
-/// Few and short, so that changes meet each other's keys.
+/// Generates short keys from a small alphabet, so that operations often hit the same key.
 fn key() -> impl Strategy<Value = Vec<u8>> {
     vec(prop_oneof![Just(0_u8), Just(1), Just(0x80), Just(0xff)], 0..4)
 }
@@ -101,7 +101,7 @@ fn entries_of(model: &Model) -> Vec<Entries> {
     model.iter().map(|entries| entries.clone().into_iter().collect()).collect()
 }
 
-/// Looks up each key that was changed so far, one by one.
+/// Checks a point lookup of every key changed so far against the model.
 fn look_up(from: &dyn Read, changed: &[(Space, Vec<u8>)], model: &Model) {
     for (space, key) in changed {
         assert_eq!(from.get(*space, key).unwrap().as_ref(), model[usize::from(space.0)].get(key));

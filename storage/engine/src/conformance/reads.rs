@@ -1,4 +1,4 @@
-//! What readers see.
+//! Conformance tests for lookups, scans and snapshots.
 
 use super::{Bed, Durability, FIRST, SECOND, UNKNOWN, everything, put, scanned};
 use crate::{Batch, Direction, KeyRange, Read};
@@ -10,7 +10,7 @@ pub(super) fn scans_honour_every_kind_of_bound_in_both_directions(bed: &mut impl
     for (place, key) in keys.iter().enumerate() {
         put(&*engine, FIRST, key, &[place as u8], Durability::Unsynced);
         if place == 3 {
-            // Some keys in files, some in memory: a scan must weave them together.
+            // Flush midway, so that scans must merge SST files with the memtable.
             engine.flush().unwrap();
         }
     }
@@ -79,7 +79,8 @@ pub(super) fn a_scan_does_not_see_what_its_visitor_writes(bed: &mut impl Bed) {
     assert_eq!(engine.get(FIRST, &[3]).unwrap(), None);
 }
 
-/// However long they are, and whatever was deleted in and between them.
+/// A multi-range scan equals consecutive single-range scans, regardless of range length or deleted
+/// keys.
 pub(super) fn several_ranges_are_scanned_as_one_after_the_other(bed: &mut impl Bed) {
     let engine = bed.open();
     let mut batch = Batch::new();
@@ -87,7 +88,7 @@ pub(super) fn several_ranges_are_scanned_as_one_after_the_other(bed: &mut impl B
         batch.put(FIRST, &number.to_be_bytes(), b"value");
     }
     engine.write(&batch, Durability::Unsynced).unwrap();
-    // Deleted in memory, beside what is in files.
+    // Flush first, so that the tombstones are in the memtable and the values in SST files.
     engine.flush().unwrap();
     let mut batch = Batch::new();
     for number in (1000..2500_u16).chain(4000..4010) {

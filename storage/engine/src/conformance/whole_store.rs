@@ -1,4 +1,5 @@
-//! What is done to a store as a whole.
+//! Conformance tests for whole-store operations: checkpoints, size estimates, compaction,
+//! verification and statistics.
 
 use super::{Bed, Durability, FIRST, SECOND, everything, put};
 use crate::{Batch, KeyRange};
@@ -8,12 +9,12 @@ pub(super) fn sizes_follow_the_data(bed: &mut impl Bed) {
     let first_half = KeyRange::between(&[0], &[100]);
     assert_eq!(engine.approximate_bytes(FIRST, KeyRange::ALL), 0);
     for key in 0..100_u8 {
-        // Values that no compression makes small.
+        // Incompressible values.
         let value: Vec<u8> =
             (0..1000_u32).map(|n| (n.wrapping_mul(2_654_435_761) >> (key % 17)) as u8).collect();
         put(&*engine, FIRST, &[key], &value, Durability::Unsynced);
     }
-    assert!(engine.approximate_bytes(FIRST, first_half) > 10_000, "what is in memory counts");
+    assert!(engine.approximate_bytes(FIRST, first_half) > 10_000, "memtable data must be counted");
     engine.flush().unwrap();
     assert!(engine.approximate_bytes(FIRST, KeyRange::ALL) > 10_000);
     assert!(engine.approximate_bytes(FIRST, first_half) > 10_000);

@@ -1,7 +1,7 @@
-//! RocksDB's errors in our terms.
+//! Maps RocksDB errors to `EngineError`.
 //!
-//! RocksDB hands over a text whose beginning is the kind and which ends in what the operating system
-//! said. The kinds we tell apart are those that somebody can act upon.
+//! RocksDB reports errors as text, starting with the kind and ending with the operating system's
+//! message. Only errors that an operator can act on are distinguished.
 
 use crate::EngineError;
 use rocksdb::{Error, ErrorKind};
@@ -19,14 +19,14 @@ fn classify(kind: ErrorKind, text: String) -> EngineError {
     if locking {
         return EngineError::InUse(text);
     }
-    // The manifest lists every table file, so one that is gone was taken from under us.
+    // The manifest lists every SST file, so a missing one was deleted externally.
     let table_is_gone = text.contains("No such file or directory") && text.contains(".sst");
     if kind == ErrorKind::Corruption || table_is_gone {
         return EngineError::Corruption(text);
     }
     if text.contains("Column families not opened") {
         return EngineError::Io(format!(
-            "it holds key spaces that only a newer version knows ({text})"
+            "the data files contain key spaces created by a newer version of Quire ({text})"
         ));
     }
     EngineError::Io(text)
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_told_apart_by_what_can_be_done_about_them() {
+    fn errors_are_classified_by_cause() {
         let cases = [
             (
                 "IO error: No space left on device: While appending to file: /db/000012.log: No space left on device",
@@ -76,7 +76,7 @@ mod tests {
                 EngineError::Io(shown) => ("Io", shown),
             };
             assert_eq!(name, expected, "{text}");
-            assert!(shown.contains(text), "the cause is not lost: {shown}");
+            assert!(shown.contains(text), "the original message must be preserved: {shown}");
         }
     }
 }

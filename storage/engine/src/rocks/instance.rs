@@ -1,12 +1,12 @@
-//! An open database with its column families at hand.
+//! A RocksDB handle with cached column family handles.
 //!
-//! Owns that a key space is found by its number. By name, as RocksDB's binding has them, each read and each change of a
-//! batch would compare its way through a tree of names.
+//! Resolves a key space by number, avoiding the binding's lookup by name on every read and batch
+//! operation.
 
 use rocksdb::{ColumnFamily, DB};
 use std::ops::Deref;
 
-/// In the order of the spaces; `None` for one that is not there.
+/// Column family handles indexed by key space number; `None` if the family does not exist.
 struct KnownFamilies<'a>(Vec<Option<&'a ColumnFamily>>);
 
 self_cell::self_cell!(
@@ -24,7 +24,6 @@ impl RocksInstance {
         })
     }
 
-    /// The family of the space with this number.
     pub(super) fn family(&self, space: u8) -> Option<&ColumnFamily> {
         self.borrow_dependent().0.get(usize::from(space)).copied().flatten()
     }

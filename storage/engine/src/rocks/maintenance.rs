@@ -9,11 +9,11 @@ use rocksdb::{
 };
 use std::ops::{Bound, ControlFlow};
 
-/// Stands for the end of a space where RocksDB wants a key; our keys begin with a prefix below it.
+/// Upper bound for APIs that require an end key. All stored keys sort before it.
 const END_OF_SPACE: &[u8] = &[0xff; 32];
-/// Up to so many entries of the memory tables are counted; beyond, their share is guessed.
+/// Maximum number of memtable entries scanned for a size estimate.
 const COUNTED_ENTRIES_MAX: usize = 256;
-/// Verification reads each block once, so it needs no cache to speak of.
+/// Verification reads each block once, so a minimal block cache suffices.
 const INSPECTION_CACHE_BYTES: usize = 8 << 20;
 const INSPECTION_READAHEAD_BYTES: usize = 2 << 20;
 
@@ -39,8 +39,9 @@ impl Store {
         self.bytes_not_in_files(space, family, range)
     }
 
-    /// RocksDB sizes files only. What is young enough to be in memory tables alone is counted entry
-    /// by entry when it is little; else all of the memory tables is the better guess than nothing.
+    /// Estimates the size of a range that exists only in memtables, which RocksDB's estimate
+    /// ignores. Small ranges are measured exactly; for larger ones, returns the total memtable
+    /// size.
     fn bytes_not_in_files(&self, space: Space, family: &ColumnFamily, range: KeyRange<'_>) -> u64 {
         let (mut entries, mut bytes) = (0_usize, 0_u64);
         let counted = self.scan(
@@ -64,13 +65,13 @@ impl Store {
         bytes.max(self.number(family, properties::CUR_SIZE_ALL_MEM_TABLES))
     }
 
-    /// Rewrites the files that hold keys of the range, those at the bottom too: deletions end there.
+    /// Compacts the range, including the bottommost level, where tombstones are dropped.
     pub(super) fn compact(&self, space: Space, range: KeyRange<'_>) -> EngineResult<()> {
         let _alone = self.maintenance.lock();
         if range.is_empty() {
             return Ok(());
         }
-        // What is in memory only would not be looked at, and no space is flushed alone.
+        // Compaction ignores memtables, and key spaces must be flushed together.
         self.flush()?;
         let end = |bound: Bound<&[u8]>| match bound {
             Bound::Included(key) | Bound::Excluded(key) => Some(key.to_vec()),
@@ -84,8 +85,8 @@ impl Store {
         Ok(())
     }
 
-    /// Scans every space through a second, read-only instance: its cache is empty, so whatever is
-    /// damaged on disk cannot hide behind a good copy in memory.
+    /// Scans every key space through a second, read-only instance with an empty cache, so that
+    /// cached blocks cannot mask corruption on disk.
     pub(super) fn verify_checksums(&self) -> EngineResult<()> {
         let _alone = self.maintenance.lock();
         let _files_stay = FilesStay::begin(&self.db)?;
@@ -136,7 +137,7 @@ impl Store {
     }
 }
 
-/// While it lives, no file of the store is deleted.
+/// Guard that disables RocksDB's file deletions until dropped.
 struct FilesStay<'a> {
     db: &'a DB,
 }
@@ -150,7 +151,7 @@ impl<'a> FilesStay<'a> {
 
 impl Drop for FilesStay<'_> {
     fn drop(&mut self) {
-        // Should this fail, files of no use stay until the next start, which removes them.
+        // On failure, obsolete files remain until the next startup removes them.
         let _ = self.db.enable_file_deletions();
     }
 }

@@ -34,10 +34,12 @@ use rocksdb::{
 };
 use std::sync::Arc;
 
-/// What RocksDB adds to each record of a batch, at most: a tag, the space and two lengths.
+/// Upper bound on RocksDB's overhead per write batch record: a tag, the column family id and two
+/// lengths.
 const RECORD_OVERHEAD_BYTES: usize = 16;
 
-/// The engine. When it and its snapshots are dropped, everything is flushed and the store closed.
+/// The RocksDB engine. The store is flushed and closed when the engine and all its snapshots have
+/// been dropped.
 pub struct RocksEngine {
     store: Arc<Store>,
 }
@@ -56,7 +58,7 @@ struct Store {
 }
 
 impl RocksEngine {
-    /// Opens the store, creating it and its key spaces where they are missing.
+    /// Opens the store, creating it and any missing key spaces.
     pub fn open(options: RocksOptions) -> EngineResult<RocksEngine> {
         let cache = Cache::new_hyper_clock_cache(options.cache_capacity(), 0);
         let families = families(&options, &cache)?;
@@ -87,8 +89,8 @@ impl RocksEngine {
     }
 }
 
-/// One column family for each key space. RocksDB insists on one named `default` besides, which stays
-/// empty and would get options of its own choosing if we did not name it.
+/// Returns one column family descriptor per key space, plus the mandatory `default` family, which
+/// stays empty but would otherwise get RocksDB's default options.
 fn families(options: &RocksOptions, cache: &Cache) -> EngineResult<Vec<ColumnFamilyDescriptor>> {
     std::iter::once(&rocksdb::DEFAULT_COLUMN_FAMILY_NAME)
         .chain(options.spaces)
@@ -117,7 +119,7 @@ impl Store {
             match operation {
                 BatchOperation::Put { key, value } => translated.put_cf(family, key, value),
                 BatchOperation::Delete { key } => translated.delete_cf(family, key),
-                // RocksDB refuses a range whose ends are out of order.
+                // RocksDB rejects a range with reversed bounds.
                 BatchOperation::DeleteRange { from, to } if from < to => {
                     translated.delete_range_cf(family, from, to);
                 }
@@ -131,8 +133,8 @@ impl Store {
         let translated = self.translate(batch)?;
         let touched = self.pages.begin_write(batch);
         let written = self.db.write_opt(translated, &self.unsynced_writes);
-        // One that failed ends, too: what RocksDB shows of it by now is all that it ever will, for behind half a
-        // batch it takes no other.
+        // End the write even if it failed: RocksDB accepts no writes after a partial batch, so the
+        // visible state is final.
         self.pages.end_write(&touched, self.db.latest_sequence_number());
         written.map_err(explain)?;
         if durability == Durability::Synced {

@@ -1,38 +1,37 @@
-//! What whoever opens a store decides; everything else is in `tuning`.
+//! Caller-configurable RocksDB options. Fixed settings are in `tuning`.
 
 use crate::{EngineError, EngineResult};
 use rocksdb::Env;
 use std::path::PathBuf;
 
-/// How much is gathered in memory before it goes to disk. What is gathered is sorted, packed and
-/// compacted together, so more of it means less of all that; but it is also what a restart after a
-/// crash replays from the log, about 100 MB a second.
+/// Bounds of the total memtable size. Larger memtables reduce flush and compaction work, but
+/// lengthen log replay after a crash (about 100 MB/s).
 const MEMTABLES_LEAST: usize = 64 << 20;
 const MEMTABLES_MOST: usize = 256 << 20;
-/// Of the memory setting; the rest serves reads.
+/// Memtables get one eighth of the memory setting; the rest is read cache.
 const MEMTABLES_PART: usize = 8;
-/// Some hundred documents: far more than it costs to find a page, and few enough that a write that removes one
-/// does not cost the next scan much.
+/// Size of a scan cache page, a few hundred documents: large enough to amortise the page lookup,
+/// small enough to rebuild cheaply after invalidation.
 const PAGE_BYTES: usize = 64 << 10;
 
-/// How to open a store.
+/// Options for opening a RocksDB store.
 #[derive(Clone)]
 pub struct RocksOptions {
-    /// The store's own directory; made if it is missing, not so its parent.
+    /// The store's directory. It is created if missing, but its parent must exist.
     pub path: PathBuf,
-    /// The key spaces in the order of their [`crate::Space`] numbers. Names may be added to the end
-    /// from one version to the next, never taken away.
+    /// Key space names, in [`crate::Space`] order. New versions may append names but never remove
+    /// them.
     pub spaces: &'static [&'static str],
     /// Those of them in which single keys are looked up all the time, most of which are not there or
     /// rest on disk: their memory tables have a filter in front.
     pub looked_up: &'static [&'static str],
-    /// Those in which few keys are written again and again: their memory tables remember where each one is.
+    /// Key spaces in which a few keys are overwritten repeatedly. Their memtables use insert hints.
     pub rewritten: &'static [&'static str],
-    /// Memory for blocks read from disk, for what is not on disk yet, and for what comes with them.
+    /// Total memory budget for caches, memtables and their overhead.
     pub cache_bytes: usize,
-    /// How much of that memory may hold what is not on disk yet, of all spaces together.
+    /// The part of `cache_bytes` available to the memtables of all key spaces.
     pub memtable_bytes: usize,
-    /// How much of what long scans pass is packed into one piece for the next ones; with zero nothing is.
+    /// Size of a scan cache page. Zero disables the scan cache.
     pub page_bytes: usize,
     pub open_files_max: i32,
     /// Threads for flushes and compactions.
@@ -42,7 +41,7 @@ pub struct RocksOptions {
 }
 
 impl RocksOptions {
-    /// A store for data that some other log makes durable.
+    /// Returns options for a store without a WAL, whose durability comes from the replicated log.
     pub fn data(path: impl Into<PathBuf>, spaces: &'static [&'static str]) -> RocksOptions {
         RocksOptions {
             path: path.into(),
@@ -58,28 +57,28 @@ impl RocksOptions {
         }
     }
 
-    /// The same store with this much memory.
+    /// Sets the memory budget and derives the memtable size from it.
     pub fn with_memory(self, bytes: usize) -> RocksOptions {
         let memtable_bytes = (bytes / MEMTABLES_PART).clamp(MEMTABLES_LEAST, MEMTABLES_MOST);
         RocksOptions { cache_bytes: bytes, memtable_bytes, ..self }
     }
 
-    /// How much the cache counts before it lets something go. An eighth is not counted: allocators
-    /// round blocks up, and compactions have buffers.
+    /// Returns the cache capacity, leaving one eighth of the budget for allocator overhead and
+    /// compaction buffers.
     pub(super) fn cache_capacity(&self) -> usize {
         self.cache_bytes - self.cache_bytes / 8
     }
 }
 
-/// Flushes get a quarter of these threads and compactions the rest; two is the least that lets both
-/// go on at once, and more than a few would take the cores from those who serve clients.
+/// Returns the number of background threads. At least two lets flushes and compactions run
+/// concurrently; the upper limit leaves cores for client requests.
 fn background_jobs() -> i32 {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     cores.div_ceil(2).clamp(2, 6) as i32
 }
 
-/// A file system in memory. Stores opened with clones of it find each other's files; the last clone
-/// takes them along.
+/// An in-memory file system. Clones share the same files, which are freed when the last clone is
+/// dropped.
 #[derive(Clone)]
 pub struct MemoryFileSystem {
     pub(super) env: Env,

@@ -1,24 +1,26 @@
-//! Pages: what long scans have passed, packed for the next ones.
+//! The scan cache: contiguous copies of recently scanned key ranges.
 //!
-//! RocksDB's iterator asks several files and memory tables for each entry and takes some 0.3 µs for it, though all
-//! of it is in memory. A scan that goes far through a snapshot therefore copies what it passes, and the next one
-//! reads that in a straight line. Nobody above knows of it.
+//! A RocksDB iterator merges several files and memtables, which costs about 0.3 µs per entry even
+//! when all data is in memory. Long snapshot scans therefore copy their entries into cache pages,
+//! which later scans read sequentially. The cache is transparent to callers.
 //!
 //! ```text
 //!   keys of a collection   a ·········· f ·········· m ·········· r ····· z
 //!   pages                  [ a b c d e ][ f g ... l ]              [ r ... ]
 //!   a scan                 ── page ─────── page ─────► RocksDB ───► page ──►
-//!                                                      └─ copied into new pages on the way
+//!                                                      └─ copied into new pages
 //! ```
 //!
-//! A page tells about all keys between two, also that there are none, so that a scan can go from one to the next. A
-//! write removes the pages that tell about its keys before it takes effect; why nobody ever reads an old one is told
-//! in [`area`]. Scans of the live store know nothing of pages, nor does whoever copies the whole store.
+//! A page covers a key range completely, so it also proves that other keys in the range are absent.
+//! A write invalidates the pages covering its keys before it takes effect; see `area` for why stale
+//! pages are never read. Scans of the live store and whole-store copies bypass the cache.
 //!
-//! Keys that are looked up together in a snapshot are found in pages too, and get some where nobody writes ([`lookup`]).
+//! Batched lookups in a snapshot also use pages, and create them for ranges that are not being
+//! written.
 //!
-//! Memory: pages take theirs from the cache of blocks ([`room`]). Where there is none left, few of those who ask take
-//! the place of a page that nobody has read lately, so that one scan of everything does not wash out all of them.
+//! Pages borrow memory from the block cache. When the budget is exhausted, only a fraction of new
+//! pages is admitted, each evicting a page that was not read recently, so that one full scan cannot
+//! flush the cache.
 
 mod area;
 mod area_set;
@@ -46,30 +48,30 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use walk::PageWalk;
 
-/// One in so many takes another one's place where there is no room.
+/// When the cache is full, one in this many admission attempts evicts a page.
 const REPLACING_PART: usize = 8;
-/// So many pages are looked at in search of one that nobody has read lately.
+/// Maximum number of pages examined per eviction.
 const LOOKS_MAX: usize = 16;
 
-/// The pages of a store.
+/// The scan cache of a store.
 pub(super) struct PageCache {
-    /// What a page may take; with zero there are none.
+    /// Page size limit. Zero disables the cache.
     page_bytes: usize,
-    /// All areas of the first space, then all of the second, and so on.
+    /// The areas of all key spaces, indexed by `space * AREAS + area`.
     areas: Vec<PageArea>,
     room: PageRoom,
-    /// In the order in which they may have to go. Some are gone already.
+    /// Eviction queue (second chance). May contain pages that were already invalidated.
     queue: Mutex<VecDeque<Weak<ScanPage>>>,
     without_room: AtomicUsize,
-    /// How many there have been, which gives each its number.
+    /// Write counter, used to assign write ids.
     writes: AtomicU64,
 }
 
-/// A batch that is being written.
+/// Tracks the scan cache areas affected by an in-progress write batch.
 #[derive(Default)]
 pub(super) struct PagedWrite {
     number: u64,
-    /// Where its changes are remembered, and where they are not.
+    /// Affected areas that track the batch's individual changes; `others` holds the rest.
     remembered: AreaSet,
     others: AreaSet,
 }
@@ -93,13 +95,12 @@ impl PageCache {
         }
     }
 
-    /// The bytes that all pages take.
     pub(super) fn bytes(&self) -> usize {
         self.room.taken()
     }
 
-    /// To be called before a batch is written: removes the pages that tell about its keys. No new page does until it
-    /// has ended.
+    /// Invalidates the pages covering the batch's keys and blocks new ones until `end_write`. Must
+    /// be called before the batch is written.
     pub(super) fn begin_write(&self, batch: &Batch) -> PagedWrite {
         let mut write = PagedWrite::default();
         if self.areas.is_empty() {
@@ -129,7 +130,8 @@ impl PageCache {
         self.room.share();
     }
 
-    /// To be called when it has taken effect or failed, with a sequence number that is not before its own.
+    /// Must be called after the batch succeeds or fails. `sequence` must be at least the batch's
+    /// sequence number.
     pub(super) fn end_write(&self, write: &PagedWrite, sequence: u64) {
         self.each(&write.others).for_each(|area| area.end_write(sequence));
         self.each(&write.remembered).for_each(|area| area.end_remembered(write.number, sequence));
@@ -139,7 +141,8 @@ impl PageCache {
         areas.iter().filter_map(move |number| self.areas.get(number))
     }
 
-    /// A scan of a snapshot with this sequence number, if it is within one area.
+    /// Prepares a cached scan at sequence number `snapshot`. Returns `None` if the range spans
+    /// several areas or the cache is disabled.
     pub(super) fn walk(
         &self,
         space: Space,
@@ -158,13 +161,13 @@ impl PageCache {
         self.room.taken() + self.page_bytes <= self.room.most()
     }
 
-    /// Whether there is room for another page. There may be because one had to go.
+    /// Returns whether another page can be admitted, possibly evicting one to free capacity.
     fn has_room(&self) -> bool {
         if self.has_spare_room() {
             return true;
         }
         if self.room.taken() > self.room.most() {
-            // Blocks need theirs again.
+            // Over budget: return memory to the block cache.
             self.let_one_go();
             return false;
         }
@@ -172,7 +175,7 @@ impl PageCache {
         turn.is_multiple_of(REPLACING_PART) && self.let_one_go()
     }
 
-    /// Removes a page that nobody has read since its last turn.
+    /// Evicts one page using the second-chance algorithm. Returns false if no candidate was found.
     fn let_one_go(&self) -> bool {
         let mut queue = self.queue.lock();
         for _ in 0..LOOKS_MAX {
@@ -192,7 +195,8 @@ impl PageCache {
         false
     }
 
-    /// Takes in what a scan has passed up to `to`, if it is still so.
+    /// Admits a page of scanned entries ending at `to`, unless its range was modified since
+    /// `snapshot`.
     fn admit(&self, area: &PageArea, mut draft: PageDraft, to: &[u8], snapshot: u64) {
         let charge = self.room.charge(draft.shrink());
         let from = draft.from().to_vec();
@@ -205,7 +209,7 @@ impl PageCache {
 
     fn enqueue(&self, page: &Arc<ScanPage>) {
         let mut queue = self.queue.lock();
-        // Those that were removed by writes leave it when it would have to grow, which it does if they were few.
+        // Purge invalidated pages only when the queue is full, and grow it if few were purged.
         if queue.len() == queue.capacity() {
             queue.retain(|page| page.strong_count() > 0);
             let left = queue.len();

@@ -13,13 +13,13 @@ use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, SnapshotWithThread
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// Values looked up at once: enough for RocksDB to read blocks in parallel, few enough that the
-/// blocks they pin stay a small part of the cache.
+/// Keys per `MultiGet` call: enough for RocksDB to read blocks in parallel, few enough that the
+/// pinned blocks are a small part of the cache.
 const LOOKUPS_AT_ONCE: usize = 128;
 
 type RocksSnapshot<'a> = SnapshotWithThreadMode<'a, DB>;
 
-/// A snapshot of RocksDB and the read options that name it.
+/// A RocksDB snapshot and the read options that refer to it.
 struct Moment<'a> {
     snapshot: RocksSnapshot<'a>,
     reads: ReadOptions,
@@ -44,14 +44,14 @@ impl Snapshot {
         })
     }
 
-    /// Each scan has options of its own, as they hold its bounds.
+    /// Returns fresh read options for a scan, which stores its bounds in them.
     fn scan_options(&self) -> ReadOptions {
         let mut reads = ReadOptions::default();
         reads.set_snapshot(&self.borrow_dependent().snapshot);
         reads
     }
 
-    /// Asks RocksDB for those keys alone that no page tells about.
+    /// Looks up keys in the scan cache and queries RocksDB only for the misses.
     fn get_many_with_pages(
         &self,
         lookup: &PageLookup<'_>,
@@ -115,8 +115,8 @@ impl Store {
         Ok(())
     }
 
-    /// What some keys have, in the order in which they are asked for. RocksDB looks them up in their own order, and
-    /// would sort them by itself. But what it compares then lies far apart, each behind several pointers.
+    /// Runs a `MultiGet` and returns the values in request order. Keys are sorted here because
+    /// RocksDB's own sort follows several pointers per comparison.
     fn get_together(
         &self,
         family: &ColumnFamily,
@@ -130,7 +130,7 @@ impl Store {
             return self.db.batched_multi_get_cf_opt(family, keys.iter().copied(), true, reads);
         }
         let mut sorted: Vec<(&[u8], usize)> = keys.iter().copied().zip(0..).collect();
-        // The rows of each range of an index are in order already, which this kind of sorting makes use of.
+        // A stable sort exploits the sorted runs that index ranges produce.
         sorted.sort();
         let in_order = sorted.iter().map(|(key, _)| *key);
         let found = self.db.batched_multi_get_cf_opt(family, in_order, true, reads);
@@ -155,8 +155,8 @@ impl Store {
         if range.is_empty() {
             return Ok(());
         }
-        // RocksDB stops by itself at the bounds, and reads ahead of a long forward scan on its own,
-        // the further the longer it goes on.
+        // With bounds set, RocksDB stops at the end of the range and applies adaptive readahead to
+        // long forward scans.
         match range.lower {
             Bound::Included(key) => reads.set_iterate_lower_bound(key),
             Bound::Excluded(key) => reads.set_iterate_lower_bound(successor(key)),
@@ -181,12 +181,12 @@ impl Store {
                 Direction::Backward => entries.prev(),
             }
         }
-        // An iterator that met an error looks like one that came to its end.
+        // An iterator also becomes invalid on error, so check its status.
         entries.status().map_err(explain)
     }
 }
 
-/// The first key after `key`.
+/// Returns the smallest key greater than `key`.
 pub(super) fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
@@ -207,7 +207,7 @@ impl Read for RocksEngine {
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
-        // Pieces that are looked up one after the other must not see different times.
+        // Use a snapshot, so that all chunks of the lookup see the same state.
         if keys.len() > LOOKUPS_AT_ONCE {
             return Snapshot::take(Arc::clone(&self.store)).get_many(space, keys, visit);
         }

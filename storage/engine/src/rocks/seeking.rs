@@ -1,12 +1,11 @@
-//! Several ranges, walked by one iterator.
+//! Multi-range scans that reuse one RocksDB iterator.
 //!
-//! To make an iterator takes as long as many steps of one: it looks up every file and memory table anew. One that
-//! is moved on finds in the block at hand what lies near; and where it stands behind a range, it has told already
-//! which of the next ones are empty.
+//! Creating an iterator costs as much as many steps, whereas a seek to a nearby key usually stays
+//! in the current block, and the position after one range can prove the next ranges empty.
 //!
-//! The price is that it goes on behind the end of a range, up to the next key that there is, and there may be many
-//! deleted ones in between. So it gives up after some, and what is left of the range is walked by itself. So is a long
-//! one, for which an iterator of its own is worth its while.
+//! The drawback is that the shared iterator runs past the end of a range to the next live key,
+//! possibly over many tombstones. After skipping too many, or in a long range, the scan reads the
+//! rest of that range with a dedicated iterator.
 
 use super::Store;
 use super::failure::explain;
@@ -14,28 +13,29 @@ use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ErrorKind, ReadOptions};
 use std::ops::{Bound, RangeBounds};
 
-/// Deleted keys, and old versions of others, that are passed in search of the next key.
+/// Maximum number of tombstones and old versions skipped while searching for the next key.
 const SKIPPED_MAX: u64 = 1000;
 
-/// So many entries of one range are shown before it counts as long.
+/// After this many entries, the rest of a range is read with a dedicated iterator.
 const SHORT_RANGE: usize = 256;
 
-/// Walks one range by itself.
+/// Callback that scans one range with a dedicated iterator.
 pub(super) type ScanAlone<'s> =
     dyn Fn(KeyRange<'_>, &mut EntryVisitor<'_>) -> EngineResult<()> + 's;
 
-/// Where the walk of a range ended.
+/// How the shared iterator's scan of one range ended.
 enum RangeEnd {
-    /// At a key behind it.
+    /// The iterator moved past the end of the range.
     Behind,
-    /// At the end of all ranges, or where the visitor stopped.
+    /// All ranges are exhausted, or the visitor stopped the scan.
     Last,
-    /// Behind so many of its entries: the rest is left.
+    /// The scan gave up after this many entries; the rest of the range is unread.
     Within(usize),
 }
 
 impl Store {
-    /// Walks ranges that lie one behind the other in this direction. `reads` and `alone` see the same moment.
+    /// Scans disjoint ranges ordered in `direction`. `reads` and `scan_single` must use the same
+    /// snapshot.
     pub(super) fn scan_ranges(
         &self,
         mut reads: ReadOptions,
@@ -83,7 +83,8 @@ impl Store {
     }
 }
 
-/// Shows the entries of a range from wherever the iterator stands. The last one shown is left in `shown`.
+/// Visits the entries of a range, seeking only if necessary. Stores the last visited key in
+/// `last_key`.
 fn walk(
     entries: &mut DBRawIteratorWithThreadMode<'_, DB>,
     (range, direction): (&KeyRange<'_>, Direction),
@@ -102,7 +103,7 @@ fn walk(
     }
     for count in 0..SHORT_RANGE {
         let Some((key, value)) = entries.item() else {
-            // An iterator that met an error looks like one that came to its end.
+            // An iterator also becomes invalid on error, so check its status.
             return match entries.status() {
                 Ok(()) => Ok(RangeEnd::Last),
                 Err(error) if error.kind() == ErrorKind::Incomplete => Ok(RangeEnd::Within(count)),
@@ -125,7 +126,7 @@ fn walk(
     Ok(RangeEnd::Within(SHORT_RANGE))
 }
 
-/// Moves to the first entry that does not lie before a range.
+/// Seeks to the start of the range in scan direction.
 fn seek(
     entries: &mut DBRawIteratorWithThreadMode<'_, DB>,
     range: &KeyRange<'_>,
@@ -151,7 +152,7 @@ fn seek(
     }
 }
 
-/// What is left of a range behind the last key shown, if there was one.
+/// Returns the part of `range` after the last visited key, or all of it if no key was visited.
 fn left_of<'r>(range: KeyRange<'r>, last: Option<&'r [u8]>, direction: Direction) -> KeyRange<'r> {
     match (last, direction) {
         (None, _) => range,

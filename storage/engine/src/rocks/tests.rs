@@ -25,14 +25,14 @@ fn put(engine: &RocksEngine, space: Space, key: &[u8], value: &[u8], durability:
     engine.write(&batch, durability).unwrap();
 }
 
-/// A store whose memory holds all that a test writes.
+/// Opens a store with enough memory to hold all test data.
 fn roomy(directory: &TempDir) -> RocksEngine {
     let options = data(directory);
     let options = RocksOptions { memtable_bytes: 8 << 20, cache_bytes: 64 << 20, ..options };
     RocksEngine::open(options).unwrap()
 }
 
-/// The same rows each time.
+/// Writes 2 MB, overwriting the same keys on each call.
 fn put_two_megabytes(engine: &RocksEngine, byte: u8) {
     let mut batch = Batch::new();
     for number in 0_u32..2048 {
@@ -45,7 +45,7 @@ fn failure(options: RocksOptions) -> EngineError {
     RocksEngine::open(options).map(|_| ()).unwrap_err()
 }
 
-/// The table files of the store.
+/// Returns the paths of the store's SST files.
 fn tables(options: &RocksOptions) -> Vec<PathBuf> {
     let files = std::fs::read_dir(&options.path).unwrap().map(|file| file.unwrap().path());
     files.filter(|path| path.extension().is_some_and(|kind| kind == "sst")).collect()
@@ -55,7 +55,7 @@ fn name(path: &Path) -> &str {
     path.file_name().unwrap().to_str().unwrap()
 }
 
-/// A store with one table file of some blocks.
+/// Creates a store with a single SST file of several blocks.
 fn with_one_table(directory: &TempDir) -> (RocksOptions, PathBuf) {
     let options = data(directory);
     let engine = RocksEngine::open(options.clone()).unwrap();
@@ -72,7 +72,7 @@ fn with_one_table(directory: &TempDir) -> (RocksOptions, PathBuf) {
 }
 
 #[test]
-fn data_without_a_log_is_durable_at_the_flush_and_not_before() {
+fn without_wal_only_flush_is_durable() {
     let directory = tempfile::tempdir().unwrap();
     let engine = RocksEngine::open(data(&directory)).unwrap();
     put(&engine, ROWS, b"key", b"1", Durability::Unsynced);
@@ -84,7 +84,7 @@ fn data_without_a_log_is_durable_at_the_flush_and_not_before() {
 }
 
 #[test]
-fn flushes_that_rocksdb_starts_itself_take_all_spaces_at_once() {
+fn automatic_flush_is_atomic_across_spaces() {
     let directory = tempfile::tempdir().unwrap();
     let engine = RocksEngine::open(data(&directory)).unwrap();
     for number in 0..20_000_u32 {
@@ -93,15 +93,15 @@ fn flushes_that_rocksdb_starts_itself_take_all_spaces_at_once() {
         batch.put(MARKS, b"reached", &number.to_be_bytes());
         engine.write(&batch, Durability::Unsynced).unwrap();
     }
-    let durable = engine.get_durable(MARKS, b"reached").unwrap().expect("a flush happened");
+    let durable = engine.get_durable(MARKS, b"reached").unwrap().expect("expected an automatic flush");
     let reached = u32::from_be_bytes(durable.try_into().unwrap());
-    assert!(reached < 19_999, "the last writes are still in memory");
+    assert!(reached < 19_999, "the last writes must still be unflushed");
     let row = |number: u32| engine.get_durable(ROWS, &number.to_be_bytes()).unwrap();
-    assert!(row(reached).is_some(), "row {reached} went with its mark");
+    assert!(row(reached).is_some(), "row {reached} must be flushed together with its marker");
 }
 
 #[test]
-fn deleted_ranges_do_not_pile_up_in_memory() {
+fn range_tombstones_trigger_flush() {
     let directory = tempfile::tempdir().unwrap();
     let engine = roomy(&directory);
     for number in 0..3000_u32 {
@@ -110,16 +110,16 @@ fn deleted_ranges_do_not_pile_up_in_memory() {
         batch.put(MARKS, b"reached", &number.to_be_bytes());
         engine.write(&batch, Durability::Unsynced).unwrap();
     }
-    // A flush that was called for goes on in the background.
+    // The flush runs in the background, so poll for it.
     let patience = Instant::now() + Duration::from_secs(60);
     while engine.get_durable(MARKS, b"reached").unwrap().is_none() {
-        assert!(Instant::now() < patience, "thousands of deleted ranges are still in memory");
+        assert!(Instant::now() < patience, "thousands of range tombstones are still in the memtable");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
 #[test]
-fn a_small_allowance_is_used_before_it_is_flushed() {
+fn small_memtable_budget_avoids_early_flush() {
     const MANY: &[&str] = &["a", "b", "c", "d", "e", "f", "g"];
     let directory = tempfile::tempdir().unwrap();
     let engine = RocksEngine::open(RocksOptions { spaces: MANY, ..data(&directory) }).unwrap();
@@ -135,7 +135,7 @@ fn a_small_allowance_is_used_before_it_is_flushed() {
 }
 
 #[test]
-fn a_store_is_opened_once_at_a_time() {
+fn second_open_fails_with_in_use() {
     let directory = tempfile::tempdir().unwrap();
     let first = RocksEngine::open(data(&directory)).unwrap();
     let error = failure(data(&directory));
@@ -145,7 +145,7 @@ fn a_store_is_opened_once_at_a_time() {
 }
 
 #[test]
-fn a_held_snapshot_keeps_the_store_open() {
+fn snapshot_keeps_store_open() {
     let directory = tempfile::tempdir().unwrap();
     let engine = RocksEngine::open(data(&directory)).unwrap();
     let snapshot = engine.snapshot();
@@ -156,12 +156,12 @@ fn a_held_snapshot_keeps_the_store_open() {
 }
 
 #[test]
-fn damage_on_disk_is_found_and_its_file_named() {
+fn corruption_error_names_file() {
     let directory = tempfile::tempdir().unwrap();
     let (options, table) = with_one_table(&directory);
     let engine = RocksEngine::open(options.clone()).unwrap();
     engine.verify_checksums().unwrap();
-    // Reads everything into the cache, from where it reads well for long.
+    // Load everything into the block cache, which could mask the corruption.
     engine
         .scan(ROWS, KeyRange::ALL, Direction::Forward, &mut |_, _| ControlFlow::Continue(()))
         .unwrap();
@@ -189,7 +189,7 @@ fn damage_on_disk_is_found_and_its_file_named() {
 }
 
 #[test]
-fn a_missing_table_is_damage_and_not_an_empty_store() {
+fn missing_sst_file_is_corruption() {
     let directory = tempfile::tempdir().unwrap();
     let (options, table) = with_one_table(&directory);
     std::fs::remove_file(&table).unwrap();
@@ -201,7 +201,7 @@ fn a_missing_table_is_damage_and_not_an_empty_store() {
 }
 
 #[test]
-fn a_cut_table_is_damage() {
+fn truncated_sst_file_is_corruption() {
     let directory = tempfile::tempdir().unwrap();
     let (options, table) = with_one_table(&directory);
     let whole = std::fs::read(&table).unwrap();
@@ -214,7 +214,7 @@ fn a_cut_table_is_damage() {
 }
 
 #[test]
-fn spaces_can_be_added_and_an_unknown_one_is_refused() {
+fn spaces_can_be_added_but_not_removed() {
     const MORE: &[&str] = &["rows", "marks", "future"];
     let directory = tempfile::tempdir().unwrap();
     let options = data(&directory);
@@ -232,7 +232,7 @@ fn spaces_can_be_added_and_an_unknown_one_is_refused() {
 }
 
 #[test]
-fn a_path_that_cannot_be_a_store_is_an_error() {
+fn invalid_path_fails_open() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("file");
     std::fs::write(&file, b"").unwrap();
@@ -241,7 +241,7 @@ fn a_path_that_cannot_be_a_store_is_an_error() {
 }
 
 #[test]
-fn a_store_in_memory_leaves_nothing_on_disk() {
+fn in_memory_store_writes_no_files() {
     let directory = tempfile::tempdir().unwrap();
     let files = MemoryFileSystem::new().unwrap();
     let options = RocksOptions { memory_files: Some(files), ..data(&directory) };
@@ -252,7 +252,7 @@ fn a_store_in_memory_leaves_nothing_on_disk() {
 }
 
 #[test]
-fn more_is_gathered_before_it_goes_to_disk_where_there_is_more_memory() {
+fn memtable_size_scales_with_memory() {
     let directory = tempfile::tempdir().unwrap();
     let gathered = |memory| data(&directory).with_memory(memory).memtable_bytes;
     assert_eq!(gathered(256 << 20), 64 << 20);
@@ -261,7 +261,7 @@ fn more_is_gathered_before_it_goes_to_disk_where_there_is_more_memory() {
 }
 
 #[test]
-fn what_is_not_on_disk_yet_counts_against_the_cache() {
+fn memtables_are_charged_to_cache() {
     let directory = tempfile::tempdir().unwrap();
     let engine = roomy(&directory);
     let before = engine.stats().cache_bytes;
@@ -270,7 +270,7 @@ fn what_is_not_on_disk_yet_counts_against_the_cache() {
 }
 
 #[test]
-fn what_is_written_is_read_again_without_the_disk() {
+fn flush_prepopulates_block_cache() {
     let directory = tempfile::tempdir().unwrap();
     let options = data(&directory);
     let engine = RocksEngine::open(options.clone()).unwrap();
@@ -284,24 +284,26 @@ fn what_is_written_is_read_again_without_the_disk() {
 }
 
 #[test]
-fn what_was_written_anew_makes_room_in_the_cache() {
+fn compaction_evicts_obsolete_blocks() {
     let directory = tempfile::tempdir().unwrap();
     let engine = roomy(&directory);
     for round in 0..16 {
         put_two_megabytes(&engine, round);
         engine.flush().unwrap();
     }
-    // Until the compactions are done that these flushes call for; few files are too few for another.
+    // Wait for the compactions triggered by the flushes. A few files remain, below the compaction
+    // trigger.
     let patience = Instant::now() + Duration::from_secs(60);
     while engine.stats().cache_bytes > 16 << 20 {
-        assert!(Instant::now() < patience, "blocks of files stay that are gone");
+        assert!(Instant::now() < patience, "blocks of deleted SST files are still cached");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-/// RocksDB would begin to write what was loaded anew once the first snapshot after that is released.
+/// Without a delay, RocksDB would rewrite freshly loaded data as soon as the next snapshot is
+/// released.
 #[test]
-fn what_was_loaded_rests_before_it_is_packed() {
+fn bottommost_compaction_is_delayed() {
     let directory = tempfile::tempdir().unwrap();
     let options = data(&directory);
     drop(RocksEngine::open(options.clone()).unwrap());
@@ -309,11 +311,11 @@ fn what_was_loaded_rests_before_it_is_packed() {
     let taken = files.filter(|path| name(path).starts_with("OPTIONS-")).max().unwrap();
     let taken = std::fs::read_to_string(taken).unwrap();
     let resting = taken.matches("bottommost_file_compaction_delay=600").count();
-    assert_eq!(resting, SPACES.len() + 1, "one that nobody uses has the same");
+    assert_eq!(resting, SPACES.len() + 1, "the unused default column family also has the delay");
 }
 
 #[test]
-fn statistics_follow_the_data() {
+fn stats_track_data() {
     let directory = tempfile::tempdir().unwrap();
     let (options, table) = with_one_table(&directory);
     let engine = RocksEngine::open(options).unwrap();
@@ -326,7 +328,7 @@ fn statistics_follow_the_data() {
 }
 
 #[test]
-fn memory_tables_remember_the_places_of_keys_only_where_those_are_rewritten() {
+fn insert_hints_only_for_hot_key_spaces() {
     let directory = tempfile::tempdir().unwrap();
     let options = RocksOptions { rewritten: &["marks"], ..data(&directory) };
     drop(RocksEngine::open(options.clone()).unwrap());

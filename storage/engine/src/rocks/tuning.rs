@@ -1,61 +1,60 @@
-//! The settings of RocksDB, and why they are so.
+//! RocksDB tuning parameters and their rationale.
 //!
-//! Options are given for each column family: a family opened without its own gets RocksDB's
-//! defaults, which have no bloom filter and a cache of 32 MiB.
+//! Every column family needs explicit options, because RocksDB's defaults have no Bloom filter and
+//! only a 32 MiB cache.
 
 use super::RocksOptions;
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, InfoLogger, LogLevel, Options, WriteBufferManager,
 };
 
-/// Larger blocks scan faster (+16 % against 8 KiB) and barely slow point reads.
+/// 16 KiB blocks scan 16 % faster than 8 KiB blocks and barely slow point reads.
 const BLOCK_BYTES: usize = 16 << 10;
-/// A lookup walks from the nearest key that is written in full; with values of a kilobyte each step is
-/// a miss of the processor's cache.
+/// A lookup scans linearly from the nearest restart point, and with 1 KB values each step is a CPU
+/// cache miss.
 const RESTART_INTERVAL: i32 = 4;
-/// Prefix compression of a file's block index. A key that fills a block is repeated there in full otherwise,
-/// so entries with a long common prefix would need as much memory as they have bytes before compression.
+/// Enables prefix compression of index blocks. Without it, a key that fills a data block is
+/// repeated in full in the index, so keys with a long common prefix would use their uncompressed
+/// size in memory.
 const INDEX_RESTART_INTERVAL: i32 = 32;
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
-/// Of a memory table's bytes: over ten bits a row from 70 bytes a row on.
+/// Memtable Bloom filter size as a fraction of the memtable: over ten bits per row for rows of 70
+/// bytes or more.
 const MEMTABLE_FILTER_PART: f64 = 0.02;
-/// What is written stays in the cache, and what a compaction writes anew replaces what was cached of
-/// its input: reads need not fetch and unpack it all again. When room is short, what came from
-/// compactions goes first, and blocks of files that are gone make room at once. The crate has these
-/// two only as text.
+/// Prepopulates the block cache on flush and compaction, so that reads need not reload and
+/// decompress that data, and evicts the blocks of deleted files immediately. The `rocksdb` crate
+/// exposes this option and the next three only as strings.
 const KEEP_WHAT_IS_WRITTEN: &str = "uncache_aggressiveness=300;\
     block_based_table_factory={prepopulate_block_cache=kFlushAndCompaction}";
-/// A file that nothing overlaps is compacted by itself as soon as a snapshot is released that is newer than what
-/// it has: to forget what only that snapshot held, and to pack it as old data. The first read of a moment after a
-/// load would begin to write all of that anew, beside the requests that come then. So it is left alone for ten
-/// minutes, in which other compactions may take it along. The crate has this, too, only as text.
+/// Delays bottommost compaction by ten minutes. Otherwise the first snapshot released after a bulk
+/// load would trigger a rewrite of all loaded files, competing with client requests.
 const REST_BEFORE_PACKING: &str = "bottommost_file_compaction_delay=600";
-/// Whoever reads after a range was deleted sorts all deleted ranges that are in memory once more, and thousands of them
-/// take no room to speak of: without a bound they would stay there while a test suite drops its collections again and
-/// again. The crate has this, too, only as text.
+/// Flushes a memtable after 1000 range tombstones. Reads re-sort all in-memory range tombstones
+/// after each range deletion, and tombstones are too small to trigger a size-based flush, so
+/// repeated collection drops would slow reads.
 const DELETED_RANGES_IN_MEMORY: &str = "memtable_max_range_deletions=1000";
-/// A new version of a key goes right before the last one, without a search from the top. That takes 250 bytes for each
-/// key in a memory table. The crate has this, too, only as text.
+/// Memtable insert hints: a new version of a key is inserted next to the previous one without a
+/// skip list search. Costs 250 bytes per key.
 const REMEMBER_PLACES_OF_KEYS: &str = "memtable_insert_with_hint_prefix_extractor=capped:64";
-/// The first format with checksums of blocks that depend on their place in the file, so that a block
-/// written to the wrong place is noticed.
+/// The first SST format whose block checksums include the block's offset, which detects misdirected
+/// writes.
 const TABLE_FORMAT: i32 = 6;
-/// RocksDB's report of its own doings: at most these files of this size are kept.
+/// Retention limits for RocksDB's info log files.
 const REPORTS_KEPT: usize = 3;
 const REPORT_BYTES_MAX: usize = 4 << 20;
-/// The list of files is rewritten when it has grown to this; it is read whole at each start.
+/// The manifest is read in full at startup, so it is rewritten when it reaches this size.
 const MANIFEST_BYTES_MAX: usize = 16 << 20;
-/// Writes of background jobs are handed to the disk in pieces, so that one large sync at the end
-/// does not hold up the log's small ones.
+/// Background jobs sync incrementally, so that one large fsync does not delay the replicated log's
+/// small ones.
 const BYTES_PER_SYNC: u64 = 1 << 20;
 
-/// The options of the whole instance.
+/// Returns the database-wide options.
 pub(super) fn database(options: &RocksOptions, cache: &Cache) -> Options {
     let mut database = base(options);
     database.create_if_missing(true);
     database.create_missing_column_families(true);
     database.set_max_background_jobs(options.background_jobs);
-    // What is not on disk yet counts against the cache too: one setting bounds both together.
+    // Charge memtables to the block cache, so that one setting bounds both.
     database.set_write_buffer_manager(&WriteBufferManager::new_write_buffer_manager_with_cache(
         options.memtable_bytes,
         false,
@@ -67,17 +66,19 @@ pub(super) fn database(options: &RocksOptions, cache: &Cache) -> Options {
     database.set_keep_log_file_num(REPORTS_KEPT);
     database.set_max_log_file_size(REPORT_BYTES_MAX);
     database.set_log_level(LogLevel::Info);
-    // Readers leave the deletion of files to the background.
+    // Delete obsolete files in the background instead of on reader threads.
     database.set_avoid_unnecessary_blocking_io(true);
     database.set_atomic_flush(true);
     database
 }
 
-/// The options of a second look at a store that is open: it must leave no trace beside the first.
+/// Returns options for a second, read-only instance used for verification. It must not write any
+/// files.
 pub(super) fn inspection(options: &RocksOptions) -> Options {
     let mut inspection = base(options);
     inspection.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| {}));
-    // Entries hidden by newer ones are read and not jumped over, for the sake of their blocks.
+    // Iterate over shadowed entries instead of seeking past them, so that their blocks are verified
+    // too.
     inspection.set_max_sequential_skip_in_iterations(u64::MAX);
     inspection
 }
@@ -89,23 +90,22 @@ fn base(options: &RocksOptions) -> Options {
     }
     base.set_paranoid_checks(true);
     base.set_max_open_files(options.open_files_max);
-    // Opening must not depend on how much is stored.
+    // Keep the time to open the store independent of its size.
     base.set_skip_stats_update_on_db_open(true);
-    // No threads and history for statistics that nobody reads; ours come from properties.
+    // Disable RocksDB's periodic statistics threads; Quire reads properties instead.
     base.set_stats_dump_period_sec(0);
     base.set_stats_persist_period_sec(0);
     base
 }
 
-/// Memory tables grow by arenas of this size, one at least for each space. All of them together must
-/// stay a small part of the allowance, or it would be spent before anything is written and every few
-/// writes would cause a flush.
+/// Returns the memtable arena block size. Each key space allocates at least one block, so blocks
+/// must be small relative to the memtable budget, or every few writes would trigger a flush.
 fn arena_bytes(options: &RocksOptions) -> usize {
     let families = options.spaces.len() + 1;
     (options.memtable_bytes / families / 16).clamp(4 << 10, 1 << 20)
 }
 
-/// The options of one key space.
+/// Returns the column family options for one key space.
 pub(super) fn space(
     name: &str,
     options: &RocksOptions,
@@ -122,7 +122,7 @@ pub(super) fn space(
     blocks.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
     blocks.set_whole_key_filtering(true);
     blocks.set_optimize_filters_for_memory(true);
-    // In the cache, indexes and filters count against its limit; the youngest files' stay there.
+    // Charge index and filter blocks to the block cache, and pin those of level 0.
     blocks.set_cache_index_and_filter_blocks(true);
     blocks.set_cache_index_and_filter_blocks_with_high_priority(true);
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
@@ -134,7 +134,8 @@ pub(super) fn space(
     if options.rewritten.contains(&name) {
         space = space.get_options_from_string(REMEMBER_PLACES_OF_KEYS)?;
     }
-    // Each space may fill the common allowance alone; the instance's manager bounds their sum.
+    // Any one key space may use the whole memtable budget; the write buffer manager bounds the
+    // total.
     space.set_write_buffer_size(options.memtable_bytes);
     space.set_arena_block_size(arena_bytes(options));
     space.set_max_write_buffer_number(4);
@@ -144,7 +145,7 @@ pub(super) fn space(
     }
     space.set_level_compaction_dynamic_level_bytes(true);
     space.set_compression_type(DBCompressionType::Lz4);
-    // Nine tenths of the data rest in the last level: 55 bytes a document instead of 87.
+    // The last level holds 90 % of the data. Zstd reduces it from 87 to 55 bytes per document.
     space.set_bottommost_compression_type(DBCompressionType::Zstd);
     Ok(space)
 }

@@ -1,12 +1,12 @@
-//! What `$box`, `$center` and `$polygon` mean. Only points lie within them.
+//! The planar `$geoWithin` shapes `$box`, `$center` and `$polygon`, which match only points.
 
 use crate::{FlatPoint, GeometryError, Result};
 use quire_bson::{Number, RawDoc, RawValue};
 
-/// What sums lose to their rounding, as a part of them.
+/// Upper bound on the relative rounding error of a floating-point sum.
 pub(super) const ROUNDING: f64 = 4.0 * f64::EPSILON;
 
-/// An area on the plane.
+/// A planar query shape.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FlatArea {
     Box(FlatBounds),
@@ -14,7 +14,7 @@ pub enum FlatArea {
     Polygon(Vec<FlatPoint>),
 }
 
-/// A rectangle along the axes, with its border.
+/// An axis-aligned rectangle, including its boundary.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct FlatBounds {
     pub low: FlatPoint,
@@ -22,7 +22,7 @@ pub struct FlatBounds {
 }
 
 impl FlatBounds {
-    /// A bit more than what is so near: a distance is rounded, and so is the end that it leads to.
+    /// Returns the bounding box of a circle, enlarged to allow for rounding errors.
     pub(crate) fn around(center: FlatPoint, radius: f64) -> FlatBounds {
         let reach = |at: f64| radius + (at.abs() + radius) * ROUNDING;
         let (x, y) = (reach(center.x), reach(center.y));
@@ -52,9 +52,9 @@ impl FlatBounds {
 }
 
 impl FlatArea {
-    /// `$box`: two corners that lie opposite.
+    /// Parses `$box`: two opposite corners.
     pub(crate) fn parse_box(value: RawValue<'_>) -> Result<FlatArea> {
-        // What follows the two is not looked at.
+        // Additional elements are ignored.
         let mut corners =
             listed(value, "$box")?.iter().map(|corner| FlatPoint::exact(corner.value()));
         match (corners.next(), corners.next()) {
@@ -63,13 +63,13 @@ impl FlatArea {
         }
     }
 
-    /// `$center`: a point and a radius.
+    /// Parses `$center`: a point and a radius.
     pub(crate) fn parse_circle(value: RawValue<'_>) -> Result<FlatArea> {
         let (center, radius) = center_and_radius(value)?;
         Ok(FlatArea::Circle { center, radius })
     }
 
-    /// `$polygon`: its corners, of which the last is joined to the first.
+    /// Parses `$polygon`: a list of vertices, implicitly closed.
     pub(crate) fn parse_polygon(value: RawValue<'_>) -> Result<FlatArea> {
         let corners = points(value, "$polygon")?;
         match corners.len() {
@@ -86,7 +86,7 @@ impl FlatArea {
         }
     }
 
-    /// A rectangle around all of it.
+    /// Returns the bounding box.
     pub(crate) fn bounds(&self) -> FlatBounds {
         match self {
             FlatArea::Box(bounds) => *bounds,
@@ -96,12 +96,12 @@ impl FlatArea {
     }
 }
 
-/// The operand of `$center` and `$centerSphere`.
+/// Parses the operand of `$center` or `$centerSphere`.
 pub(crate) fn center_and_radius(value: RawValue<'_>) -> Result<(FlatPoint, f64)> {
     let mut elements = listed(value, "a circle")?.iter().map(|element| element.value());
     let (center, radius) = (elements.next(), elements.next());
     let (Some(center), Some(radius)) = (center, radius.and_then(Number::from_raw)) else {
-        return Err(GeometryError::new("a circle needs a point and a radius that is a number"));
+        return Err(GeometryError::new("a circle requires a centre point and a numeric radius"));
     };
     if elements.next().is_some() {
         return Err(GeometryError::new("Only 2 fields allowed for circular region"));
@@ -135,8 +135,8 @@ fn is_in_circle(center: FlatPoint, radius: f64, point: FlatPoint) -> bool {
     }
 }
 
-/// Whether a ray from the point to the right crosses the border an odd number of times. A corner belongs
-/// to the polygon, as does an edge along an axis; of the others those do that the ray crosses so.
+/// Point-in-polygon test by ray casting. Vertices and axis-parallel edges count as inside; points
+/// on other edges are decided by the crossing count.
 fn is_in_polygon(corners: &[FlatPoint], point: FlatPoint) -> bool {
     let mut crossings = 0_usize;
     let ends = corners.iter().skip(1).chain(corners.first());
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_border_of_a_polygon_belongs_to_it_where_it_runs_along_an_axis() {
+    fn polygon_includes_axis_parallel_edges() {
         type Case = (&'static [(f64, f64)], &'static [(f64, f64)], &'static [(f64, f64)]);
         let cases: &[Case] = &[
             (&[(0.0, 0.0), (10.0, 10.0), (10.0, 0.0)], &[(5.0, 1.0)], &[(5.0, 5.0), (15.0, 15.0)]),
@@ -193,7 +193,7 @@ mod tests {
                 &[(5.0, 0.0), (0.0, 0.0), (5.0, 5.0), (10.0, 5.0)],
                 &[(15.0, 15.0), (-1.0, 5.0)],
             ),
-            // What lies between the two wings is in neither of them.
+            // A self-intersecting (bow-tie) polygon.
             (
                 &[(0.0, 0.0), (10.0, 10.0), (10.0, 0.0), (0.0, 10.0)],
                 &[(2.0, 2.0), (5.0, 5.0)],
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_has_a_center_of_two_numbers_and_a_radius() {
+    fn circle_validates_center_and_radius() {
         let pair = |x: f64, y: f64| Bson::Array(vec![x.into(), y.into()]);
         let circle = |center: Bson, radius: Bson| {
             area(FlatArea::parse_circle, Bson::Array(vec![center, radius]))

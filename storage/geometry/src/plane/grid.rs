@@ -1,4 +1,4 @@
-//! The cells of an index on the plane: a square cut into four again and again.
+//! The cell grid of a `2d` index: a quadtree over a square, numbered in Z-order (geohash).
 
 use super::area::ROUNDING;
 use super::{FlatArea, FlatBounds};
@@ -7,33 +7,33 @@ use crate::{CellRange, FlatPoint};
 use quire_bson::{Number, RawDoc};
 use std::collections::VecDeque;
 
-/// So many ranges of cells cover an area, or not many more.
+/// Soft limit on the number of cell ranges in a covering.
 const RANGES_MAX: usize = 32;
 
-/// How an index on the plane numbers its places: along a curve that fills one square after the other, so
-/// that what lies together mostly is together in the index.
+/// Maps points to `2d` index cells along a Z-order curve, so that nearby points are usually close
+/// in the index.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct PlaneGrid {
-    /// How often the plane is halved in each direction.
+    /// Precision: the number of bits per coordinate.
     bits: u32,
     low: f64,
     high: f64,
 }
 
-/// Its ends are numbers.
+/// The bounds are never NaN.
 impl Eq for PlaneGrid {}
 
-/// An area on the plane, by what its cells are asked.
+/// A planar query region in grid coordinates, for testing index cells.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SearchedGrid {
     grid: PlaneGrid,
-    /// The first and last of the smallest columns, and rows, that it reaches.
+    /// Inclusive range of leaf columns that the region touches; likewise `rows`.
     columns: (u64, u64),
     rows: (u64, u64),
     circle: Option<FlatRing>,
 }
 
-/// A circle, or what is left of one without all that is too near.
+/// A circle or annulus on the plane.
 #[derive(Clone, Copy, Debug)]
 struct FlatRing {
     center: FlatPoint,
@@ -41,7 +41,7 @@ struct FlatRing {
     most: f64,
 }
 
-/// One square of so many halvings, by its place among them.
+/// A quadtree node, identified by its depth, column and row.
 #[derive(Clone, Copy)]
 struct Quadrant {
     halvings: u32,
@@ -55,7 +55,7 @@ impl PlaneGrid {
     pub const LOW: f64 = -180.0;
     pub const HIGH: f64 = 180.0;
 
-    /// Reads the specification of an index in the form in which it is kept.
+    /// Reads `bits`, `min` and `max` from a stored index specification.
     pub fn of_index(spec: RawDoc<'_>) -> PlaneGrid {
         let number = |name: &str| spec.get(name).and_then(Number::from_raw);
         let bits = number("bits").and_then(Number::to_exact_i64);
@@ -74,12 +74,12 @@ impl PlaneGrid {
         is_between(point.x) && is_between(point.y)
     }
 
-    /// What the places are between that it has.
+    /// Returns the grid's minimum and maximum coordinate.
     pub fn ends(&self) -> (f64, f64) {
         (self.low, self.high)
     }
 
-    /// The cell of a point; `None` for one that lies beyond.
+    /// Returns the cell id of a point, or `None` if it is out of bounds.
     pub fn cell(&self, point: FlatPoint) -> Option<i64> {
         if !self.has(point) {
             return None;
@@ -88,12 +88,12 @@ impl PlaneGrid {
         Some(Quadrant { halvings: self.bits, column, row }.cells().first)
     }
 
-    /// Where an index has all points of a rectangle.
+    /// Returns the cell ranges that cover a rectangle.
     pub fn ranges(&self, bounds: FlatBounds) -> Vec<CellRange> {
         self.ranges_of(&FlatArea::Box(bounds))
     }
 
-    /// Where it has all points of an area.
+    /// Returns the cell ranges that cover a shape.
     pub(crate) fn ranges_of(&self, area: &FlatArea) -> Vec<CellRange> {
         let searched = self.searched(area);
         let whole = Quadrant { halvings: 0, column: 0, row: 0 };
@@ -113,7 +113,7 @@ impl PlaneGrid {
         joined(found, 1)
     }
 
-    /// An area as single cells are held against it.
+    /// Converts a shape to a region for testing individual cells.
     pub(crate) fn searched(&self, area: &FlatArea) -> SearchedGrid {
         match area {
             FlatArea::Circle { center, radius } => self.ring(*center, 0.0, *radius),
@@ -121,7 +121,7 @@ impl PlaneGrid {
         }
     }
 
-    /// The same for what is so far from a point, at the least and at the most.
+    /// Returns the region between two distances from `center`, for testing individual cells.
     pub(crate) fn ring(&self, center: FlatPoint, least: f64, most: f64) -> SearchedGrid {
         let ring = FlatRing { center, least, most };
         self.searched_in(FlatBounds::around(center, most), Some(ring))
@@ -133,9 +133,9 @@ impl PlaneGrid {
         SearchedGrid { grid: *self, columns, rows, circle }
     }
 
-    /// How far the nearest point of some columns and rows is from a center at the least, and the farthest at the most.
-    /// Where a point is near a cell's border, or a circle's, rounding decides on which side it is; so the cells are
-    /// taken for larger than they are, by one of the smallest and by what is lost to rounding.
+    /// Returns lower and upper bounds on the distance from `center` to a block of cells. The block
+    /// is enlarged by one leaf cell plus the rounding error, so that boundary points are never
+    /// missed.
     fn distances(
         &self,
         (columns, rows): ((u64, u64), (u64, u64)),
@@ -154,25 +154,25 @@ impl PlaneGrid {
         (x.0.hypot(y.0), x.1.hypot(y.1))
     }
 
-    /// Which of the columns, or rows, of smallest cells a coordinate is in. What lies beyond the ends is in
-    /// the last one.
+    /// Returns the leaf column or row of a coordinate, clamped to the grid.
     fn place(&self, at: f64) -> u64 {
         let count = 1_u64 << self.bits;
-        // A conversion from a floating number stops at the ends of the integers.
+        // The float-to-integer cast saturates.
         let place = ((at - self.low) / (self.high - self.low) * count as f64) as u64;
         place.min(count - 1)
     }
 }
 
 impl SearchedGrid {
-    /// Whether a point with this number for its cell may be in the area.
+    /// Returns whether a point in `cell` may lie in the region.
     pub(crate) fn may_have(&self, cell: i64) -> bool {
         let turns = (cell.cast_unsigned() ^ (1 << 63)) >> (64 - 2 * self.grid.bits);
         let (column, row) = (gathered(turns >> 1), gathered(turns));
         self.has((column, column), (row, row)).is_some()
     }
 
-    /// Whether all of some columns and rows is in the area; `None` when nothing of it is.
+    /// Tests a block of cells against the region: `Some(true)` if contained, `Some(false)` if
+    /// overlapping, `None` if disjoint.
     fn has(&self, columns: (u64, u64), rows: (u64, u64)) -> Option<bool> {
         let is_beside = |(first, last): (u64, u64), own: (u64, u64)| last < own.0 || own.1 < first;
         let is_between =
@@ -183,14 +183,14 @@ impl SearchedGrid {
         let Some(FlatRing { center, least, most }) = self.circle else {
             return Some(is_between(columns, self.columns) && is_between(rows, self.rows));
         };
-        // A fifth of the rectangle around a circle lies beyond it.
+        // A fifth of a circle's bounding box lies outside the circle, so test distances too.
         let (nearest, farthest) = self.grid.distances((columns, rows), center, most);
         (nearest <= most && least <= farthest).then_some(least <= nearest && farthest <= most)
     }
 }
 
 impl Quadrant {
-    /// The first and last of the smallest columns, or rows, that it has.
+    /// Returns the inclusive range of leaf columns or rows that this node spans.
     fn places(self, place: u64, bits: u32) -> (u64, u64) {
         let finer = bits - self.halvings;
         let first = place << finer;
@@ -206,19 +206,20 @@ impl Quadrant {
         })
     }
 
-    /// Its cells: the columns' and rows' bits by turns, the coarsest first, and all that may follow.
+    /// Returns the node's cell id range: the interleaved column and row bits, followed by any
+    /// suffix.
     fn cells(self) -> CellRange {
         let turns = (spread(self.column) << 1) | spread(self.row);
         let finer = 64 - 2 * self.halvings;
         let first = turns.checked_shl(finer).unwrap_or(0);
         let last = first | u64::MAX.checked_shr(2 * self.halvings).unwrap_or(0);
-        // As signed numbers they are in the same order with the first bit turned.
+        // Flipping the top bit preserves the order when cast to a signed integer.
         let number = |cell: u64| (cell ^ (1 << 63)).cast_signed();
         CellRange { first: number(first), last: number(last) }
     }
 }
 
-/// What [`spread`] made of 32 bits, with whatever else before each.
+/// Extracts the even bits of a Morton code; the inverse of [`spread`].
 fn gathered(bits: u64) -> u64 {
     let steps = [
         (1, 0x3333_3333_3333_3333),
@@ -230,7 +231,7 @@ fn gathered(bits: u64) -> u64 {
     steps.iter().fold(bits & 0x5555_5555_5555_5555, |bits, (by, mask)| (bits | (bits >> by)) & mask)
 }
 
-/// The lower 32 bits with a zero before each.
+/// Spreads the lower 32 bits over the even bit positions, for Morton encoding.
 fn spread(bits: u64) -> u64 {
     let steps = [
         (16, 0x0000_FFFF_0000_FFFF),
@@ -249,7 +250,7 @@ mod tests {
     use quire_bson::{DocBuf, doc};
 
     #[test]
-    fn a_grid_has_the_places_that_its_index_names() {
+    fn grid_bounds_follow_index_spec() {
         let usual = PlaneGrid::of_index(RawDoc::EMPTY);
         assert!(usual.has(FlatPoint { x: 180.0, y: -180.0 }));
         assert_eq!(usual.cell(FlatPoint { x: 181.0, y: 0.0 }), None);
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_on_the_border_of_a_circle_is_in_its_cells() {
+    fn covering_includes_circle_boundary() {
         let grid = PlaneGrid { bits: 26, low: 0.0, high: 1024.0 };
         let center = FlatPoint { x: -502.089_275_636_699_8, y: 5.0 };
         let on_border = FlatPoint { x: 11.0, y: 5.0 };
@@ -272,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_in_the_corners_around_a_circle_is_not_looked_at() {
+    fn circle_covering_excludes_bounding_box_corners() {
         let grid = PlaneGrid::of_index(RawDoc::EMPTY);
         let center = FlatPoint { x: 0.0, y: 0.0 };
         let corner = grid.cell(FlatPoint { x: 99.0, y: 99.0 }).unwrap();
@@ -281,9 +282,9 @@ mod tests {
         assert!(!has_corner(grid.ranges_of(&FlatArea::Circle { center, radius: 100.0 })));
     }
 
-    /// Its ranges have more, which is read for nothing.
+    /// The cell filter must admit far fewer false positives than the index ranges alone.
     #[test]
-    fn a_cell_tells_almost_as_much_as_its_point() {
+    fn cell_filter_is_nearly_exact() {
         let grid = PlaneGrid::of_index(RawDoc::EMPTY);
         let circle = FlatArea::Circle { center: FlatPoint { x: 1.0, y: 2.0 }, radius: 0.1 };
         let (searched, ranges) = (grid.searched(&circle), grid.ranges_of(&circle));
@@ -304,7 +305,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_circle_has_the_cells_of_all_its_points(
+        fn circle_covering_includes_all_points(
             bits in 1..=32_u32,
             center in (-200.0..200.0_f64, -200.0..200.0_f64),
             radius in 0.0..100.0_f64,
@@ -330,7 +331,7 @@ mod tests {
         }
 
         #[test]
-        fn an_area_has_the_cells_of_all_its_points(
+        fn box_covering_includes_all_points(
             bits in 1..=32_u32,
             low in (-200.0..200.0_f64, -200.0..200.0_f64),
             size in (0.0..100.0_f64, 0.0..100.0_f64),

@@ -1,7 +1,8 @@
-//! The cells of a shape: those under which it stands in an index, and those in which a search looks.
+//! S2 cell coverings for `2dsphere` index entries and query ranges.
 //!
-//! A point stands under the smallest cell around it, anything else under a few cells that cover it. What
-//! shares a place with a cell stands under a cell within it, which its range has, or under one around it.
+//! A point is indexed under its leaf cell; other shapes under a small covering. A geometry that
+//! intersects a query cell is indexed under that cell, a descendant or an ancestor, so a query
+//! scans each cell's range plus its ancestors.
 
 use super::{SpherePart, SpherePoint, SphereShape};
 use crate::cells::joined;
@@ -14,27 +15,27 @@ use s2rst::s2::shape_index_region::ShapeIndexRegion;
 use s2rst::s2::{Cap, CellId, Level, Region};
 use std::collections::BTreeSet;
 
-/// So many cells cover one part of a shape in an index. Each is an entry.
+/// Maximum covering size per part of an indexed shape. Each cell is one index entry.
 const INDEXED_CELLS: usize = 24;
 
-/// So many cells cover one part of what is searched for. Each is some ranges of entries.
+/// Maximum covering size per part of a query shape. Each cell yields several index ranges.
 const SEARCHED_CELLS: usize = 20;
 
-/// So many cells are searched at the most. A shape of many parts is looked for in larger ones.
+/// Maximum total covering size of a query shape. Larger coverings are coarsened.
 const SEARCHED_CELLS_MAX: usize = 256;
 
-/// The numbers of the smallest cells are odd. Those in between are of larger ones, or of none.
+/// Difference between consecutive S2 leaf cell ids, which are the odd numbers.
 const SMALLEST_APART: i64 = 2;
 
-/// Smaller cells, of a metre, would not leave out anything worth their number.
+/// Finest covering level, about one metre. Smaller cells would add ranges without excluding much.
 const FINEST: Level = Level::new(23);
 
-/// What a circle is widened by before it is covered: a point on its border may be computed to lie a bit
-/// beyond. In radians, this is some centimetres.
+/// Margin added to a circle's radius so that rounding cannot exclude boundary points. In radians; a
+/// few centimetres.
 const MARGIN: f64 = 1e-8;
 
 impl SphereShape {
-    /// The cells under which the shape stands in an index.
+    /// Returns the cell ids under which the shape is stored in a `2dsphere` index.
     pub fn cells(&self) -> Result<Vec<i64>> {
         if self.is_strict {
             return Err(GeometryError::new("can't index geometry with strict winding order"));
@@ -42,7 +43,7 @@ impl SphereShape {
         self.covering(INDEXED_CELLS).map(|cells| cells.into_iter().map(number).collect())
     }
 
-    /// Where an index has all that shares a place with the shape.
+    /// Returns the index ranges containing every geometry that may intersect the shape.
     pub(crate) fn ranges(&self) -> Result<Vec<CellRange>> {
         let mut ranges = BTreeSet::new();
         for cell in coarsened(self.covering(SEARCHED_CELLS)?) {
@@ -57,27 +58,27 @@ impl SphereShape {
         Ok(joined(ranges, SMALLEST_APART))
     }
 
-    /// A circle with all the smallest cells around its points. Distances of more than a quarter of the way around
-    /// are less exact than that, and such a circle leaves little out.
+    /// Returns the circle enlarged to contain the leaf cells of all its points. Returns `None`
+    /// above a hemisphere, where distances are less precise and filtering gains little.
     pub(crate) fn widened_circle(&self) -> Option<Cap> {
         let [SpherePart::Cap(cap)] = self.parts.as_slice() else { return None };
         (cap.height() <= 1.0).then(|| cap.expanded(Angle::from_radians(MARGIN)))
     }
 
-    /// A circle around a point that has none of the smallest cells around points so far away, if there is one. The
-    /// radius is in radians.
+    /// Returns a circle that excludes the leaf cells of all points at least `radius` radians from
+    /// `center`, if that can be computed precisely.
     pub(crate) fn narrowed_circle(center: SpherePoint, radius: f64) -> Option<Cap> {
         let is_exact = MARGIN < radius && radius <= std::f64::consts::FRAC_PI_2;
         is_exact.then(|| Cap::from_center_angle(center.at, Angle::from_radians(radius - MARGIN)))
     }
 
-    /// A rectangle of degrees that has all of a circle.
+    /// Returns the longitude/latitude bounding box if the shape is a circle.
     pub(crate) fn degrees(&self) -> Option<FlatBounds> {
         let [SpherePart::Cap(cap)] = self.parts.as_slice() else { return None };
         let around = guarded(|| cap.rect_bound())?;
         let degrees = |radians: f64, margin: f64| (radians + margin).to_degrees();
         let (west, east) = (degrees(around.lng.lo, -MARGIN), degrees(around.lng.hi, MARGIN));
-        // What reaches the far meridian, which has two numbers, may have two parts on the plane.
+        // A circle that touches the antimeridian may wrap around, so use all longitudes.
         let is_around = around.lng.is_inverted() || west <= -180.0 || east >= 180.0;
         let (west, east) = if is_around { (-180.0, 180.0) } else { (west, east) };
         let (south, north) = (degrees(around.lat.lo, -MARGIN), degrees(around.lat.hi, MARGIN));
@@ -97,7 +98,7 @@ impl SphereShape {
         for part in &self.parts {
             match part {
                 SpherePart::Point(point) => cells.extend([CellId::from_point(&point.at)]),
-                // The border of a country has more edges than can be held against each cell.
+                // Index the edges first: a long line has too many to test against every cell.
                 SpherePart::Line(line) => {
                     let edges = guarded(|| edges_of(line)).ok_or_else(no_covering)?;
                     cells.extend(cover(&ShapeIndexRegion::new(&edges))?);
@@ -116,7 +117,7 @@ impl SphereShape {
 }
 
 fn no_covering() -> GeometryError {
-    GeometryError::new("the shape has no covering")
+    GeometryError::new("failed to compute a cell covering for the shape")
 }
 
 fn edges_of(line: &Polyline) -> ShapeIndex {
@@ -126,7 +127,7 @@ fn edges_of(line: &Polyline) -> ShapeIndex {
     edges
 }
 
-/// Few cells that have all of these.
+/// Replaces cells by their ancestors until the covering is within the size limit.
 fn coarsened(mut cells: BTreeSet<CellId>) -> BTreeSet<CellId> {
     let mut level = Level::MAX;
     while cells.len() > SEARCHED_CELLS_MAX && level > Level::MIN {
@@ -138,7 +139,8 @@ fn coarsened(mut cells: BTreeSet<CellId>) -> BTreeSet<CellId> {
     cells
 }
 
-/// Cells in and around a cell are all of one face, whose numbers have the same sign: their order stays.
+/// Casting preserves order within a cube face, which contains all of a cell's ancestors and
+/// descendants.
 fn number(cell: CellId) -> i64 {
     cell.id().cast_signed()
 }

@@ -1,4 +1,4 @@
-//! How shapes lie to each other: one within another, two with a place in common, and how far apart.
+//! Containment, intersection and distance between spherical shapes.
 
 use super::{SpherePart, SpherePoint, SphereShape};
 use crate::guarded;
@@ -10,7 +10,7 @@ use s2rst::s2::shape_index_region::ShapeIndexRegion;
 use s2rst::s2::{Cap, Cell, Polygon, Region};
 
 impl SphereShape {
-    /// Whether each part of another shape lies within a part of this one.
+    /// Returns whether every part of `other` lies within some part of this shape.
     pub(crate) fn contains(
         &self,
         other: &SphereShape,
@@ -33,7 +33,7 @@ impl SphereShape {
         self.parts.iter().any(meets)
     }
 
-    /// The angle between a point and the nearest part of the shape, in radians.
+    /// Returns the angular distance from a point to the nearest part of the shape, in radians.
     pub(crate) fn distance(&self, from: SpherePoint) -> f64 {
         let distances = self.parts.iter().map(|part| part.distance(from));
         distances.fold(f64::INFINITY, f64::min)
@@ -45,7 +45,7 @@ impl SpherePart {
         match (self, inner) {
             (SpherePart::Cap(cap), SpherePart::Point(point)) => cap.contains_point(&point.at),
             (SpherePart::Cap(cap), inner) => is_in_cap(*cap, inner),
-            // Most points are not on the border, which belongs to it too.
+            // Test the interior first, as the common case; the boundary also counts as contained.
             (SpherePart::Polygon(polygon), SpherePart::Point(point)) => {
                 polygon.contains_point(&point.at) || self.meets(*point)
             }
@@ -81,13 +81,13 @@ impl SpherePart {
                         S2BooleanOperation::intersects(polygon, line, options)
                     })
             }
-            // Nobody asks what meets a circle.
+            // Intersection with a circle is never evaluated.
             (SpherePart::Cap(_), _) | (_, SpherePart::Cap(_)) => false,
         }
     }
 
-    /// Whether the shape touches the smallest cell around a point, which is a centimetre wide: lines have
-    /// no width, and a point on one seldom is there to the last bit.
+    /// Returns whether the shape touches the point's leaf cell (about 1 cm wide). This tolerance is
+    /// needed because a point is rarely exactly on a line.
     fn meets(&self, point: SpherePoint) -> bool {
         let cell = Cell::from_point(point.at);
         match self {
@@ -114,7 +114,8 @@ impl SpherePart {
     }
 }
 
-/// A line or polygon is in a circle when it stays away from the point opposite the centre.
+/// Returns whether `inner` lies within the cap, by checking that it does not enter the cap's
+/// complement.
 fn is_in_cap(cap: Cap, inner: &SpherePart) -> bool {
     if cap.is_full() {
         return true;
@@ -130,7 +131,7 @@ fn is_in_cap(cap: Cap, inner: &SpherePart) -> bool {
     nearest.is_some_and(|nearest| nearest >= beyond.angle_radius())
 }
 
-/// A glance at the rectangles around both.
+/// Fast rejection test using bounding rectangles.
 fn may_meet(polygon: &Polygon, line: &Polyline) -> bool {
     polygon.rect_bound().intersects(line.rect_bound())
 }

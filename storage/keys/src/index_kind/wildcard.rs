@@ -1,19 +1,19 @@
-//! Which fields a wildcard index has.
+//! The set of paths covered by a wildcard index (`wildcardProjection`).
 
 use quire_bson::{Number, RawDoc, RawValue};
 use std::cmp::Ordering;
 
-/// The fields whose values are in a wildcard index.
+/// The field paths that a wildcard index includes and excludes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WildcardScope {
-    /// They and all below them are in it; where there are none, all are.
+    /// Included paths, with their descendants. Empty means all paths.
     included: Vec<Box<str>>,
-    /// They and all below them are not.
+    /// Excluded paths, with their descendants.
     excluded: Vec<Box<str>>,
 }
 
 impl WildcardScope {
-    /// Reads the specification of an index, of which `wildcard` is the field that means many.
+    /// Parses an index specification whose `$**` key field is `wildcard`.
     pub(crate) fn of_index(spec: RawDoc<'_>, wildcard: &str) -> WildcardScope {
         if let Some(root) = wildcard.strip_suffix(".$**") {
             return WildcardScope { included: vec![root.into()], excluded: Vec::new() };
@@ -25,7 +25,7 @@ impl WildcardScope {
             names_id |= element.key() == "_id";
             scope.add(element.key(), element.value());
         }
-        // `_id` has its own index, and is in no other without being asked for.
+        // `_id` is excluded unless the projection names it.
         let has_others = scope.included.iter().any(|path| &**path != "_id");
         match names_id {
             true if !has_others && !scope.excluded.is_empty() => scope.included.clear(),
@@ -35,7 +35,7 @@ impl WildcardScope {
         scope
     }
 
-    /// Adds a field of a projection: a flag, or a document of them.
+    /// Adds one projection field, which is a flag or a nested projection.
     fn add(&mut self, path: &str, value: RawValue<'_>) {
         match value {
             RawValue::Document(below) => {
@@ -48,13 +48,13 @@ impl WildcardScope {
         }
     }
 
-    /// Whether the value at a path is in the index, and all that is below it.
+    /// Returns whether the index includes `path`.
     pub fn has(&self, path: &str) -> bool {
         let is_below = |paths: &[Box<str>]| paths.iter().any(|above| is_within(path, above));
         (self.included.is_empty() || is_below(&self.included)) && !is_below(&self.excluded)
     }
 
-    /// Whether something below a path may be in it.
+    /// Returns whether the index may include `path` or any of its descendants.
     pub fn leads_through(&self, path: &str) -> bool {
         let mut included = self.included.iter();
         (included.len() == 0
@@ -62,13 +62,13 @@ impl WildcardScope {
             && !self.excluded.iter().any(|excluded| is_within(path, excluded))
     }
 
-    /// Whether a path and everything below it is in it.
+    /// Returns whether the index includes `path` and all its descendants.
     pub fn has_all_below(&self, path: &str) -> bool {
         self.has(path) && !self.excluded.iter().any(|excluded| is_within(excluded, path))
     }
 }
 
-/// Whether a path is `above`, or lies below it.
+/// Returns whether `path` equals `above` or is a descendant of it.
 pub fn is_within(path: &str, above: &str) -> bool {
     path.strip_prefix(above).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_projection_tells_which_fields_are_in_the_index() {
+    fn projection_determines_indexed_paths() {
         for (projection, wildcard, inside, outside) in [
             (doc! {}, "$**", &["a", "a.b", "id"][..], &["_id", "_id.x"][..]),
             (doc! {}, "a.$**", &["a", "a.b", "a.b.c"], &["b", "ab", "_id"]),
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_to_a_field_is_followed() {
+    fn ancestors_of_indexed_paths_are_traversed() {
         let scope = scope(doc! { "a.b": 1 }, "$**");
         assert!(scope.leads_through("a") && scope.leads_through("a.b.c"));
         assert!(!scope.leads_through("b") && !scope.leads_through("a.c"));

@@ -1,28 +1,29 @@
-//! Reading values back from their key bytes.
+//! Decodes BSON values from index keys, for covered queries.
 //!
-//! Owns what has to be noted of a value besides, since equal values of different types have one key:
-//! [`value_type`]. That is the number of its type in BSON, or one of these:
+//! Equal values of different types share a key, so decoding also needs the type tag from
+//! [`value_type`]: the BSON type number, or one of these:
 //!
-//! | note | of |
+//! | tag | meaning |
 //! |---|---|
-//! | 20 | what a document does not have, which has the key of null |
-//! | 21 | a value that does not come back from its key |
+//! | 20 | missing field, which has the same key as null |
+//! | 21 | value that cannot be recovered from its key |
 
 use super::{class, number};
 use quire_bson::{ObjectId, RawValue};
 
-/// What is noted of a field that a document does not have.
+/// Type tag of a missing field.
 pub const MISSING_TYPE: u8 = 0x20;
 const UNREADABLE: u8 = 0x21;
 
-/// Of the zeros and of the NaNs of doubles, all of which have one key, the one that comes back.
+/// All double zeros share one key, as do all NaNs. These are the bit patterns that decoding
+/// returns.
 const ZERO_BITS: u64 = 0;
 const NAN_BITS: u64 = 0x7FF8_0000_0000_0000;
 
-/// What an integer takes in a key behind its first byte: nine groups, and what a double lacks of it.
+/// Maximum length of an encoded integer after its class byte: nine groups and a two-byte remainder.
 const MAGNITUDE_BYTES_MAX: usize = 11;
 
-/// What has to be noted of a value so that [`decode_value`] can read its key.
+/// Returns the type tag that [`decode_value`] needs to recover `value` from its key.
 pub fn value_type(value: RawValue<'_>) -> u8 {
     match value {
         RawValue::Double(x) if x == 0.0 && x.to_bits() != ZERO_BITS => UNREADABLE,
@@ -31,9 +32,9 @@ pub fn value_type(value: RawValue<'_>) -> u8 {
     }
 }
 
-/// The value with these key bytes, ascending or descending, of which `value_type` was noted. `None` where the
-/// two do not tell it: of decimals, which may end in zeros, and of what has other values in it. The bytes are
-/// written to `body`, where a text is then.
+/// Decodes an ascending or descending key, given its type tag. Returns `None` for values that
+/// cannot be recovered, such as decimals (trailing zeros are lost), documents and arrays. The
+/// result may borrow from the scratch buffer `body`.
 pub fn decode_value<'b>(
     bytes: &[u8],
     value_type: u8,
@@ -74,7 +75,7 @@ pub fn decode_value<'b>(
     })
 }
 
-/// The integer with these key bytes, which are ascending. `None` where they are of no number.
+/// Decodes an integer from an ascending key. Returns `None` if the key is not a number.
 pub fn decode_integer(bytes: &[u8]) -> Option<i64> {
     let (&kind, rest) = bytes.split_first()?;
     let mut body = [0; MAGNITUDE_BYTES_MAX];
@@ -97,7 +98,7 @@ fn integer(kind: u8, body: &mut [u8]) -> Option<i64> {
     i64::try_from(if is_negative { -magnitude } else { magnitude }).ok()
 }
 
-/// Whether a number is below zero, and its magnitude as [`number::decode`] gives it.
+/// Returns whether the number is negative, and its magnitude as returned by [`number::decode`].
 fn signed(kind: u8, body: &mut [u8]) -> Option<(bool, f64, u16)> {
     let is_negative = kind == class::NEGATIVE;
     if is_negative {
@@ -113,7 +114,7 @@ fn signed(kind: u8, body: &mut [u8]) -> Option<(bool, f64, u16)> {
     }
 }
 
-/// Leaves of the bytes the text that they begin with, as it was before it was escaped.
+/// Truncates `bytes` at the text terminator and unescapes them in place.
 fn end_text(bytes: &mut Vec<u8>) -> Option<()> {
     let end = bytes.iter().position(|byte| *byte == 0)?;
     bytes.truncate(end);

@@ -1,21 +1,21 @@
-//! Writing values as key bytes.
+//! Encodes BSON values as order-preserving key bytes.
 
 use super::{Order, class, classes, number};
 use quire_bson::compare::canonical_type_of_tag;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{RawDoc, RawValue};
 
-/// Appends the bytes of `value` for a field in ascending order.
+/// Appends the ascending encoding of `value`.
 pub fn encode_value(out: &mut Vec<u8>, value: RawValue<'_>) {
     encode_at(out, value, 0);
 }
 
-/// Appends the bytes of `value` for a field in descending order.
+/// Appends the descending encoding of `value`.
 pub fn encode_value_descending(out: &mut Vec<u8>, value: RawValue<'_>) {
     encode_with(out, value, Order::Descending);
 }
 
-/// Appends the bytes of `value` for a field in the given order.
+/// Appends the encoding of `value` in the given sort direction.
 pub fn encode_with(out: &mut Vec<u8>, value: RawValue<'_>, order: Order) {
     let start = out.len();
     encode_at(out, value, 0);
@@ -65,7 +65,7 @@ fn encode_at(out: &mut Vec<u8>, value: RawValue<'_>, depth: usize) {
         RawValue::Boolean(flag) => out.push(if flag { class::TRUE } else { class::FALSE }),
         RawValue::DateTime(millis) => {
             out.push(class::DATE);
-            // With the sign bit inverted, two's complement counts up through zero.
+            // Flipping the sign bit makes two's complement values sort as unsigned bytes.
             out.extend_from_slice(&(millis ^ i64::MIN).to_be_bytes());
         }
         RawValue::Timestamp { time, increment } => {
@@ -93,7 +93,7 @@ fn encode_at(out: &mut Vec<u8>, value: RawValue<'_>, depth: usize) {
 
 fn write_elements(out: &mut Vec<u8>, doc: RawDoc<'_>, depth: usize) {
     if depth > DEPTH_MAX {
-        // Where comparing stops recursing and looks at the bytes, so must the key.
+        // Beyond the depth limit, BSON comparison falls back to raw bytes, so the key must too.
         return write_text(out, doc.as_bytes());
     }
     for element in doc {
@@ -127,12 +127,12 @@ fn write_binary(out: &mut Vec<u8>, subtype: u8, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// A length; BSON's own are int32, so all fit.
+/// Returns the length as `u32`. BSON lengths are int32, so it always fits.
 fn length(bytes: &[u8]) -> u32 {
     u32::try_from(bytes.len()).unwrap_or(u32::MAX)
 }
 
-/// Writes `text` escaped and ended, so that a shorter text is smaller and no prefix of a longer one.
+/// Appends escaped, zero-terminated text, which sorts bytewise and is prefix-free.
 fn write_text(out: &mut Vec<u8>, text: &[u8]) {
     let mut rest = text;
     while let Some(at) = rest.iter().position(|&byte| byte <= 1) {

@@ -1,10 +1,9 @@
-//! Order-preserving bytes of BSON values.
+//! Order-preserving (memcomparable) encoding of BSON values, similar to MongoDB's KeyString.
 //!
-//! Owns the on-disk form of a value inside a key. For any two values, the order of their bytes is
-//! the order [`quire_bson::compare`] gives them, and equal values have equal bytes: `1`, `1.0` and
-//! the decimal `1.00` are one key. No value's bytes are a prefix of another's, so encoded values
-//! can be strung together and a prefix range holds exactly the entries with those values. Of most values
-//! the original comes back from its bytes and its type ([`decode_value`]), which whoever wants it has to note.
+//! Encoded values sort as [`quire_bson::compare`] orders them, and equal values encode identically:
+//! `1`, `1.0` and the decimal `1.00` are the same key. The encoding is prefix-free, so values can
+//! be concatenated and a prefix range contains exactly the entries with those values. Most values
+//! can be recovered from their encoding plus a separately stored type tag ([`decode_value`]).
 //!
 //! | class | value | body |
 //! |---|---|---|
@@ -12,9 +11,9 @@
 //! | 08 | undefined | |
 //! | 0C | null | |
 //! | 10 | NaN | |
-//! | 11 | number below zero | magnitude, every bit inverted |
+//! | 11 | negative number | magnitude, all bits inverted |
 //! | 12 | zero | |
-//! | 13 | number above zero | magnitude ([`number`]) |
+//! | 13 | positive number | magnitude ([`number`]) |
 //! | 18 | string, symbol | text |
 //! | 1C | document | per element: class of its canonical type, name as text, value; then 00 |
 //! | 20 | array | per item: value; then 00 |
@@ -29,8 +28,8 @@
 //! | 44 | code with scope | text, then the body of a document |
 //! | 7F | max key | |
 //!
-//! Text is its bytes with 00 written as 01 01 and 01 as 01 02, ended by 00. Descending bytes are the
-//! ascending ones with every bit inverted; their class is above 7F, so both can be told apart.
+//! Text escapes 00 as 01 01 and 01 as 01 02, and is terminated by 00. The descending encoding
+//! inverts every bit, so its class byte is above 7F and identifies the direction.
 
 mod decode;
 mod encode;
@@ -69,25 +68,23 @@ mod class {
     pub(super) const MAX_KEY: u8 = 0x7F;
 }
 
-/// The direction of one field of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     Ascending,
     Descending,
 }
 
-/// The first bytes that values of one canonical type have: the widest range that a comparison,
-/// which never leaves the type of its operand, can match.
+/// Type bracketing: the range of leading key bytes of one canonical BSON type. Comparison operators
+/// match only within their operand's bracket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bracket {
-    /// The smallest first byte.
     pub first: u8,
-    /// The largest first byte, itself included.
+    /// Inclusive upper bound.
     pub last: u8,
 }
 
 impl Bracket {
-    /// The bracket of the values that are of `value`'s canonical type, for a field in `order`.
+    /// Returns the bracket of `value`'s canonical type for a field sorted in `order`.
     pub fn of(value: RawValue<'_>, order: Order) -> Bracket {
         let (first, last) = classes(canonical_type(value));
         match order {
@@ -97,7 +94,7 @@ impl Bracket {
     }
 }
 
-/// The first and last class of a canonical type.
+/// Returns the first and last class byte of a canonical type.
 fn classes(canonical: u8) -> (u8, u8) {
     let one = match canonical {
         0 => class::MIN_KEY,

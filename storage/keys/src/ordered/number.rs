@@ -1,40 +1,40 @@
-//! Numbers as key bytes, the same for all four types.
+//! Order-preserving encoding shared by int32, int64, double and decimal.
 //!
-//! Owns the form of a magnitude: the number without its sign, cut toward zero to a double. The 63
-//! bits of that double, which count up as positive doubles do, stand in up to nine groups of seven
-//! bits, high ones first; a group's low bit tells that more follows. Groups that are zero to the
-//! end are left out, so 1 takes two bytes and integers below 2^25 at most five.
+//! The magnitude (absolute value) is truncated to a double, whose 63 bits sort like the number.
+//! They are written in up to nine 7-bit groups, most significant first; the low bit of each byte is
+//! a continuation flag. Trailing zero groups are omitted, so 1 takes two bytes and integers below
+//! 2^25 at most five.
 //!
-//! When the ninth group says that more follows, the double fell short of the number:
+//! A continuation flag on the ninth group means that the double is inexact and a remainder follows:
 //!
-//! | the double is | the rest |
+//! | double | remainder |
 //! |---|---|
-//! | in 2^53 .. 2^64 | uint16 big-endian: twice what is missing from the integer part, plus 1 if digits follow |
+//! | in 2^53 .. 2^64 | uint16 big-endian: twice the integer remainder, plus 1 if digits follow |
 //! | any other | digits |
 //!
-//! Digits are those of the whole number: the exponent of the first (int16 big-endian, sign bit
-//! inverted), then pairs of digits, each pair plus one in a byte, without trailing zero pairs, ended
-//! by 00. They are only written for decimals, and only where no double and no int64 is equal.
+//! The digits encode the entire number: the exponent of the first digit (int16 big-endian, sign bit
+//! inverted), then one byte per digit pair (its value plus one), without trailing zero pairs,
+//! terminated by 00. They are written only for decimals that equal no double or int64.
 
 use super::class;
 use super::encode::invert_from;
 use quire_bson::Decimal;
 
 pub(super) const GROUPS: u32 = 9;
-/// The doubles above which not every int64 or uint64 has its double.
+/// The range in which a double cannot represent every 64-bit integer.
 pub(super) const WIDE_INTEGERS: std::ops::Range<f64> =
     9_007_199_254_740_992.0..18_446_744_073_709_551_616.0;
 
-/// What a magnitude has beyond its double.
+/// The remainder of a magnitude after truncation to a double.
 struct Rest {
-    /// Missing from the integer part; used in [`WIDE_INTEGERS`] only.
+    /// Remainder of the integer part. Used only within [`WIDE_INTEGERS`].
     integer: u16,
     digits: Option<Decimal>,
 }
 
 pub(super) fn encode_i64(out: &mut Vec<u8>, n: i64) {
     let magnitude = n.unsigned_abs();
-    // A double holds 53 bits; what is below them is the rest, at most eleven bits.
+    // A double holds 53 bits; the remaining low bits (at most 11) are the remainder.
     let cut = 11u32.saturating_sub(magnitude.leading_zeros());
     let kept = magnitude >> cut << cut;
     let rest = Rest { integer: (magnitude - kept) as u16, digits: None };
@@ -88,7 +88,7 @@ fn signed(out: &mut Vec<u8>, negative: bool, double: f64, rest: Option<Rest>) {
 }
 
 fn write_groups(out: &mut Vec<u8>, double: f64, rest_follows: bool) {
-    // The sign bit is clear: shifted out, 63 bits stand at the top.
+    // Shift out the sign bit, which is clear.
     let mut bits = double.to_bits() << 1;
     let mut groups = [0; GROUPS as usize];
     let mut count = 0;
@@ -105,8 +105,8 @@ fn write_groups(out: &mut Vec<u8>, double: f64, rest_follows: bool) {
     out.extend_from_slice(&groups[..count]);
 }
 
-/// The number that a key begins with, ascending or descending, cut toward zero to a double. `None` where it
-/// begins with another value.
+/// Decodes the number at the start of an ascending or descending key, truncated to a double.
+/// Returns `None` for other types and NaN.
 pub fn leading_number(key: &[u8]) -> Option<f64> {
     let (first, magnitude) = key.split_first()?;
     let mask = if *first > 0x7F { 0xFF } else { 0x00 };
@@ -119,12 +119,12 @@ pub fn leading_number(key: &[u8]) -> Option<f64> {
     }
 }
 
-/// The double of a magnitude, and whether more follows behind its groups.
+/// Reads the 7-bit groups of a magnitude. Returns the double and whether a remainder follows.
 fn read_groups(bytes: &mut impl Iterator<Item = u8>) -> Option<(f64, bool)> {
     let mut bits = 0_u64;
     for left in (0..GROUPS).rev() {
         let group = bytes.next()?;
-        // The first group has the highest of 63 bits.
+        // The first group holds the most significant bits.
         bits |= u64::from(group >> 1) << (7 * left);
         if group & 1 == 0 {
             return Some((f64::from_bits(bits), false));
@@ -145,7 +145,8 @@ fn write_rest(out: &mut Vec<u8>, double: f64, rest: Rest) {
     }
 }
 
-/// The double of a magnitude, and what an integer has beyond it. `None` for one with digits.
+/// Decodes a magnitude into its double and integer remainder. Returns `None` if it has decimal
+/// digits.
 pub(super) fn decode(bytes: &[u8]) -> Option<(f64, u16)> {
     let mut bytes = bytes.iter().copied();
     let (double, has_more) = read_groups(&mut bytes)?;
@@ -159,7 +160,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(f64, u16)> {
     (word & 1 == 0).then_some((double, word >> 1))
 }
 
-/// Writes 34 digits as pairs.
+/// Writes 34 decimal digits, two per byte.
 fn write_digit_pairs(out: &mut Vec<u8>, digits: u128) {
     let mut scale = 10u128.pow(32);
     let mut left = digits;

@@ -1,13 +1,13 @@
-//! Finding where an encoded value ends.
+//! Finds the length of an encoded value without decoding it.
 //!
-//! Owns reading of key bytes, which may come from a damaged file: answers `None` instead of going
-//! past the end, and recurses no deeper than values were written.
+//! Keys may come from a corrupt file, so malformed input returns `None` and recursion depth is
+//! bounded.
 
 use super::{class, number};
 use quire_bson::validate::DEPTH_MAX;
 
-/// The length of the encoded value, ascending or descending, that `bytes` start with. `None` when
-/// they do not start with one.
+/// Returns the length of the ascending or descending encoded value at the start of `bytes`, or
+/// `None` if it is malformed.
 pub fn skip_value(bytes: &[u8]) -> Option<usize> {
     let mask = if *bytes.first()? > 0x7F { 0xFF } else { 0x00 };
     let mut cursor = Cursor { rest: bytes, mask };
@@ -16,7 +16,7 @@ pub fn skip_value(bytes: &[u8]) -> Option<usize> {
     bytes.len().checked_sub(cursor.rest.len())
 }
 
-/// Whether an encoded value, ascending or descending, is null, as is what a document does not have.
+/// Returns whether an ascending or descending encoded value is null or a missing field.
 pub fn is_null(value: &[u8]) -> bool {
     matches!(value, [first] if *first == class::NULL || *first == !class::NULL)
 }

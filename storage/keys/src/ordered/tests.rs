@@ -32,7 +32,7 @@ fn decimal(text: &str) -> Bson {
 }
 
 #[test]
-fn values_have_exactly_these_bytes_for_ever() {
+fn encoding_is_stable() {
     let id = ObjectId::from_bytes([0xAB; 12]);
     let cases: Vec<(Bson, &str)> = vec![
         (Bson::MinKey, "04"),
@@ -70,7 +70,7 @@ fn bson_binary(subtype: u8, bytes: &[u8]) -> quire_bson::Binary {
 }
 
 #[test]
-fn equal_numbers_of_all_types_have_the_same_bytes() {
+fn equal_numbers_encode_identically() {
     for group in [
         vec![Bson::Int32(1), Bson::Int64(1), Bson::Double(1.0), decimal("1.00")],
         vec![Bson::Int32(0), Bson::Double(-0.0), decimal("-0E-10")],
@@ -92,7 +92,7 @@ fn equal_numbers_of_all_types_have_the_same_bytes() {
     }
 }
 
-/// The value that is read back from the key of this one.
+/// Decodes `key` using the type tag of `value`.
 fn read_back(value: &Bson, key: &[u8]) -> Option<DocBuf> {
     let mut body = Vec::new();
     let decoded = decode_value(key, with_raw(value, value_type), &mut body)?;
@@ -102,7 +102,7 @@ fn read_back(value: &Bson, key: &[u8]) -> Option<DocBuf> {
 }
 
 #[test]
-fn a_key_that_is_known_to_be_of_an_integer_tells_it() {
+fn integers_round_trip() {
     for value in [i64::MIN, -(1 << 60) - 3, -256, -1, 0, 1, (1 << 53) + 1, i64::MAX - 1, i64::MAX] {
         assert_eq!(decode_integer(&ascending(&Bson::Int64(value))), Some(value));
     }
@@ -111,7 +111,7 @@ fn a_key_that_is_known_to_be_of_an_integer_tells_it() {
 }
 
 #[test]
-fn common_values_come_back_from_their_keys() {
+fn common_values_round_trip() {
     for value in [
         Bson::Int32(0),
         Bson::Int32(i32::MIN),
@@ -138,7 +138,7 @@ fn common_values_come_back_from_their_keys() {
             assert_eq!(read_back(&value, &key), Some(DocBuf::of_value(&value)), "{value:?}");
         }
     }
-    // They equal others, and nobody could tell which one it was.
+    // These share their key with other values, so they cannot be recovered.
     for value in [Bson::Double(-0.0), decimal("1.00")] {
         assert_eq!(read_back(&value, &ascending(&value)), None, "{value:?}");
     }
@@ -155,7 +155,7 @@ fn common_keys_are_short() {
 }
 
 #[test]
-fn nesting_beyond_the_limit_is_keyed_and_skipped_without_recursing_into_it() {
+fn deep_nesting_does_not_recurse() {
     let mut deep = vec![5u8, 0, 0, 0, 0];
     for _ in 0..3_000 {
         let mut outer = i32::try_from(deep.len() + 8).unwrap().to_le_bytes().to_vec();
@@ -171,13 +171,13 @@ fn nesting_beyond_the_limit_is_keyed_and_skipped_without_recursing_into_it() {
 }
 
 #[test]
-fn damaged_bytes_have_no_end() {
+fn skip_rejects_malformed_keys() {
     for bytes in [&[][..], &[0x00], &[0x28, 1, 2], &[0x18, b'a'], &[0x13, 0xFF], &[0x20, 0x0C]] {
         assert_eq!(skip_value(bytes), None, "{bytes:?}");
     }
 }
 
-/// Numbers that lie close together across the types: a seed, moved a little, in another type.
+/// Generates nearly equal numbers of different numeric types.
 fn number() -> impl Strategy<Value = Bson> {
     let seed = prop_oneof![
         any::<i64>(),
@@ -209,7 +209,7 @@ fn number() -> impl Strategy<Value = Bson> {
         text,
         any::<f64>().prop_map(Bson::Double),
         special.clone().prop_map(Bson::Double),
-        // The decimal nearest to a double, one side or the other or exactly on it.
+        // The decimal nearest to a double, which may be above, below or equal to it.
         prop_oneof![any::<f64>(), special, (-1e6f64..1e6)].prop_map(|x| match x.is_finite() {
             true => decimal(&format!("{x:.33e}")),
             false => decimal(if x.is_nan() { "NaN" } else { "-Infinity" }),
@@ -265,7 +265,7 @@ fn value() -> impl Strategy<Value = Bson> {
     })
 }
 
-/// A value and one that differs from it only somewhere inside, or not at all.
+/// Generates pairs of values that often share a prefix and differ only in a nested element.
 fn neighbours() -> impl Strategy<Value = (Bson, Bson)> {
     let around = |a: Bson, b: Bson, form: u8| match form {
         0 => (a, b),
@@ -293,24 +293,24 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(4_000))]
 
     #[test]
-    fn bytes_order_as_numbers_compare(a in number(), b in number()) {
+    fn byte_order_matches_numeric_order(a in number(), b in number()) {
         assert_same_order(&a, &b)?;
     }
 
     #[test]
-    fn bytes_order_as_values_of_any_type_compare((a, b) in neighbours()) {
+    fn byte_order_matches_bson_order((a, b) in neighbours()) {
         assert_same_order(&a, &b)?;
     }
 
     #[test]
-    fn the_order_is_transitive(a in number(), b in number(), c in number()) {
+    fn numeric_order_is_transitive(a in number(), b in number(), c in number()) {
         let mut three = [a, b, c];
         three.sort_by(compare_bson);
         prop_assert_ne!(compare_bson(&three[0], &three[2]), Ordering::Greater);
     }
 
     #[test]
-    fn a_string_of_values_orders_as_the_tuple(
+    fn compound_keys_sort_as_tuples(
         left in vec(value(), 1..4), right in vec(value(), 1..4), orders in vec(any::<bool>(), 4),
         shared in 0usize..3,
     ) {
@@ -342,7 +342,7 @@ proptest! {
     }
 
     #[test]
-    fn skipping_finds_the_end_of_a_value_whatever_follows(
+    fn skip_ignores_trailing_bytes(
         value in value(), tail in vec(any::<u8>(), 0..6),
     ) {
         for mut key in [ascending(&value), descending(&value)] {
@@ -354,7 +354,7 @@ proptest! {
     }
 
     #[test]
-    fn a_value_comes_back_as_it_was_or_not_at_all(value in value()) {
+    fn decoding_is_exact_or_fails(value in value()) {
         for key in [ascending(&value), descending(&value)] {
             if let Some(decoded) = read_back(&value, &key) {
                 prop_assert_eq!(decoded, DocBuf::of_value(&value), "{:02x?}", key);
@@ -363,19 +363,19 @@ proptest! {
     }
 
     #[test]
-    fn reading_back_survives_any_bytes(bytes in vec(any::<u8>(), 0..24), noted in any::<u8>()) {
+    fn decode_handles_arbitrary_bytes(bytes in vec(any::<u8>(), 0..24), noted in any::<u8>()) {
         let _ = decode_value(&bytes, noted, &mut Vec::new());
     }
 
     #[test]
-    fn skipping_survives_any_bytes(bytes in vec(any::<u8>(), 0..64)) {
+    fn skip_handles_arbitrary_bytes(bytes in vec(any::<u8>(), 0..64)) {
         if let Some(end) = skip_value(&bytes) {
             prop_assert!(end <= bytes.len());
         }
     }
 
     #[test]
-    fn a_bracket_holds_a_values_whole_type_and_nothing_else(a in value(), b in value()) {
+    fn bracket_contains_exactly_one_type(a in value(), b in value()) {
         let same = with_raw(&a, quire_bson::canonical_type) == with_raw(&b, quire_bson::canonical_type);
         for order in [Order::Ascending, Order::Descending] {
             let bracket = with_raw(&a, |a| Bracket::of(a, order));
@@ -388,7 +388,7 @@ proptest! {
 
 proptest! {
     #[test]
-    fn a_key_tells_its_number_cut_toward_zero(x in any::<f64>(), n in any::<i64>()) {
+    fn leading_number_truncates_toward_zero(x in any::<f64>(), n in any::<i64>()) {
         for (double, integer) in [
             (ascending(&Bson::Double(x)), ascending(&Bson::Int64(n))),
             (descending(&Bson::Double(x)), descending(&Bson::Int64(n))),
@@ -402,11 +402,11 @@ proptest! {
 }
 
 #[test]
-fn only_the_keys_of_numbers_begin_with_one() {
+fn leading_number_rejects_non_numbers() {
     for value in [Bson::Null, Bson::Double(f64::NAN), Bson::from("1"), Bson::MaxKey] {
         assert_eq!(leading_number(&ascending(&value)), None, "{value}");
         assert_eq!(leading_number(&descending(&value)), None, "{value}");
     }
     assert_eq!(leading_number(&[]), None);
-    assert_eq!(leading_number(&ascending(&Bson::Int32(1000))[..2]), None, "cut off");
+    assert_eq!(leading_number(&ascending(&Bson::Int32(1000))[..2]), None, "truncated key");
 }

@@ -1,4 +1,4 @@
-//! The storages under test, and how each is closed, cut off and opened again.
+//! Fixtures for the log store conformance tests.
 
 use super::Bed;
 use crate::segments::tests::SMALL;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
 
-/// Segments in memory, so small that most tests need several.
+/// In-memory segments, small enough that most tests span several.
 pub(super) struct Segments {
     current: Arc<MemorySegments>,
 }
@@ -40,7 +40,7 @@ impl Bed for Segments {
     }
 }
 
-/// Segments that no power cut leaves anything of: only the process's log ends.
+/// Volatile segments, which cannot survive a power failure, so a crash is simulated by reopening.
 pub(super) struct VolatileSegments {
     current: Arc<VolatileFiles>,
 }
@@ -71,7 +71,7 @@ impl Bed for VolatileSegments {
     }
 }
 
-/// Segments on a disk. A power cut is a copy of the files of the running log.
+/// On-disk segments. A power failure is simulated by copying the files of the running log.
 pub(super) struct SegmentsOnDisk {
     directory: TempDir,
     logs: usize,
@@ -112,16 +112,17 @@ impl Bed for SegmentsOnDisk {
     }
 }
 
-/// A file that is being prepared may be copied before its end, as a power cut may leave it.
+/// Copies a log directory. A segment being preallocated may be copied incompletely, as after a
+/// power failure.
 fn copy(from: &Path, to: &Path) {
     std::fs::create_dir(to).unwrap();
-    // First, as an older one is true as well.
+    // Copy the acknowledged-position file first, since an older version of it is still valid.
     let beside = |path: &Path| path.with_extension("acknowledged");
     std::fs::copy(beside(from), beside(to)).unwrap();
     for file in std::fs::read_dir(from).unwrap() {
         let file = file.unwrap();
         let copied = std::fs::copy(file.path(), to.join(file.file_name()));
-        // One that was forgotten may go meanwhile.
+        // A purged segment may be deleted during the copy.
         assert!(copied.is_ok() || !file.path().exists(), "{copied:?}");
     }
 }

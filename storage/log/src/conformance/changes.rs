@@ -1,4 +1,4 @@
-//! Appending, compacting, and starting over behind a snapshot.
+//! Log conformance tests for appends, compaction and restart after a snapshot.
 
 use super::{Bed, entries, entry, hard_state, kept};
 use crate::{Entry, EntryKind, HardState, LogError, LogIndex, Term, Timestamp};
@@ -37,7 +37,7 @@ pub(super) fn entries_are_read_back_as_they_were_written(bed: &mut impl Bed) {
 }
 
 pub(super) fn an_append_replaces_the_tail_from_its_first_entry_on(bed: &mut impl Bed) {
-    // Fewer entries than were there, as many, and more.
+    // Replace the three-entry tail with fewer, equally many and more entries.
     for count in 1..=5_u64 {
         let log = bed.open();
         log.append(&entries(1..=6, 1), None).unwrap();
@@ -50,7 +50,7 @@ pub(super) fn an_append_replaces_the_tail_from_its_first_entry_on(bed: &mut impl
         assert_eq!(log.term(log.last_index().next()).unwrap(), None);
         let log = bed.reopen(log);
         assert_eq!(kept(&*log), expected);
-        // The log goes on where the replaced tail had been.
+        // Appends continue from the end of the new tail.
         log.append(&[entry(4 + count, 3)], None).unwrap();
         assert_eq!(kept(&*log).last(), Some(&entry(4 + count, 3)));
     }
@@ -94,7 +94,7 @@ pub(super) fn an_append_of_nothing_changes_nothing(bed: &mut impl Bed) {
     log.append(&[entry(1, 1)], None).unwrap();
     let syncs = log.stats().syncs;
     log.append(&[], None).unwrap();
-    assert_eq!(log.stats().syncs, syncs, "nor does it cost a sync");
+    assert_eq!(log.stats().syncs, syncs, "an empty append must not sync");
     assert_eq!(log.last_index(), LogIndex(1));
 }
 
@@ -137,7 +137,7 @@ pub(super) fn compaction_of_what_is_not_there_is_refused(bed: &mut impl Bed) {
 }
 
 pub(super) fn a_restart_behind_a_snapshot_forgets_everything(bed: &mut impl Bed) {
-    // Behind the log, and within it.
+    // Snapshot positions both past the end of the log and within it.
     for (index, term) in [(100, 7), (6, 1), (5, 2), (4, 1)] {
         let log = bed.open();
         log.append(&entries(1..=6, 1), Some(hard_state(3, 2, 4))).unwrap();
@@ -151,7 +151,7 @@ pub(super) fn a_restart_behind_a_snapshot_forgets_everything(bed: &mut impl Bed)
         assert_eq!(kept(&*log), []);
         let state = log.hard_state();
         assert_eq!((state.term, state.vote), (Term(3), 2));
-        assert_eq!(state.commit, LogIndex(index), "what a snapshot contains is committed");
+        assert_eq!(state.commit, LogIndex(index), "the snapshot position must count as committed");
         log.append(&[entry(index + 1, 9)], None).unwrap();
         assert_eq!(kept(&*bed.reopen(log)), [entry(index + 1, 9)]);
     }

@@ -1,4 +1,4 @@
-//! Crashes at any point: what was acknowledged is there, and nothing in between two changes.
+//! Log crash recovery tests: acknowledged changes survive, and each change is atomic.
 
 use super::{Bed, entries, entry, hard_state, kept};
 use crate::{Entry, HardState, LogIndex, LogStore, Term, Timestamp};
@@ -19,9 +19,9 @@ pub(super) fn an_acknowledged_append_survives_a_crash(bed: &mut impl Bed) {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// So many entries, so far back from the end, and a hard state.
+    /// The entry count, the number of tail entries to replace, and whether to write a hard state.
     Append(u64, u64, bool),
-    /// Up to so far back from the end.
+    /// Compacts up to this many entries before the end.
     Compact(u64),
     RestartAfter(u64),
     Reopen,
@@ -39,7 +39,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What a log should hold.
+/// Reference model of a log's expected contents.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct LogModel {
     pub(crate) compacted: (LogIndex, Term),
@@ -90,7 +90,8 @@ impl LogModel {
         self.hard_state.commit = index;
     }
 
-    /// The place behind the last entry that is older, and those behind entries without a time there.
+    /// Returns the valid results of `first_since(time)`: the index after the last older entry,
+    /// extended over following entries without a timestamp.
     fn places_of(&self, time: Timestamp) -> RangeInclusive<LogIndex> {
         let undated = |entry: &&Entry| entry.timestamp == Timestamp::ZERO;
         let older = |entry: &&Entry| !undated(entry) && entry.timestamp < time;
@@ -101,7 +102,7 @@ impl LogModel {
         first..=LogIndex(first.0 + unclear as u64)
     }
 
-    /// New entries that replace the last `back` ones as far as those are not committed.
+    /// Returns `count` new entries that replace up to `back` uncommitted tail entries.
     pub(crate) fn new_entries(&self, count: u64, back: u64, term: u64) -> Vec<Entry> {
         let kept = LogIndex(self.last().0.saturating_sub(if count == 0 { 0 } else { back }));
         let kept = kept.max(self.compacted.0).max(self.hard_state.commit);
@@ -119,7 +120,8 @@ pub(super) fn any_sequence_of_changes_and_crashes_agrees_with_a_list(bed: &mut i
 
 fn run(bed: &mut impl Bed, steps: &[Step]) {
     let mut log: Arc<dyn LogStore> = bed.open();
-    // The states a crash may leave, the present one last: compactions need not have reached the disk.
+    // The states that a crash may leave, ending with the current one. Compactions need not be
+    // durable.
     let mut possible = vec![LogModel::empty()];
     for (step, term) in steps.iter().zip(1..) {
         let mut model = possible.last().unwrap().clone();
@@ -137,7 +139,7 @@ fn run(bed: &mut impl Bed, steps: &[Step]) {
             Step::Compact(back) => {
                 let through = LogIndex(model.last().0.saturating_sub(*back));
                 log.compact(through).unwrap();
-                // Not everything, where that would have to be read.
+                // The log may purge less than requested, to avoid reading a segment.
                 let forgotten = LogIndex(log.first_index().0 - 1);
                 let before = model.compacted.0;
                 assert!((before..=through.max(before)).contains(&forgotten));
@@ -164,7 +166,7 @@ fn run(bed: &mut impl Bed, steps: &[Step]) {
         let model = possible.last().unwrap();
         let near = model.compacted.0.0.saturating_sub(1)..=model.last().0 + 1;
         for time in near.map(|index| Timestamp::new(index as u32, index as u32 % 4)) {
-            // Before it is all read.
+            // Take the estimate first, before the exact search loads the segments.
             let about = log.first_since_about(time).unwrap();
             let exact = log.first_since(time).unwrap();
             let places = model.places_of(time);

@@ -1,7 +1,4 @@
-//! The suite that every storage of the log passes.
-//!
-//! Owns what [`LogStore`] promises, one test for each promise, and the beds on which storages are
-//! tried. What is particular to one storage is tested beside it.
+//! Conformance tests that every [`LogStore`] implementation must pass, one per guarantee.
 
 mod beds;
 mod changes;
@@ -14,19 +11,20 @@ pub(crate) use crash::LogModel;
 use crate::{Entry, EntryKind, HardState, LogIndex, LogStore, Term, Timestamp};
 use std::sync::Arc;
 
-/// Where a log is opened, closed and cut off.
+/// Test fixture that opens, reopens and crashes a log store.
 trait Bed {
-    /// A log of its own, empty.
+    /// Opens a new, empty log.
     fn open(&mut self) -> Arc<dyn LogStore>;
 
-    /// Closes the log in order and opens it again.
+    /// Closes the log cleanly and reopens it.
     fn reopen(&mut self, log: Arc<dyn LogStore>) -> Arc<dyn LogStore>;
 
-    /// Opens what a power cut now would leave.
+    /// Simulates a power failure and opens the recovered log.
     fn crash(&mut self, log: Arc<dyn LogStore>, seed: u64) -> Arc<dyn LogStore>;
 }
 
-/// An entry whose payload tells it from others of the same index. Some have no time.
+/// Returns an entry whose payload identifies its index and term. Every fifth entry has a zero
+/// timestamp.
 fn entry(index: u64, term: u64) -> Entry {
     Entry {
         index: LogIndex(index),
@@ -48,12 +46,12 @@ fn hard_state(term: u64, vote: u64, commit: u64) -> HardState {
     HardState { term: Term(term), vote, commit: LogIndex(commit) }
 }
 
-/// All that is kept.
+/// Returns all retained entries.
 fn kept(log: &dyn LogStore) -> Vec<Entry> {
     log.read(log.first_index().0..=u64::MAX, usize::MAX).unwrap()
 }
 
-/// Makes every promise a test of every storage.
+/// Instantiates each conformance test for each log store fixture.
 macro_rules! promises {
     ($($module:ident: $($promise:ident),+;)+) => {
         promises!(@log segments, beds::Segments::new(), $($module: $($promise),+;)+);

@@ -1,4 +1,4 @@
-//! Reading entries and terms.
+//! Log conformance tests for reading entries, terms, sizes and timestamps.
 
 use super::{Bed, entries, entry};
 use crate::{Entry, LogError, LogIndex, LogStore, Term, Timestamp};
@@ -80,7 +80,7 @@ pub(super) fn the_place_of_a_time_is_found(bed: &mut impl Bed) {
     }
     assert_eq!([found(0), found(1), found(2)], [1, 1, 2]);
     assert_eq!([found(34), found(37), found(59)], [34, 37, 59]);
-    // Every fifth has no time.
+    // Every fifth entry has no timestamp.
     let near = |seconds, places: RangeInclusive<u64>| {
         assert!(places.contains(&found(seconds)), "{seconds}: {}", found(seconds));
     };
@@ -90,7 +90,7 @@ pub(super) fn the_place_of_a_time_is_found(bed: &mut impl Bed) {
     log.compact(LogIndex(40)).unwrap();
     assert_eq!(found(3), log.first_index().0);
     assert_eq!(found(53), 53);
-    // What is replaced does not count, and neither does that it was newer.
+    // Overwritten entries must not affect the search, even if their timestamps were newer.
     log.append(&[Entry { timestamp: Timestamp::ZERO, ..entry(51, 2) }], None).unwrap();
     near(55, 50..=52);
     log.append(&[entry(52, 2)], None).unwrap();
@@ -112,7 +112,7 @@ pub(super) fn readers_see_whole_appends_while_the_log_changes(bed: &mut impl Bed
         }
         for term in 2..120_u64 {
             let last = log.last_index().0;
-            // Each append replaces some of the tail with entries of a newer term.
+            // Each append replaces part of the tail with entries of a newer term.
             log.append(&entries(last - 3..=last + term % 7, term), None).unwrap();
             log.compact(LogIndex(last - 10)).unwrap();
         }
@@ -120,7 +120,7 @@ pub(super) fn readers_see_whole_appends_while_the_log_changes(bed: &mut impl Bed
     });
 }
 
-/// Whatever a reader meets must make sense: no gap, no step back in term, no damage.
+/// Checks that a concurrent read sees contiguous indexes, non-decreasing terms and no corruption.
 fn look(log: &dyn LogStore) {
     let from = log.first_index().0;
     match log.read(from..=u64::MAX, usize::MAX) {

@@ -1,4 +1,4 @@
-//! The hard state, the identity, reopening, and statistics.
+//! Log conformance tests for hard state, node identity, reopening and statistics.
 
 use super::{Bed, entries, entry, hard_state, kept};
 use crate::{HardState, LogIndex, Term};
@@ -21,14 +21,14 @@ pub(super) fn the_hard_state_is_kept_until_it_is_replaced(bed: &mut impl Bed) {
 pub(super) fn an_identity_is_given_once_and_for_good(bed: &mut impl Bed) {
     let log = bed.open();
     assert_eq!(log.identity(), None);
-    assert!(log.set_identity(0).is_err(), "zero is nobody");
+    assert!(log.set_identity(0).is_err(), "zero is not a valid node id");
     assert_eq!(log.identity(), None);
     log.set_identity(u64::MAX).unwrap();
     assert_eq!(log.identity(), Some(u64::MAX));
     assert!(log.set_identity(7).is_err());
     let syncs = log.stats().syncs;
     log.set_identity(u64::MAX).unwrap();
-    assert_eq!(log.stats().syncs, syncs, "it is known already");
+    assert_eq!(log.stats().syncs, syncs, "setting the same id again must not sync");
     let log = bed.crash(log, 0);
     assert_eq!(log.identity(), Some(u64::MAX));
     assert!(log.set_identity(7).is_err());
@@ -60,13 +60,13 @@ pub(super) fn reopening_drops_what_is_above_the_kept_entry(bed: &mut impl Bed) {
 
     log.reopen(LogIndex(4)).unwrap();
     assert_eq!(log.last_index(), LogIndex(4));
-    assert_eq!(log.hard_state(), hard_state(2, 1, 4), "nothing above the end is committed");
+    assert_eq!(log.hard_state(), hard_state(2, 1, 4), "the commit index must not exceed the last index");
     let log = bed.crash(log, 0);
     assert_eq!(kept(&*log), entries(1..=4, 1));
     assert_eq!(log.hard_state(), hard_state(2, 1, 4));
 
     log.compact(LogIndex(3)).unwrap();
-    assert!(log.reopen(LogIndex(2)).is_err(), "what was forgotten cannot become the end");
+    assert!(log.reopen(LogIndex(2)).is_err(), "cannot truncate to a purged entry");
     log.reopen(LogIndex(3)).unwrap();
     assert_eq!(log.last_index(), LogIndex(3));
     assert_eq!(log.term(LogIndex(3)).unwrap(), Some(Term(1)));

@@ -1,10 +1,9 @@
-//! What was acknowledged, kept apart from the log.
+//! The acknowledgement file: detects the loss of acknowledged log entries.
 //!
-//! A log that lost its end looks like one that never got further: a last sector of zeros like an append
-//! that was cut off, a newest file that is gone like one that never was, an older copy like the log it
-//! was then. So each append is followed by a note in a small file beside the log. It has no sync of its
-//! own, because the end of a process leaves what was written; a power cut may bring back an older note,
-//! which is as true and proves less.
+//! A log that has lost its tail (a zeroed sector, a deleted segment, a restored old copy) looks
+//! like a valid shorter log. So after each append, the last position is also written to a small
+//! file next to the log. That write is not synced: it survives a process crash, and a power failure
+//! at worst leaves an older record, which is still a valid lower bound.
 
 use super::files::{SegmentFile, SegmentFiles};
 use super::format::{ALIGN, Acknowledged};
@@ -17,7 +16,7 @@ pub(super) struct Notes {
     file: Arc<dyn SegmentFile>,
 }
 
-/// What the note says.
+/// The contents of the acknowledgement file.
 pub(super) enum AcknowledgedNote {
     Nothing,
     Unreadable,
@@ -39,17 +38,18 @@ impl Notes {
             Ok(None) => Ok(AcknowledgedNote::Nothing),
             Ok(Some(all)) => Ok(AcknowledgedNote::All(all)),
             Err(crate::encoding::Unreadable::Damaged(_)) => Ok(AcknowledgedNote::Unreadable),
-            Err(newer) => Err(unreadable("the note of what was acknowledged", newer)),
+            Err(newer) => Err(unreadable("the log acknowledgement file", newer)),
         }
     }
 
-    /// Whether it can be told from them what was promised.
+    /// Returns whether the file holds a valid record with a node id, so that the log can be
+    /// discarded safely.
     pub(super) fn tell_all(&self) -> Result<bool, LogError> {
         Ok(matches!(self.read()?, AcknowledgedNote::All(all) if all.identity != 0))
     }
 
-    /// Notes where the log stands, or stood before it lost something. Gives whether it could: what was
-    /// noted before is true as well, so nobody has to wait for a disk that takes nothing.
+    /// Records the log's end, or the end of the gap if there is one. Returns false on failure,
+    /// which is tolerable because the previous record remains a valid lower bound.
     pub(super) fn write(&self, log_end: &SegmentEnd, gap: Option<Gap>) -> bool {
         let last = gap.map_or(log_end.last, |gap| (gap.through, gap.term));
         let HardState { term, vote, .. } = log_end.mark.hard_state;
@@ -57,14 +57,14 @@ impl Notes {
         self.file.write_at(0, &all.write()).is_ok()
     }
 
-    /// A later start will find what was noted last, whatever happens to the power.
+    /// Makes the last record durable.
     pub(super) fn sync(&self) -> Result<(), LogError> {
         Ok(self.file.sync()?)
     }
 }
 
-/// Holds a log that was found against what was noted. Term, vote and identity are those that were
-/// promised, whatever is left of the log.
+/// Reconciles the recovered log with the acknowledgement record. Returns the log end with the
+/// recorded term, vote and node id restored, and the gap, if any.
 pub(super) fn compare(
     noted: &AcknowledgedNote,
     mut found: SegmentEnd,
@@ -72,7 +72,7 @@ pub(super) fn compare(
     let is_promised = found.mark.identity != 0;
     let all = match noted {
         AcknowledgedNote::All(all) => *all,
-        // A log from before there were notes says so itself.
+        // The log predates acknowledgement files.
         AcknowledgedNote::Nothing if !found.mark.is_noted => return Ok((found, None)),
         AcknowledgedNote::Nothing | AcknowledgedNote::Unreadable => {
             return Ok((found, is_promised.then_some(Gap::UNKNOWN)));
@@ -80,7 +80,7 @@ pub(super) fn compare(
     };
     let Acknowledged { identity, term, vote, last } = all;
     if is_promised && identity != 0 && identity != found.mark.identity {
-        return Err(damaged("it is not the log that was here, but another node's".to_owned()));
+        return Err(damaged("the log belongs to a different node than its acknowledgement file".to_owned()));
     }
     if !is_promised {
         found.mark.identity = identity;
@@ -94,9 +94,9 @@ pub(super) fn compare(
 }
 
 impl SegmentLog {
-    /// Opens the log of a node whose entries others have too. One that is damaged is put aside, and the
-    /// node begins another, with a gap in its place; what was wrong is given back. Where nobody can tell
-    /// how far it went, that is the error it is for anybody.
+    /// Opens the log of a replica set member. A corrupt log is quarantined and replaced by an empty
+    /// one with a gap, and the corruption message is returned. Fails if the acknowledgement file
+    /// cannot show how far the log went.
     pub fn open_among_others(
         files: &Arc<dyn SegmentFiles>,
         segment_bytes: u64,
@@ -112,8 +112,8 @@ impl SegmentLog {
         Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(damage)))
     }
 
-    /// Writes down what is known of an earlier life: promises that the log has lost, and that it is noted
-    /// from now on what it acknowledges.
+    /// Persists any term, vote or node id restored from the acknowledgement file, and enables
+    /// acknowledgement records.
     pub(super) fn keep_promises(&self, mut promised: SegmentEnd) -> Result<(), LogError> {
         let mut writer = self.writer.lock();
         let found = self.log_end().mark;
@@ -127,7 +127,8 @@ impl SegmentLog {
         self.notes.sync()
     }
 
-    /// Notes how far the log is. Whoever writes has the log on disk by now, and has told nobody yet.
+    /// Writes the acknowledgement record. Must be called after the log is synced and before the
+    /// append is acknowledged.
     pub(super) fn note(&self, writer: &mut Writer) {
         let (log_end, gap) = {
             let state = self.state.read();
@@ -138,8 +139,8 @@ impl SegmentLog {
             writer.noted = log_end.last;
         }
         if !noted.is_closed_by(log_end.last) {
-            // An older note would say of what was given up that it is missing. That hinders until a
-            // leader has put something in its place, and no longer.
+            // After a truncation, an older record would report the truncated entries as lost. A
+            // failed sync is tolerable: that false gap closes once a leader overwrites them.
             let _ = self.notes.sync();
         }
     }

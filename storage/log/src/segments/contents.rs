@@ -1,39 +1,38 @@
-//! Where the entries of one segment are.
+//! The in-memory index of the entries in one log segment.
 //!
-//! Owns the positions, and what is looked for among them. Cannot be copied: it takes 24 bytes for each
-//! entry, and the one that is written to grows with every append.
+//! It takes 24 bytes per entry and grows with every append, so it is deliberately not `Clone`.
 
 use super::damaged;
 use crate::{LogError, Term, Timestamp};
 
-/// Where an entry is in its file.
+/// The location, term and timestamp of an entry in its segment file.
 #[derive(Clone, Copy)]
 pub(super) struct FrameLocation {
     pub(super) offset: u32,
     pub(super) bytes: u32,
     pub(super) term: Term,
-    /// Zero for an entry that has none.
+    /// Zero if the entry has no timestamp.
     pub(super) time: Timestamp,
 }
 
-/// The entries of a segment, without a gap.
+/// The locations of a segment's entries, with contiguous indexes.
 #[derive(Default)]
 pub(super) struct Contents {
     first: u64,
     at: Vec<FrameLocation>,
 }
 
-/// Where entries stop being older than a time.
+/// The result of a timestamp search in one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeBoundary {
-    /// Behind this one, which is followed by an entry that is not older.
+    /// The index after the last older entry; the segment also has an entry at or after the
+    /// timestamp.
     At(u64),
-    /// So far there is none that is not older; behind this one there is none that is.
+    /// The index after the last older entry; the search found no entry at or after the timestamp.
     NotBefore(u64),
 }
 
 impl FrameLocation {
-    /// The bytes it takes.
     pub(super) fn bytes(self) -> usize {
         self.bytes as usize
     }
@@ -44,12 +43,12 @@ impl FrameLocation {
 }
 
 impl Contents {
-    /// Its first entry, if there are any.
+    /// Returns the index of the first entry, if any.
     pub(super) fn first(&self) -> Option<u64> {
         (!self.at.is_empty()).then_some(self.first)
     }
 
-    /// Entries were written from `first` on; they replace what stood there.
+    /// Records entries starting at index `first`, replacing any existing entries from there on.
     pub(super) fn put(&mut self, first: u64, at: impl IntoIterator<Item = FrameLocation>) {
         if self.at.is_empty() || first < self.first {
             self.at.clear();
@@ -66,12 +65,13 @@ impl Contents {
         found.ok_or_else(|| damaged(format!("entry {index} is missing")))
     }
 
-    /// The bytes of the entries from one on to before another.
+    /// Returns the total size of the entries in `from..end`.
     pub(super) fn bytes(&self, from: u64, end: u64) -> u64 {
         self.between(from, end).iter().map(|location| u64::from(location.bytes)).sum()
     }
 
-    /// Where the entries from one on to before another stop being older than `time`.
+    /// Binary-searches `from..end` for the first entry not older than `time`, skipping entries
+    /// without a timestamp.
     pub(super) fn turn(&self, from: u64, end: u64, time: Timestamp) -> TimeBoundary {
         let from = from.max(self.first);
         let entries = self.between(from, end);

@@ -1,7 +1,6 @@
-//! The files under a segment log.
+//! The file system abstraction under the segmented log, and its on-disk implementation.
 //!
-//! Owns the little that the log asks of a file system, so that a test can put one in its place whose
-//! power fails between two sectors.
+//! Tests substitute an in-memory implementation that can simulate torn writes.
 
 use crate::LogError;
 use std::fs::File;
@@ -11,90 +10,91 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// A directory of segment files, known by their numbers.
+/// A directory of numbered segment files.
 pub trait SegmentFiles: Send + Sync {
-    /// The numbers of all files, in any order.
+    /// Returns the numbers of all segment files, in any order.
     fn list(&self) -> io::Result<Vec<u64>>;
 
     fn open(&self, number: u64) -> io::Result<Arc<dyn SegmentFile>>;
 
-    /// A new file of so many zero bytes, its content and its name durable; nothing if that fails.
+    /// Durably creates a zero-filled file of `bytes` bytes. Leaves no file on failure.
     fn create(&self, number: u64, bytes: u64) -> io::Result<Arc<dyn SegmentFile>>;
 
-    /// The same for a file that one write fills: the zeros it is read as until then need not be written
+    /// Like `create`, for a file that a single write will fill, so the zeros need not be written
     /// first.
     fn create_to_fill(&self, number: u64, bytes: u64) -> io::Result<Arc<dyn SegmentFile>> {
         self.create(number, bytes)
     }
 
-    /// Removes a file; until names are synced a crash may bring it back.
+    /// Deletes a file. It may reappear after a crash until the directory is synced.
     fn remove(&self, number: u64) -> io::Result<()>;
 
-    /// What was removed stays removed, and what is listed stays listed.
+    /// Syncs the directory, making file creations and deletions durable.
     fn sync_names(&self) -> io::Result<()>;
 
-    /// Takes all files out of the way, so that there are none; they stay where somebody may look at them.
+    /// Moves all segment files to a quarantine location, where they remain available for
+    /// inspection.
     fn set_aside(&self) -> io::Result<()>;
 
-    /// Whether these are a copy of the files that were written to last, perhaps an old one. As far as that
-    /// can be told; and until [`SegmentFiles::be_original`].
+    /// Returns whether the files appear to be a possibly outdated copy of the original log, such as
+    /// a restored backup. Best effort.
     fn is_copy(&self) -> io::Result<bool> {
         Ok(false)
     }
 
-    /// From now on these are the files that are written to.
+    /// Marks these files as the original log, so that `is_copy` returns false.
     fn be_original(&self) -> io::Result<()> {
         Ok(())
     }
 
-    /// A small file that stands apart from the others, so that what befalls them spares it. Zeros until
-    /// something is written.
+    /// Opens the small acknowledgement file, which is stored outside the segment directory so that
+    /// it survives that directory's loss. Initially zeros.
     fn apart(&self) -> io::Result<Arc<dyn SegmentFile>>;
 }
 
-/// One file of fixed length.
+/// A fixed-length file.
 pub trait SegmentFile: Send + Sync {
     fn bytes(&self) -> io::Result<u64>;
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// What was written stays written. After a failure nobody knows what of it does, and another
-    /// sync need not find out: only what is written once more is synced once more.
+    /// Syncs written data. After a failure it is unknown which data is durable, and a retry only
+    /// covers data that has been written again.
     fn sync(&self) -> io::Result<()>;
 }
 
-/// Files in a directory of the disk.
+/// Segment files in an on-disk directory.
 pub struct DiskFiles {
     directory: PathBuf,
-    /// Open, so that names are synced whoever has taken all other descriptors.
+    /// The directory handle, kept open so that it can be synced even when file descriptors are
+    /// exhausted.
     opened: File,
 }
 
-/// Zeros are written in pieces and synced one by one, so that they do not stand in the way of an
-/// append's sync all at once.
+/// Zero-filling writes and syncs in chunks of this size, so that it does not stall the fsync of an
+/// append.
 const PIECE: usize = 1 << 20;
 
 const SUFFIX: &str = ".segment";
 
-/// The directory, in that of the log, to which files go that are damaged.
+/// Subdirectory of the log directory for quarantined, corrupt segments.
 const ASIDE: &str = "damaged";
 
-/// Of the file that stands beside the directory.
+/// Extension of the acknowledgement file, which is a sibling of the log directory.
 const APART: &str = "acknowledged";
 
-/// How long that file is: what a disk writes as a whole.
+/// Size of the acknowledgement file: one sector, which is written atomically.
 const APART_BYTES: u64 = 512;
 
-/// Where it says when it was made. That time goes along with its content to a copy, which was made later:
-/// file systems keep when a file came to be, and let nobody change it.
+/// Offset at which the acknowledgement file stores its own creation time. A copied file has a new
+/// creation time but the old stored value, which reveals the copy.
 const BIRTH_AT: u64 = 256;
 
-/// The name of a segment's file.
 pub(super) fn file_name(number: u64) -> String {
     format!("{number:016}{SUFFIX}")
 }
 
 impl DiskFiles {
-    /// Takes a directory, which is made if it is not there.
+    /// Opens the log directory, creating it if necessary.
     pub fn open(directory: &Path) -> Result<DiskFiles, LogError> {
         std::fs::create_dir_all(directory)?;
         if let Some(parent) = directory.parent().filter(|parent| parent.is_dir()) {
@@ -116,7 +116,7 @@ impl DiskFiles {
         let file =
             File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
         if let Err(error) = make(&file).and_then(|()| self.sync_names()) {
-            // It may be the space that others are waiting for.
+            // Remove the partial file, in case the disk is full.
             let _ = std::fs::remove_file(&path);
             return Err(error);
         }
@@ -179,7 +179,7 @@ impl SegmentFiles for DiskFiles {
 
     fn set_aside(&self) -> io::Result<()> {
         let aside = self.directory.join(ASIDE);
-        // Those of the time before have had their time: the disk is not to fill up with them.
+        // Delete any earlier quarantined files, so that they cannot fill the disk.
         match std::fs::remove_dir_all(&aside) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => std::fs::create_dir(&aside)?,
@@ -209,25 +209,25 @@ impl SegmentFiles for DiskFiles {
     }
 }
 
-/// When a file came to be, in nanoseconds; not every file system can say it.
+/// Returns the file's creation time in nanoseconds, if the file system records it.
 fn birth(file: &File) -> Option<u64> {
     let created = file.metadata().ok()?.created().ok()?;
     u64::try_from(created.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_nanos()).ok()
 }
 
-/// Finds out at once whether there is room, instead of by taking the last of it. The length stays: it
-/// tells how far the file is filled.
+/// Reserves disk space, so that a full disk fails early. The file length is unchanged, since it
+/// tracks how far the file is zero-filled.
 fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     use rustix::fs::{FallocateFlags, fallocate};
     match fallocate(file, FallocateFlags::KEEP_SIZE, 0, bytes) {
-        // Not every file system can.
+        // Not all file systems support `fallocate`.
         Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
         outcome => Ok(outcome?),
     }
 }
 
-/// Zeros are written even so: a first write into space that is only reserved costs a sync more than
-/// one over what was written before.
+/// Fills the file with zeros. Syncing a first write into merely reserved space costs more than
+/// syncing an overwrite.
 fn fill(file: &File, bytes: u64) -> io::Result<()> {
     let zeros = vec![0; PIECE];
     let mut offset = 0;

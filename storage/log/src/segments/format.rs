@@ -1,31 +1,30 @@
-//! The bytes of segment files.
+//! On-disk format of log segment files.
 //!
-//! Owns the two heads: the one at the start of a segment, which says where the log stood when the
-//! segment was begun, and the one before each frame, which is what one append wrote. Numbers are
-//! big-endian; a head ends with the CRC-32C of everything before it. What entries look like is
-//! `encoding`'s.
+//! A segment header records the log's state when the segment was started. A frame header precedes
+//! the data of each append. Integers are big-endian, and each header ends with a CRC-32C of its
+//! preceding bytes. Entries are encoded by `encoding`.
 //!
-//! A segment is [`SECTOR`] bytes of head, then frames at multiples of [`ALIGN`], then zeros. A head
-//! lies within one sector, which a disk writes wholly or not at all: so what stands where a frame is
-//! expected is a valid head or zeros, and anything else is damage.
+//! A segment consists of a [`SECTOR`]-byte header, frames aligned to [`ALIGN`], and then zeros. A
+//! header never crosses a sector boundary, and sector writes are atomic, so a frame position holds
+//! either a valid header or zeros; anything else is corruption.
 //!
-//! What stands behind a frame's head is masked ([`mask`]), so that no sector of it is zeros, nor one
-//! flipped bit away from zeros: a sector of zeros is one that was never written. And nobody can put
-//! into an entry what looks like a frame.
+//! Frame bodies are masked ([`mask`]), so that no written sector is all zeros or one bit flip away
+//! from it. An all-zero sector therefore means that it was never written. Masking also prevents a
+//! payload from imitating a frame header.
 
 use crate::encoding::Unreadable;
 use crate::{HardState, LogIndex, Term, Timestamp};
 
-/// What a disk writes as a whole.
+/// The unit that a disk writes atomically.
 pub(super) const SECTOR: usize = 512;
 
-/// Frames begin at multiples of this, so that no head lies in two sectors.
+/// Frame alignment, which keeps each frame header within one sector.
 pub(super) const ALIGN: usize = 128;
 
-/// The bytes of a frame's head.
+/// Size of a frame header.
 pub(super) const HEAD: usize = ALIGN;
 
-/// The bytes before each entry: its length.
+/// Size of the length prefix before each entry.
 pub(super) const LENGTH: usize = 4;
 
 const FORMAT: u8 = 1;
@@ -33,22 +32,22 @@ const SEGMENT_MAGIC: &[u8; 7] = b"QRSEGM\n";
 const FRAME_MAGIC: &[u8; 7] = b"QRFRAM\n";
 const NOTE_MAGIC: &[u8; 7] = b"QRNOTE\n";
 
-/// A place in the log and the term of the entry there.
+/// A log index and the term of its entry.
 pub(super) type FramePosition = (LogIndex, Term);
 
-/// What every frame says again, so that the last one is enough to know it.
+/// Log metadata repeated in every frame, so that recovery needs only the last frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Mark {
     pub(super) hard_state: HardState,
     pub(super) compacted: FramePosition,
-    /// Zero while there is none.
+    /// The node id, or zero if not yet assigned.
     pub(super) identity: u64,
-    /// What is acknowledged is noted apart from the log, too. Stands at the end of the heads, where logs
-    /// from before that have zeros.
+    /// Whether the log maintains an acknowledgement file. Stored last in each header, where older
+    /// logs have zeros.
     pub(super) is_noted: bool,
 }
 
-/// What a log has acknowledged, as it is noted apart from it.
+/// The record in the acknowledgement file: node id, term, vote and last acknowledged position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Acknowledged {
     pub(super) identity: u64,
@@ -57,31 +56,31 @@ pub(super) struct Acknowledged {
     pub(super) last: FramePosition,
 }
 
-/// How a segment begins.
+/// The header of a segment file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SegmentHead {
     pub(super) number: u64,
-    /// The segment before it; zero if what is in earlier ones does not count.
+    /// Number of the previous segment, or zero if earlier segments are obsolete.
     pub(super) previous: u64,
-    /// The first entry that the segment before it holds; nothing if it holds none.
+    /// Index of the first entry in the previous segment, or a sentinel if it has none.
     pub(super) previous_first: u64,
-    /// The number of its first frame.
+    /// Number of the segment's first frame.
     pub(super) frame: u64,
-    /// The length of its file.
+    /// Length of the segment file.
     pub(super) bytes: u64,
-    /// What its frames are masked with.
+    /// Salt for masking the segment's frames.
     pub(super) salt: u64,
-    /// Where the log ended before it.
+    /// The last log position before this segment.
     pub(super) last: FramePosition,
     pub(super) mark: Mark,
-    /// No entry before it is newer; zero if that is not known.
+    /// Upper bound on the timestamps of all earlier entries, or zero if unknown.
     pub(super) time: Timestamp,
 }
 
-/// How a frame begins.
+/// The header of a frame, which holds the entries of one append.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct FrameHead {
-    /// Frames are counted over all segments.
+    /// Frame sequence number, continuous across segments.
     pub(super) number: u64,
     pub(super) body_bytes: u32,
     pub(super) entries: u32,
@@ -104,7 +103,7 @@ impl SegmentHead {
         out.end()
     }
 
-    /// `None` for a segment that was not begun.
+    /// Decodes a segment header. Returns `None` for a preallocated, unused segment.
     pub(super) fn read(bytes: &[u8]) -> Result<Option<SegmentHead>, Unreadable> {
         let Some(mut numbers) = Taken::begin(SEGMENT_MAGIC, bytes, SECTOR)? else {
             return Ok(None);
@@ -136,7 +135,7 @@ impl FrameHead {
         out.end()
     }
 
-    /// `None` where nothing was written.
+    /// Decodes a frame header. Returns `None` if the bytes are all zeros.
     pub(super) fn read(bytes: &[u8]) -> Result<Option<FrameHead>, Unreadable> {
         let Some(mut numbers) = Taken::begin(FRAME_MAGIC, bytes, HEAD)? else { return Ok(None) };
         let number = numbers.take()?;
@@ -152,7 +151,7 @@ impl FrameHead {
         Ok(Some(head))
     }
 
-    /// The bytes from this head to the next frame.
+    /// Returns the distance in bytes from this frame to the next.
     pub(super) fn stride(&self) -> usize {
         (HEAD + self.body_bytes as usize).next_multiple_of(ALIGN)
     }
@@ -168,7 +167,7 @@ impl Acknowledged {
         out.end()
     }
 
-    /// `None` where nothing was noted.
+    /// Decodes an acknowledgement record. Returns `None` if the bytes are all zeros.
     pub(super) fn read(bytes: &[u8]) -> Result<Option<Acknowledged>, Unreadable> {
         let Some(mut numbers) = Taken::begin(NOTE_MAGIC, bytes, ALIGN)? else { return Ok(None) };
         Ok(Some(Acknowledged {
@@ -180,9 +179,9 @@ impl Acknowledged {
     }
 }
 
-/// Masks what stands at `offset` of a segment with this salt, or takes the mask away: in each sector a
-/// number of its own, over and over. It keeps no secrets; it is there so that what was written differs
-/// from what never was, whatever clients have written.
+/// Masks or unmasks the bytes at `offset` by XOR with a per-sector value derived from `salt`. This
+/// is not encryption; it ensures that written sectors differ from unwritten ones, whatever the
+/// payload.
 pub(super) fn mask(salt: u64, offset: usize, bytes: &mut [u8]) {
     let mut offset = offset;
     let mut rest = bytes;
@@ -202,7 +201,7 @@ pub(super) fn mask(salt: u64, offset: usize, bytes: &mut [u8]) {
     }
 }
 
-/// Never zero. The mixing is that of `SplitMix64`.
+/// Derives a non-zero mask for a sector using `SplitMix64`.
 fn sector_mask(salt: u64, sector: usize) -> u64 {
     let mut mixed = salt.wrapping_add((sector as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -210,15 +209,14 @@ fn sector_mask(salt: u64, sector: usize) -> u64 {
     (mixed ^ (mixed >> 31)) | 1
 }
 
-/// Whether a sector behind the head's own holds nothing, of a frame that stands at `offset`: it never
-/// got to the disk. What shares a sector with its head does so with that.
+/// Detects a torn write: returns whether any sector of the frame at `offset` is all zeros. The
+/// header's own sector is skipped, since it was written atomically with the header.
 pub(super) fn lacks_a_sector(offset: usize, frame: &[u8]) -> bool {
     let shared = (offset / SECTOR + 1) * SECTOR - offset;
     frame.get(shared..).unwrap_or_default().chunks(SECTOR).any(is_zero)
 }
 
-/// Looks at all bytes at once: a loop that may end early takes them one by one, and a start looks
-/// through megabytes of zeros.
+/// Avoids an early exit so that the loop is vectorised; recovery scans megabytes of zeros.
 pub(super) fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().fold(0, |all, byte| all | byte) == 0
 }
@@ -264,33 +262,33 @@ impl<const BYTES: usize> Numbers<BYTES> {
 struct Taken<'a>(&'a [u8]);
 
 impl<'a> Taken<'a> {
-    /// The numbers of a head whose checksum holds; `None` for one that is not there.
+    /// Validates a header's magic, format version and checksum. Returns `None` if it is all zeros.
     fn begin(
         magic: &[u8; 7],
         bytes: &'a [u8],
         length: usize,
     ) -> Result<Option<Taken<'a>>, Unreadable> {
-        let head = bytes.get(..length).ok_or(Unreadable::Damaged("it is too short"))?;
+        let head = bytes.get(..length).ok_or(Unreadable::Damaged("header is truncated"))?;
         if is_zero(head) {
             return Ok(None);
         }
         let Some((format, rest)) = head.strip_prefix(magic).and_then(<[u8]>::split_first) else {
-            return Err(Unreadable::Damaged("it does not begin as it should"));
+            return Err(Unreadable::Damaged("invalid magic number"));
         };
-        // Comes before the checksum, whose place a newer format may have moved.
+        // Check the version first, because a newer format may store the checksum elsewhere.
         if *format > FORMAT {
             return Err(Unreadable::NewerFormat(*format));
         }
         let (covered, stored) = head.split_at(length - 4);
         if crc32c::crc32c(covered).to_be_bytes() != stored {
-            return Err(Unreadable::Damaged("its checksum does not hold"));
+            return Err(Unreadable::Damaged("checksum mismatch"));
         }
         Ok(Some(Taken(rest)))
     }
 
     fn take(&mut self) -> Result<u64, Unreadable> {
         let (number, rest) =
-            self.0.split_first_chunk().ok_or(Unreadable::Damaged("it is too short"))?;
+            self.0.split_first_chunk().ok_or(Unreadable::Damaged("header is truncated"))?;
         self.0 = rest;
         Ok(u64::from_be_bytes(*number))
     }

@@ -1,13 +1,13 @@
-//! Segment files in memory, whose power can fail between any two sectors, for tests.
+//! In-memory segment files with crash simulation and fault injection, for tests.
 //!
-//! As cruel as a disk under a page cache is allowed to be: of what was not synced any sectors are
-//! kept; after a sync that failed the cache takes its pages for written, so that the next sync does
-//! nothing about them; and a file that was removed is there again unless its directory was synced.
+//! Models the worst behaviour allowed of a disk and page cache: any subset of unsynced sectors
+//! survives a crash; a failed fsync marks pages clean, so the next fsync skips them; and a deleted
+//! file may reappear unless the directory was synced.
 //!
-//! What stands apart is spared by all this, but for a power cut, which may bring back what it said some
-//! writes ago.
+//! The acknowledgement file is exempt, except that a power failure may revert it to an earlier
+//! write.
 //!
-//! What a seed gives does not depend on how far files were prepared or removed in the background.
+//! The outcome for a seed does not depend on the progress of background preallocation or deletion.
 
 mod apart;
 mod damage;
@@ -25,7 +25,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 const SECTOR: usize = 512;
 
-/// Segment files in memory.
 #[derive(Default)]
 pub struct MemorySegments {
     names: Mutex<Names>,
@@ -38,38 +37,37 @@ pub struct MemorySegments {
 #[derive(Default)]
 struct Names {
     files: BTreeMap<u64, Arc<MemoryFile>>,
-    /// Gone, and not for good yet.
+    /// Deleted files that may reappear until the directory is synced.
     removed: BTreeMap<u64, Arc<MemoryFile>>,
 }
 
-/// A planned failure of a write or a sync.
+/// A fault to inject into a file write or sync.
 #[derive(Clone, Copy, Debug)]
 pub struct FileFault {
-    /// Which one fails: 1 is the next.
+    /// Which call fails: 1 is the next one.
     pub nth: u64,
-    /// So many fail before the disk is well again.
+    /// Number of consecutive calls that fail.
     pub times: u64,
     pub error: io::ErrorKind,
     pub effect: FileEffect,
 }
 
-/// What a call that fails has done all the same.
+/// The effect that a write or sync has despite returning an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileEffect {
-    /// A write nothing; of a sync nobody ever knows what.
+    /// A write changes nothing; a sync marks its dirty sectors clean without persisting them.
     Nothing,
-    /// Everything; only the answer was lost.
+    /// The call succeeded completely but still returns an error.
     Complete,
 }
 
 impl FileFault {
-    /// The `nth` write or sync fails, and does nothing.
     pub fn once(nth: u64, error: io::ErrorKind) -> FileFault {
         FileFault { nth, times: 1, error, effect: FileEffect::Nothing }
     }
 }
 
-/// Counts a write or a sync, and says what becomes of it.
+/// Counts a write or sync and returns the fault to inject into it, if any.
 fn strike(faults: &Mutex<Vec<FileFault>>) -> Option<FileFault> {
     let mut planned = faults.lock();
     for fault in planned.iter_mut() {
@@ -91,7 +89,7 @@ struct MemoryFile {
 struct Content {
     written: Vec<u8>,
     durable: Vec<u8>,
-    /// The sectors that a sync would write.
+    /// Sectors that the next sync will persist.
     dirty: BTreeSet<usize>,
 }
 
@@ -102,34 +100,34 @@ impl Content {
 }
 
 impl MemorySegments {
-    /// Lets a write or a sync fail, instead of what was planned before.
+    /// Schedules a fault, replacing all previously scheduled faults.
     pub fn fail(&self, fault: FileFault) {
         *self.faults.lock() = vec![fault];
     }
 
-    /// Lets a write or a sync fail, besides what was planned before.
+    /// Schedules an additional fault.
     pub fn fail_too(&self, fault: FileFault) {
         self.faults.lock().push(fault);
     }
 
-    /// Whether a failure has struck that lasts.
+    /// Returns whether a triggered fault is still active.
     pub fn is_failing(&self) -> bool {
         self.faults.lock().iter().any(|fault| fault.nth == 0)
     }
 
-    /// Failures that are still to strike.
+    /// Returns the number of faults that have not triggered yet.
     pub fn planned(&self) -> usize {
         self.faults.lock().iter().filter(|fault| fault.nth > 0).count()
     }
 
-    /// Nothing fails any more.
+    /// Clears all faults, including a simulated full disk.
     pub fn heal(&self) {
         self.faults.lock().clear();
         self.full.store(false, Ordering::Relaxed);
     }
 
-    /// What a power cut leaves: of what was not synced any sectors, and perhaps the beginning of a
-    /// file that was being prepared.
+    /// Simulates a power failure: a random subset of unsynced sectors survives, possibly along with
+    /// a partially preallocated file.
     pub fn after_crash(&self, seed: u64) -> MemorySegments {
         let cut = MemorySegments::default();
         let mut files = BTreeMap::new();
@@ -137,7 +135,8 @@ impl MemorySegments {
         let numbers: BTreeSet<u64> =
             names.files.keys().chain(names.removed.keys()).copied().collect();
         let mut rank = 0_u64;
-        // From the newest on: it is the oldest that may be removed by now, or not yet.
+        // Iterate newest first, so that background deletion of old files does not affect the random
+        // choices.
         for number in numbers.into_iter().rev() {
             let (file, removed) = match (names.files.get(&number), names.removed.get(&number)) {
                 (Some(file), _) => (file, false),
@@ -169,24 +168,24 @@ impl MemorySegments {
 
 #[cfg(test)]
 impl MemorySegments {
-    /// After so many more writes and syncs every one fails, until told otherwise.
+    /// Makes every write and sync fail after `calls` more, until healed.
     pub(crate) fn fail_after(&self, calls: u64) {
         let error = io::ErrorKind::Other;
         let nth = calls.saturating_add(1);
         self.fail(FileFault { nth, times: u64::MAX, error, effect: FileEffect::Nothing });
     }
 
-    /// Whether there is no room for another file.
+    /// Simulates a full disk, on which creating a file fails.
     pub(crate) fn be_full(&self, full: bool) {
         self.full.store(full, Ordering::Relaxed);
     }
 
-    /// Cuts a file short.
+    /// Truncates a segment file.
     pub(crate) fn truncate(&self, number: u64, bytes: usize) {
         self.change_all(number, |content| content.truncate(bytes));
     }
 
-    /// Changes one byte behind the log's back.
+    /// Corrupts one byte of a segment file.
     pub(crate) fn change(&self, number: u64, offset: usize, change: impl Fn(&mut u8)) {
         self.change_all(number, |content| change(&mut content[offset]));
     }

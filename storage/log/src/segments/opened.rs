@@ -1,7 +1,7 @@
-//! The files that are open.
+//! LRU cache of open segment file handles.
 //!
-//! Owns how many are: a log may have thousands of segments, and its process has descriptors for other
-//! things too. The newest segment's file is not among these; whoever writes must never want for it.
+//! A log may have thousands of segments, so only a few stay open. The active segment's handle is
+//! held separately, so that writes never need a new file descriptor for it.
 
 use super::damaged;
 use super::files::{SegmentFile, SegmentFiles, file_name};
@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
-/// Closed segments whose files stay open, besides those that are being read.
+/// Maximum number of cached handles for closed segments, not counting those held by readers.
 pub(super) const OPEN_MAX: usize = 8;
 
 pub(super) struct OpenFiles {
@@ -21,9 +21,10 @@ pub(super) struct OpenFiles {
 
 #[derive(Default)]
 struct Kept {
-    /// The one that was used last is the last.
+    /// In LRU order, most recently used last.
     files: VecDeque<(u64, Arc<dyn SegmentFile>)>,
-    /// Files before this one are forgotten: an open one would take its place on the disk for nothing.
+    /// Segments before this number are purged. Caching their handles would keep their disk space
+    /// allocated.
     oldest: u64,
 }
 
@@ -32,7 +33,7 @@ impl OpenFiles {
         OpenFiles { files, kept: Mutex::default() }
     }
 
-    /// The file of a closed segment, which is opened if it is not open.
+    /// Returns the handle of a closed segment, opening it if necessary.
     pub(super) fn get(&self, number: u64) -> Result<Arc<dyn SegmentFile>, LogError> {
         if let Some(file) = self.kept.lock().again(number) {
             return Ok(file);
@@ -44,7 +45,7 @@ impl OpenFiles {
 
     fn open(&self, number: u64) -> Result<Arc<dyn SegmentFile>, LogError> {
         let opened = self.files.open(number).or_else(|error| {
-            // Those that are kept may be all that there are descriptors for.
+            // The process may be out of file descriptors, so close the cached handles and retry.
             let kept = std::mem::take(&mut self.kept.lock().files);
             if kept.is_empty() {
                 return Err(error);
@@ -54,11 +55,11 @@ impl OpenFiles {
         });
         opened.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => damaged(format!("{} is missing", file_name(number))),
-            _ => LogError::Io(format!("{} cannot be opened: {error}", file_name(number))),
+            _ => LogError::Io(format!("failed to open {}: {error}", file_name(number))),
         })
     }
 
-    /// Keeps a file open, for a while.
+    /// Adds a handle to the cache, evicting the least recently used one if full.
     pub(super) fn keep(&self, number: u64, file: Arc<dyn SegmentFile>) {
         let mut kept = self.kept.lock();
         if number < kept.oldest {
@@ -71,7 +72,7 @@ impl OpenFiles {
         }
     }
 
-    /// Segments before this one are no longer of the log.
+    /// Closes the handles of purged segments, numbered below `oldest`.
     pub(super) fn forget_before(&self, oldest: u64) {
         let mut kept = self.kept.lock();
         kept.oldest = oldest;
@@ -80,7 +81,7 @@ impl OpenFiles {
 }
 
 impl Kept {
-    /// A file that is used once more.
+    /// Returns a cached handle and marks it as most recently used.
     fn again(&mut self, number: u64) -> Option<Arc<dyn SegmentFile>> {
         let place = self.files.iter().position(|(own, _)| *own == number)?;
         let used = self.files.remove(place)?;

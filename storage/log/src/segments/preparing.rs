@@ -1,8 +1,7 @@
-//! Having the next segment ready before it is needed.
+//! Background thread that preallocates the next log segment and deletes obsolete ones.
 //!
-//! Owns the thread that fills new files with zeros: overwriting what is allocated and zeroed costs a
-//! sync half of what extending a file does, and filling sixteen megabytes in the way of a write would
-//! hold it up for as long as hundreds of writes take.
+//! Overwriting zero-filled space makes an fsync half as expensive as extending a file, but filling
+//! 16 MB takes as long as hundreds of appends, so it is done ahead of time.
 
 use super::files::{SegmentFile, SegmentFiles};
 use crate::LogError;
@@ -12,7 +11,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-/// A file of zeros and its number.
+/// A preallocated, zero-filled segment file and its number.
 pub(super) type PreparedFile = (u64, Arc<dyn SegmentFile>);
 
 pub(super) struct Preparer {
@@ -29,16 +28,18 @@ struct Shared {
 
 struct State {
     next: u64,
-    /// Files with smaller numbers than this come too late.
+    /// Preallocated files numbered at or below this were overtaken by an oversized segment and must
+    /// be discarded.
     passed_over: u64,
     ready: Option<Result<PreparedFile, io::Error>>,
-    /// Files that are needed no more.
+    /// Files queued for deletion.
     useless: VecDeque<u64>,
     ended: bool,
 }
 
 impl Preparer {
-    /// Begins to prepare files from the number `next` on; one may be there.
+    /// Starts the thread. New files are numbered from `next`; `spare` is an existing preallocated
+    /// file, if any.
     pub(super) fn start(
         files: Arc<dyn SegmentFiles>,
         spare: Option<PreparedFile>,
@@ -55,15 +56,15 @@ impl Preparer {
         Ok(Preparer { shared, segment_bytes, thread: Some(thread) })
     }
 
-    /// A file of at least so many bytes, whose number is greater than any that was taken before; waits
-    /// for it if need be.
+    /// Returns a file of at least `bytes` bytes, numbered above all earlier ones. Blocks until one
+    /// is ready.
     pub(super) fn take(&self, bytes: u64) -> Result<PreparedFile, LogError> {
         if bytes > self.segment_bytes {
             return self.make_great(bytes);
         }
         let mut state = self.shared.state.lock();
         if matches!(state.ready, Some(Err(_))) {
-            // That was some time ago, and there may be room by now.
+            // The error may be stale and space may be available now, so retry.
             state.ready = None;
             self.shared.changed.notify_all();
         }
@@ -77,8 +78,8 @@ impl Preparer {
         }
     }
 
-    /// A file for one append that is longer than a segment. Waits for none of the usual size, and takes
-    /// the turn of the one that is being prepared.
+    /// Synchronously creates a file for an append larger than a segment, and discards any
+    /// preallocated file with a lower number.
     fn make_great(&self, bytes: u64) -> Result<PreparedFile, LogError> {
         let number = self.shared.number();
         let great = self.shared.files.create_to_fill(number, bytes).map_err(none_to_be_had)?;
@@ -91,13 +92,13 @@ impl Preparer {
         Ok((number, great))
     }
 
-    /// Removes a file now.
+    /// Deletes a file immediately.
     pub(super) fn give_up(&self, number: u64) {
-        // As below.
+        // On failure, the file is handled at the next startup.
         let _ = self.shared.files.remove(number);
     }
 
-    /// Files that are to be removed when there is time.
+    /// Queues files for background deletion.
     pub(super) fn discard(&self, useless: impl IntoIterator<Item = u64>) {
         self.shared.state.lock().useless.extend(useless);
         self.shared.changed.notify_all();
@@ -111,7 +112,8 @@ impl Shared {
         state.next - 1
     }
 
-    /// Somebody may be waiting for the next file, and nobody does for one to be removed.
+    /// The thread's main loop. Preallocation takes priority over deletion, because a writer may be
+    /// waiting for it.
     fn run(&self, segment_bytes: u64) {
         while let Some(task) = self.next_task() {
             match task {
@@ -138,11 +140,11 @@ impl Shared {
     }
 
     fn remove(&self, number: u64) {
-        // What stays is found and removed at the next start.
+        // On failure, the file is deleted at the next startup.
         let _ = self.files.remove(number);
     }
 
-    /// Makes room; `false` if there is nothing to be removed.
+    /// Deletes all queued files to free disk space. Returns `false` if there were none.
     fn remove_all(&self) -> bool {
         let useless = std::mem::take(&mut self.state.lock().useless);
         useless.iter().for_each(|number| self.remove(*number));
@@ -172,8 +174,8 @@ enum Task {
     Remove(u64),
 }
 
-/// Why there is no file to write to. Descriptors come back as space does, so it is the same for whoever
-/// waits for one.
+/// Converts a file creation error. File descriptor exhaustion maps to `NoSpace`, because it is
+/// equally transient.
 fn none_to_be_had(error: io::Error) -> LogError {
     use rustix::io::Errno;
     match Errno::from_io_error(&error) {

@@ -1,7 +1,6 @@
-//! Reading a file from front to back in pieces.
+//! Buffered sequential reading of segment files.
 //!
-//! Owns the memory for it, which is bounded by a piece and by what one frame says of its length, and
-//! never by the length of the file.
+//! Memory use is bounded by the chunk size or one frame, independent of the file's length.
 
 use super::files::SegmentFile;
 use super::format::{ALIGN, FrameHead, is_zero};
@@ -12,7 +11,7 @@ const PIECE: usize = 256 << 10;
 pub(super) struct Pieces<'a> {
     file: &'a dyn SegmentFile,
     length: u64,
-    /// Where in the file the held bytes begin.
+    /// File offset of the buffered bytes.
     start: u64,
     held: Vec<u8>,
 }
@@ -22,7 +21,7 @@ impl<'a> Pieces<'a> {
         Pieces { file, length, start: 0, held: Vec::new() }
     }
 
-    /// So many bytes from an offset on; `None` if the file ends before.
+    /// Returns `bytes` bytes at `offset`, or `None` if the file is too short.
     pub(super) fn get(&mut self, offset: usize, bytes: usize) -> io::Result<Option<&[u8]>> {
         let offset = offset as u64;
         let left = self.length.saturating_sub(offset);
@@ -41,19 +40,19 @@ impl<'a> Pieces<'a> {
     }
 }
 
-/// What stands where nothing is expected.
+/// Non-zero data found after the end of the log.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TrailingBytes {
-    /// Behind the last byte that is not zero; nothing if there is none.
+    /// Offset just past the last non-zero byte, if any.
     pub(super) end: Option<usize>,
-    /// Numbers of the frames that begin there.
+    /// Numbers of the valid frame headers found there.
     pub(super) frames: Vec<u64>,
 }
 
-/// Frames that are told at most: more do not say more.
+/// Maximum number of trailing frames reported; more would not change the diagnosis.
 const FRAMES_MAX: usize = 4;
 
-/// Looks through a file from `offset` on.
+/// Scans a file from `offset` to its end for non-zero data.
 pub(super) fn remains(pieces: &mut Pieces<'_>, offset: usize) -> io::Result<TrailingBytes> {
     let mut found = TrailingBytes::default();
     let mut at = offset;

@@ -1,7 +1,7 @@
-//! Finding the log in the files that are there.
+//! Crash recovery for the segmented log.
 //!
-//! Owns opening: the newest segment is read through, because that is where a crash can have left
-//! something; of those before it only the heads, of which one is open at a time.
+//! Only the newest segment can contain a torn write, so it is scanned in full. Of older segments
+//! only the headers are read, with one file open at a time.
 
 use super::files::{SegmentFile, SegmentFiles, file_name};
 use super::format::{ALIGN, SECTOR, SegmentHead};
@@ -13,24 +13,24 @@ use crate::LogError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-/// A new log begins with a short segment: a server answers nobody before that is filled with zeros, and the next one is
-/// prepared meanwhile.
+/// Maximum size of a new log's first segment. It is small because startup waits for it to be
+/// zero-filled.
 const FIRST_BYTES_MAX: u64 = 1 << 20;
 
 pub(super) struct Found {
-    /// Those before the newest, oldest first.
+    /// The closed segments, oldest first.
     pub(super) older: Vec<Segment>,
     pub(super) newest: Newest,
     pub(super) end: usize,
     pub(super) next_frame: u64,
-    /// No file has this number or a greater one.
+    /// The first unused segment number.
     pub(super) next_number: u64,
-    /// A file that was prepared and not begun.
+    /// A preallocated, unused segment file.
     pub(super) spare: Option<PreparedFile>,
     pub(super) log_end: SegmentEnd,
 }
 
-/// Finds the log, or begins one where there is none.
+/// Recovers the log from its files, or creates a new one if there are none.
 pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<Found, LogError> {
     let numbers = files.list()?;
     let next_number = numbers.iter().max().map_or(1, |newest| newest.saturating_add(1));
@@ -43,7 +43,7 @@ pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<Found
     }
     let newest_number = begun.keys().last().copied().unwrap_or(0);
     let spare = keep_a_spare(files, blank, newest_number, segment_bytes)?;
-    // What was given up must not come back, above all not a segment newer than the newest.
+    // Make deletions durable, so that an abandoned segment cannot reappear as the newest one.
     files.sync_names()?;
     let Some((number, head)) = begun.pop_last() else {
         let first = begin(files, spare, next_number, segment_bytes)?;
@@ -61,15 +61,15 @@ pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<Found
     Ok(Found { older, newest, end, next_frame, next_number, spare, log_end })
 }
 
-/// The segments before the newest in which something counts, oldest first.
+/// Follows the header chain back from the newest segment and returns the segments with live
+/// entries, oldest first.
 fn chain(
     newest: &Segment,
     begun: &mut BTreeMap<u64, SegmentHead>,
     log_end: &SegmentEnd,
 ) -> Result<Vec<Segment>, LogError> {
     let mut next = newest.head;
-    // What later segments wrote took the place of what stood in earlier ones, and so did the end that
-    // the log was cut back to.
+    // Entries in later segments, and truncations, override the entries of earlier segments.
     let mut end = newest.first;
     let mut segments = Vec::new();
     let first = log_end.mark.compacted.0.next().0;
@@ -89,8 +89,8 @@ fn chain(
     Ok(segments)
 }
 
-/// Of the files that were not begun the last whole one is kept, and the others are removed: they were
-/// not prepared to the end, or hold the first frame of a segment whose head did not get to the disk.
+/// Returns the last intact preallocated file and deletes the other headerless files, which are
+/// incompletely zero-filled or hold a first frame whose segment header was never persisted.
 fn keep_a_spare(
     files: &dyn SegmentFiles,
     blank: BTreeSet<u64>,
@@ -106,7 +106,7 @@ fn keep_a_spare(
             let TrailingBytes { end, frames } = remains(&mut Pieces::new(file.as_ref(), bytes), 0)?;
             if frames.len() > 1 {
                 let name = file_name(number);
-                return Err(damaged(format!("the head of {name} is missing, and frames are not")));
+                return Err(damaged(format!("{name} contains frames but no segment header")));
             }
             if end.is_none() && bytes == segment_bytes {
                 useless = spare.replace((number, file)).map(|(before, _)| before);
@@ -147,7 +147,7 @@ fn begin(
     })
 }
 
-/// `None` for a file that was not begun.
+/// Reads and validates a segment header. Returns `None` for an unused file.
 fn read_head(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead>, LogError> {
     let bytes = file.bytes()?;
     let mut sector = [0; SECTOR];
@@ -155,11 +155,11 @@ fn read_head(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead>,
         return Ok(None);
     }
     file.read_at(0, &mut sector)?;
-    let what = || format!("the head of {}", file_name(number));
+    let what = || format!("the header of {}", file_name(number));
     let head = SegmentHead::read(&sector).map_err(|why| unreadable(&what(), why))?;
     match head {
         Some(head) if head.number != number => {
-            Err(damaged(format!("{} is that of {}", what(), file_name(head.number))))
+            Err(damaged(format!("{} belongs to {}", what(), file_name(head.number))))
         }
         Some(head) if head.bytes != bytes => {
             let name = file_name(number);
@@ -169,10 +169,9 @@ fn read_head(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead>,
     }
 }
 
-/// Makes the newest segment what it was found to be. What an append left that did not come to its end
-/// is taken away. The last frame is written once more, with the segment's head if there is no frame
-/// before it: whoever wrote it may have failed to sync it, after which a sync of the cache's pages
-/// alone would say that they are on disk, and others will be told that the frame is here.
+/// Makes the recovered state of the newest segment durable and zeroes any torn write. The last
+/// frame (with the segment header, if it is the first) is rewritten: after a failed fsync it may
+/// exist only in clean page cache pages, and this member is about to report it as durable.
 fn settle(file: &dyn SegmentFile, head: &SegmentHead, found: &SegmentScan) -> Result<(), LogError> {
     let unsure = match found.last_frame {
         None | Some(SECTOR) => 0,
@@ -202,7 +201,7 @@ fn copy_onto_itself(
 }
 
 fn clear(file: &dyn SegmentFile, from: usize, to: usize) -> io::Result<()> {
-    debug_assert!(from >= SECTOR && from.is_multiple_of(ALIGN), "frames are aligned");
+    debug_assert!(from >= SECTOR && from.is_multiple_of(ALIGN), "the offset must be frame-aligned and past the segment header");
     let zeros = vec![0; COPIED.min(to - from)];
     for at in (from..to).step_by(COPIED) {
         file.write_at(at as u64, &zeros[..COPIED.min(to - at)])?;
@@ -210,5 +209,5 @@ fn clear(file: &dyn SegmentFile, from: usize, to: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// Bytes that are written at once.
+/// Chunk size for rewriting and zeroing.
 const COPIED: usize = 256 << 10;

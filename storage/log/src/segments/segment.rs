@@ -1,8 +1,7 @@
-//! One segment and where its entries are.
+//! A single log segment: frame encoding, scanning and entry lookup.
 //!
-//! Owns building frames and reading them back. Where the entries of a closed segment are is found out
-//! when one of them is wanted, so that opening a log takes the same time however long it is. Its file
-//! is opened for that, and not before.
+//! A closed segment is opened and indexed only when one of its entries is needed, so opening a log
+//! does not read its old entries.
 
 use super::contents::{Contents, FrameLocation};
 use super::files::{SegmentFile, file_name};
@@ -15,48 +14,47 @@ use crate::encoding;
 use crate::{Entry, LogError, LogIndex, Timestamp};
 use std::sync::Arc;
 
-/// Where the log stands at the end of a segment.
+/// The log's last position and metadata at the end of a segment.
 #[derive(Clone, Copy, Default)]
 pub(super) struct SegmentEnd {
     pub(super) last: FramePosition,
     pub(super) mark: Mark,
-    /// No entry is newer; zero if that is not known.
+    /// Upper bound on all entry timestamps, or zero if unknown.
     pub(super) time: Timestamp,
 }
 
-/// What a segment was found to hold.
+/// The result of scanning a segment file.
 pub(super) struct SegmentScan {
     pub(super) contents: Contents,
-    /// Where the last frame begins, if there is one.
+    /// Offset of the last frame, if any.
     pub(super) last_frame: Option<usize>,
-    /// Where the next frame goes, and its number.
+    /// Offset of the next frame; `frame` is its number.
     pub(super) end: usize,
     pub(super) frame: u64,
     pub(super) log_end: SegmentEnd,
-    /// Behind what an append left that did not come to its end; nothing if none did.
+    /// End offset of the data left by a torn write, if any.
     pub(super) left_until: Option<usize>,
 }
 
-/// What is always known of a segment.
+/// Segment metadata that is always held in memory.
 #[derive(Clone, Copy)]
 pub(super) struct Segment {
     pub(super) head: SegmentHead,
-    /// The first entry in it, and the one behind the last that counts: later segments may have
-    /// replaced what is behind.
+    /// The live entries are `first..end`. Entries from `end` on were overwritten by later segments.
     pub(super) first: u64,
     pub(super) end: u64,
-    /// The number of the frame behind its last one.
+    /// The frame number following the segment's last frame.
     pub(super) end_frame: u64,
 }
 
-/// A segment that is not written to any more.
+/// A sealed, read-only segment.
 pub(super) struct Closed {
     pub(super) segment: Segment,
-    /// Shared with whoever reads; remembered for some.
+    /// The entry index, if cached. Shared with readers.
     pub(super) contents: Option<Arc<Contents>>,
 }
 
-/// The segment that is written to. Its contents are nobody else's, so that they can grow in place.
+/// The active segment. Its entry index is not shared, so that it can grow in place.
 pub(super) struct Newest {
     pub(super) segment: Segment,
     pub(super) file: Arc<dyn SegmentFile>,
@@ -64,12 +62,13 @@ pub(super) struct Newest {
 }
 
 impl Segment {
-    /// A segment that nothing was written to but its head.
+    /// Returns a segment that contains only its header.
     pub(super) fn begun(head: SegmentHead) -> Segment {
         Segment { head, first: u64::MAX, end: u64::MAX, end_frame: head.frame }
     }
 
-    /// A segment that another one followed, which begins with `next`. Its entries count up to `end`.
+    /// Completes a closed segment's metadata from its successor's header `next`. Its live entries
+    /// end before `end`.
     pub(super) fn closed(self, next: &SegmentHead, end: u64) -> Segment {
         Segment { first: next.previous_first, end, end_frame: next.frame, ..self }
     }
@@ -78,20 +77,20 @@ impl Segment {
         self.first <= index && index < self.end
     }
 
-    /// Finds out where the entries of a closed segment are.
+    /// Scans a closed segment to build its entry index.
     pub(super) fn load(&self, file: &dyn SegmentFile) -> Result<Contents, LogError> {
         Ok(scan(file, &self.head, Some(self.end_frame))?.contents)
     }
 
-    /// The entry before this segment and its term, if it counts: neither this segment nor a later one
-    /// replaced it.
+    /// Returns the position of the entry preceding this segment, unless that entry has been
+    /// overwritten.
     pub(super) fn before(&self) -> Option<FramePosition> {
         let before = self.head.last.0.0;
         (before < self.first && before < self.end).then_some(self.head.last)
     }
 
-    /// About how many bytes the entries in it take, from one on to before another: exactly known
-    /// where its contents are, else its share of the file.
+    /// Returns the size of the entries in `from..end`: exact if the index is loaded, otherwise a
+    /// proportional share of the file.
     pub(super) fn bytes_of(&self, contents: Option<&Contents>, from: u64, end: u64) -> u64 {
         let (from, end) = (from.max(self.first), end.min(self.end));
         if from >= end {
@@ -112,7 +111,7 @@ impl Newest {
         Newest { segment: Segment::begun(head), file, contents: Contents::default() }
     }
 
-    /// The newest segment, as it was found.
+    /// Builds the active segment from a recovery scan.
     pub(super) fn found(
         head: SegmentHead,
         file: Arc<dyn SegmentFile>,
@@ -123,7 +122,7 @@ impl Newest {
         Newest { segment, file, contents: scan.contents }
     }
 
-    /// Entries were written to it, or none.
+    /// Records a written frame, which may contain no entries.
     pub(super) fn wrote(&mut self, first: u64, at: Vec<FrameLocation>, next_frame: u64) {
         self.segment.end_frame = next_frame;
         if !at.is_empty() {
@@ -133,7 +132,7 @@ impl Newest {
     }
 }
 
-/// Reads one entry, for which the buffer is used.
+/// Reads and verifies one entry, using `buffer` as scratch space.
 pub(super) fn read_entry(
     file: &dyn SegmentFile,
     head: &SegmentHead,
@@ -148,7 +147,7 @@ pub(super) fn read_entry(
     encoding::read_entry(index, buffer).map_err(|why| unreadable(&what(), why))
 }
 
-/// How many bytes a frame of these entries takes.
+/// Returns the encoded size of a frame containing `entries`.
 pub(super) fn frame_bytes(entries: &[Entry]) -> Result<usize, LogError> {
     let bytes = entries.iter().map(|entry| encoding::HEAD_BYTES + LENGTH + entry.payload.len());
     let bytes = (HEAD + bytes.sum::<usize>()).next_multiple_of(ALIGN);
@@ -156,10 +155,11 @@ pub(super) fn frame_bytes(entries: &[Entry]) -> Result<usize, LogError> {
 }
 
 fn too_long() -> LogError {
-    LogError::Io("more was to be written at once than a frame holds".into())
+    LogError::Io("append exceeds the maximum log frame size of 4 GiB".into())
 }
 
-/// Builds the bytes of one frame, which will stand at `offset` of a segment with this salt.
+/// Encodes a frame for the given segment offset and salt into `out`, and returns the entry
+/// locations.
 pub(super) fn build_frame(
     (offset, salt): (usize, u64),
     mut head: FrameHead,
@@ -188,12 +188,11 @@ pub(super) fn build_frame(
     Ok(at)
 }
 
-/// Reads a segment from its first frame on: to the frame `until`, or to where the log ends.
+/// Scans a segment up to frame number `until`, or to the end of the log.
 ///
-/// What was written last and did not get to the disk as a whole is no part of the log: nobody was
-/// told that it is there. A disk leaves zeros in its place, since there was nothing before; anything
-/// else that does not hold was changed after it was written. And only the last frame can be one that
-/// nobody was told of: each was on disk before the next was written.
+/// A torn final frame, recognised by an all-zero sector, was never acknowledged and is ignored.
+/// Only the last frame can be torn, since each is synced before the next is written. Any other
+/// inconsistency is corruption.
 pub(super) fn scan(
     file: &dyn SegmentFile,
     head: &SegmentHead,
@@ -214,13 +213,13 @@ pub(super) fn scan(
         let found = FrameHead::read(bytes).map_err(|why| unreadable(&what(), why))?;
         let Some(frame) = found else { break };
         if frame.number != scan.frame {
-            return Err(damaged(format!("{} is frame {}", what(), frame.number)));
+            return Err(damaged(format!("{} has the unexpected frame number {}", what(), frame.number)));
         }
         let whole = pieces.get(scan.end, frame.stride())?;
-        let whole = whole.ok_or_else(|| damaged(format!("{} is longer than its file", what())))?;
+        let whole = whole.ok_or_else(|| damaged(format!("{} extends past the end of the file", what())))?;
         match read_body(&frame, (scan.end, head.salt), whole) {
             Ok(at) => scan.put(&frame, at),
-            // Less of it is there than was written.
+            // Torn write: the log ends here.
             Err(_) if until.is_none() && format::lacks_a_sector(scan.end, whole) => break,
             Err(why) => return Err(unreadable(&what(), why)),
         }
@@ -253,7 +252,7 @@ impl SegmentScan {
     }
 }
 
-/// The time of the newest entry once these follow, some of which have none.
+/// Returns the last non-zero timestamp in `times`, or `before` if there is none.
 pub(super) fn newest_time(
     times: impl DoubleEndedIterator<Item = Timestamp>,
     before: Timestamp,
@@ -262,16 +261,16 @@ pub(super) fn newest_time(
 }
 
 fn missing(frame: u64, head: &SegmentHead) -> LogError {
-    damaged(format!("frame {frame} in {} is missing or cut short", file_name(head.number)))
+    damaged(format!("frame {frame} in {} is missing or truncated", file_name(head.number)))
 }
 
-/// The entries of a frame, which stands at `offset`.
+/// Unmasks and verifies the frame at `offset`, and returns its entry locations.
 fn read_body(
     frame: &FrameHead,
     (offset, salt): (usize, u64),
     whole: &[u8],
 ) -> Result<Vec<FrameLocation>, encoding::Unreadable> {
-    let too_short = encoding::Unreadable::Damaged("it is too short");
+    let too_short = encoding::Unreadable::Damaged("frame body is truncated");
     let body_at = offset + HEAD;
     let body = whole.get(HEAD..).and_then(|body| body.get(..frame.body_bytes as usize));
     let mut body = body.ok_or(too_short)?.to_vec();
@@ -288,11 +287,11 @@ fn read_body(
         at.push(FrameLocation { offset, bytes, term, time });
         rest = behind;
     }
-    if rest.is_empty() { Ok(at) } else { Err(encoding::Unreadable::Damaged("it is too long")) }
+    if rest.is_empty() { Ok(at) } else { Err(encoding::Unreadable::Damaged("frame body has trailing bytes")) }
 }
 
-/// A frame of so many bytes fits behind `end` in a segment of `bytes`.
+/// Returns whether a frame of `stride` bytes fits at offset `end` in a segment of `bytes` bytes.
 pub(super) fn has_room(end: usize, stride: usize, bytes: u64) -> bool {
-    debug_assert!(stride.is_multiple_of(ALIGN), "frames are aligned");
+    debug_assert!(stride.is_multiple_of(ALIGN), "frame size must be aligned");
     (end + stride) as u64 <= bytes
 }

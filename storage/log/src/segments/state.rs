@@ -1,8 +1,8 @@
-//! Where the log stands, and where its entries are.
+//! In-memory state of the segmented log: its end position, segments and cached entry indexes.
 //!
-//! Owns what readers and the writer know of the segments. Reads no file: what is not known of a closed
-//! segment is asked for. And hands out no more than is needed to read, so that the writer never finds
-//! somebody holding what it changes.
+//! Performs no I/O. A query that needs the index of a closed segment returns that segment for the
+//! caller to load. Readers receive copies of entry locations, so they never block the writer during
+//! I/O.
 
 use super::contents::{Contents, FrameLocation, TimeBoundary};
 use super::damaged;
@@ -14,29 +14,28 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// Closed segments of which it is remembered where their entries are.
+/// Maximum number of closed segments whose entry index is cached.
 const KNOWN_MAX: usize = 8;
 
 pub(super) struct SegmentsState {
     /// Oldest first.
     closed: Vec<Closed>,
     newest: Newest,
-    /// The closed segments whose contents are known, in the order in which they came to be.
+    /// Closed segments with a cached index, in eviction order.
     known: VecDeque<u64>,
     pub(super) log_end: SegmentEnd,
-    /// What was acknowledged and is not here.
+    /// Acknowledged entries that are missing from the log.
     pub(super) gap: Option<Gap>,
 }
 
-/// What the state says.
+/// The result of a query on the in-memory log state.
 pub(super) enum Looked<Found> {
     Found(Found),
-    /// It is in this closed segment, which was not looked through.
+    /// The index of this closed segment must be loaded first.
     Unknown(Segment),
 }
 
-/// What one reader found out of closed segments, more of which may be wanted at once than are
-/// remembered for all.
+/// Segment indexes loaded by one reader, which may need more at once than the shared cache holds.
 #[derive(Default)]
 pub(super) struct Loaded(BTreeMap<u64, Arc<Contents>>);
 
@@ -46,17 +45,17 @@ impl Loaded {
     }
 }
 
-/// Which entries are to be read where.
+/// The entry locations to read, grouped by segment.
 pub(super) type ReadPlan = Vec<Part>;
 
 pub(super) struct Part {
     pub(super) head: SegmentHead,
-    /// That of the newest segment; any other is opened.
+    /// Set for the active segment; the reader opens other segments itself.
     pub(super) file: Option<Arc<dyn SegmentFile>>,
     pub(super) places: Vec<(u64, FrameLocation)>,
 }
 
-/// A segment as a reader meets it.
+/// A segment with its entry index and file handle, where available.
 struct Met<'a> {
     segment: &'a Segment,
     contents: Option<&'a Contents>,
@@ -74,7 +73,7 @@ impl SegmentsState {
         SegmentsState { closed, newest, known: VecDeque::new(), log_end, gap }
     }
 
-    /// The log stands here from now on.
+    /// Updates the log's end position and clears the gap if that closes it.
     pub(super) fn stand_at(&mut self, log_end: SegmentEnd) {
         self.log_end = log_end;
         self.gap = self.gap.filter(|gap| !gap.is_closed_by(log_end.last));
@@ -89,17 +88,17 @@ impl SegmentsState {
         closed.chain(std::iter::once(&self.newest.segment))
     }
 
-    /// What the files take.
+    /// Returns the total size of the segment files.
     pub(super) fn file_bytes(&self) -> u64 {
         self.segments().map(|segment| segment.head.bytes).sum()
     }
 
-    /// Whether a segment is still of the log.
+    /// Returns whether the segment is still part of the log.
     pub(super) fn has(&self, number: u64) -> bool {
         self.segments().any(|segment| segment.head.number == number)
     }
 
-    /// A segment was begun, at what is the end of the log now. Gives back the file before it.
+    /// Makes `begun` the active segment. Returns the number and file of the previous one.
     pub(super) fn follow(&mut self, begun: Newest) -> (u64, Arc<dyn SegmentFile>) {
         let Newest { segment, file, contents } = std::mem::replace(&mut self.newest, begun);
         let number = segment.head.number;
@@ -112,9 +111,9 @@ impl SegmentsState {
         (number, file)
     }
 
-    /// Entries were written to the newest segment, or none.
+    /// Records a frame written to the active segment, which may contain no entries.
     pub(super) fn wrote(&mut self, first: u64, at: Vec<FrameLocation>, next_frame: u64) {
-        // What is replaced does not count in earlier segments. The ends do not descend.
+        // Trim overwritten entries from closed segments, whose ends are non-decreasing.
         for closed in self.closed.iter_mut().rev() {
             if closed.segment.end <= first {
                 break;
@@ -124,10 +123,10 @@ impl SegmentsState {
         self.newest.wrote(first, at, next_frame);
     }
 
-    /// It was found out where the entries of a closed segment are.
+    /// Caches the entry index of a closed segment.
     pub(super) fn know(&mut self, number: u64, contents: Arc<Contents>) {
         let found = self.closed.iter_mut().find(|closed| closed.segment.head.number == number);
-        // It may have been dropped meanwhile.
+        // The segment may have been purged concurrently.
         if let Some(closed) = found {
             closed.contents = Some(contents);
             self.note_known(number);
@@ -147,22 +146,21 @@ impl SegmentsState {
         }
     }
 
-    /// Takes out the closed segments in which nothing counts any more, and gives their numbers.
+    /// Removes closed segments without live entries and returns their numbers.
     pub(super) fn drop_forgotten(&mut self) -> Vec<u64> {
         let first = self.first().0;
-        // From the oldest on, because each names the one before it.
+        // Remove only a prefix, because each segment header refers to its predecessor.
         let is_useless = |segment: &Segment| segment.end <= first.max(segment.first);
         let useless = self.closed.iter().take_while(|closed| is_useless(&closed.segment)).count();
         let dropped = self.closed.drain(..useless);
         dropped.map(|closed| closed.segment.head.number).collect()
     }
 
-    /// The number of the oldest segment.
     pub(super) fn oldest(&self) -> u64 {
         self.closed.first().map_or(&self.newest.segment, |closed| &closed.segment).head.number
     }
 
-    /// The first entry that is kept.
+    /// Returns the index of the first retained entry.
     pub(super) fn first(&self) -> LogIndex {
         self.log_end.mark.compacted.0.next()
     }
@@ -178,7 +176,7 @@ impl SegmentsState {
         Met { segment, contents: Some(contents), file: Some(file) }
     }
 
-    /// The segment that holds an entry.
+    /// Finds the segment that contains entry `index`.
     fn segment_of<'a>(&'a self, index: u64, loaded: &'a Loaded) -> Result<Met<'a>, LogError> {
         if self.newest.segment.holds(index) {
             return Ok(self.meet_newest());
@@ -212,8 +210,8 @@ impl SegmentsState {
         }
     }
 
-    /// The last entry up to `through` of which the term is known without reading a file. The heads of
-    /// segments say it of what they follow.
+    /// Returns the last position up to `through` whose term is known without I/O, from a cached
+    /// index or a segment header.
     pub(super) fn known_up_to(&self, through: LogIndex) -> FramePosition {
         if let Ok(Looked::Found(Some(term))) = self.term_of(through, &Loaded::default()) {
             return (through, term);
@@ -222,7 +220,7 @@ impl SegmentsState {
         before.max_by_key(|at| at.0).unwrap_or_default()
     }
 
-    /// The place behind the last entry that is older than `time`.
+    /// Returns the index following the last entry that is older than `time`.
     pub(super) fn first_since(&self, time: Timestamp, loaded: &Loaded) -> Looked<LogIndex> {
         let (first, end) = (self.first().0, self.log_end.last.0.next().0);
         let mut behind_older = first;
@@ -233,7 +231,7 @@ impl SegmentsState {
             if end <= from {
                 continue;
             }
-            // Zero is not known.
+            // A zero timestamp means unknown.
             if newest_time != Timestamp::ZERO && newest_time < time {
                 behind_older = end;
                 continue;
@@ -254,7 +252,7 @@ impl SegmentsState {
         Looked::Found(LogIndex(behind_older))
     }
 
-    /// About how many bytes the entries from one on take.
+    /// Estimates the total size of the entries from `first` on.
     pub(super) fn bytes_from(&self, first: LogIndex) -> u64 {
         let first = first.max(self.first()).0;
         let end = self.log_end.last.0.next().0;
@@ -265,7 +263,7 @@ impl SegmentsState {
         closed.sum::<u64>().saturating_add(newest)
     }
 
-    /// Where the entries of a range are, as many as fit into `bytes_max`.
+    /// Locates the entries in `range`, up to `bytes_max` in total but at least one.
     pub(super) fn plan(
         &self,
         range: &RangeInclusive<u64>,

@@ -1,4 +1,4 @@
-//! What is particular to segments: rolling, damage that is told from an end, files that fail.
+//! Tests specific to the segmented log: segment rollover, corruption detection and I/O failures.
 
 mod failing;
 mod flips;
@@ -12,7 +12,7 @@ use crate::conformance::LogModel;
 use crate::{Entry, EntryKind, HardState, LogError, LogIndex, LogStore, Term, Timestamp};
 use std::sync::Arc;
 
-/// So small that a few appends fill a segment.
+/// A segment size that a few appends fill.
 pub(crate) const SMALL: u64 = 4 << 10;
 
 fn entry(index: u64, term: u64, bytes: usize) -> Entry {
@@ -34,7 +34,7 @@ fn open(files: &Arc<MemorySegments>) -> Result<SegmentLog, LogError> {
 }
 
 #[test]
-fn a_log_over_many_segments_is_read_back_and_goes_on() {
+fn multi_segment_log_reopens_and_continues() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     let entries: Vec<Entry> = (1..=100).map(|index| entry(index, 1, 300)).collect();
@@ -50,7 +50,7 @@ fn a_log_over_many_segments_is_read_back_and_goes_on() {
 }
 
 #[test]
-fn an_append_greater_than_a_segment_gets_one_of_its_own() {
+fn oversized_append_gets_own_segment() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     let mut entries = Vec::new();
@@ -67,7 +67,7 @@ fn an_append_greater_than_a_segment_gets_one_of_its_own() {
 }
 
 #[test]
-fn what_was_replaced_over_segments_stays_replaced() {
+fn overwrite_across_segments_survives_reopen() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     for index in 1..=30 {
@@ -87,7 +87,7 @@ fn what_was_replaced_over_segments_stays_replaced() {
 }
 
 #[test]
-fn forgotten_segments_are_removed_and_the_rest_is_found() {
+fn purged_segments_are_deleted() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     for index in 1..=60 {
@@ -103,7 +103,7 @@ fn forgotten_segments_are_removed_and_the_rest_is_found() {
 }
 
 #[test]
-fn a_segment_that_is_gone_is_damage() {
+fn missing_segment_is_corruption() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     for index in 1..=60 {
@@ -115,16 +115,16 @@ fn a_segment_that_is_gone_is_damage() {
 }
 
 #[test]
-fn a_newer_format_is_left_alone() {
+fn newer_format_is_rejected() {
     let files = Arc::new(MemorySegments::default());
     open(&files).unwrap().append(&[entry(1, 1, 10)], None).unwrap();
-    // The format of the first frame.
+    // The format version byte of the first frame.
     files.change(1, 512 + 7, |byte| *byte = 9);
     assert!(matches!(open(&files), Err(LogError::Newer(_))));
 }
 
 #[test]
-fn on_disk_a_full_segment_is_followed_by_the_next() {
+fn segments_roll_over_on_disk() {
     let directory = tempfile::tempdir().unwrap();
     let open = || {
         let files = Arc::new(DiskFiles::open(&directory.path().join("log")).unwrap());
@@ -140,7 +140,7 @@ fn on_disk_a_full_segment_is_followed_by_the_next() {
 }
 
 #[test]
-fn a_file_that_says_it_is_huge_is_damage_and_takes_no_memory() {
+fn huge_file_is_corruption_without_allocation() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("log");
     let open = || SegmentLog::open(Arc::new(DiskFiles::open(&path).unwrap()), 64 << 10);
@@ -153,7 +153,7 @@ fn a_file_that_says_it_is_huge_is_damage_and_takes_no_memory() {
 }
 
 #[test]
-fn a_new_log_fills_little_with_zeros_before_it_is_open() {
+fn first_segment_is_small() {
     let directory = tempfile::tempdir().unwrap();
     let open = || {
         let files = Arc::new(DiskFiles::open(&directory.path().join("log")).unwrap());
@@ -171,7 +171,7 @@ fn a_new_log_fills_little_with_zeros_before_it_is_open() {
 }
 
 #[test]
-fn a_prepared_file_is_used_by_the_next_start() {
+fn restart_reuses_preallocated_file() {
     let files = Arc::new(MemorySegments::default());
     for start in 0..20 {
         drop(open(&files).unwrap());
@@ -181,7 +181,7 @@ fn a_prepared_file_is_used_by_the_next_start() {
 }
 
 #[test]
-fn more_segments_than_are_remembered_are_read_at_once() {
+fn reads_span_more_segments_than_cached() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     let entries: Vec<Entry> = (1..=200).map(|index| entry(index, 1, 300)).collect();

@@ -1,7 +1,7 @@
-//! Segment files that are gone with their process.
+//! Volatile segment files, for a log that lives only in memory.
 //!
-//! Owns their memory. A file takes what was written to it, a page at a time: zeros that nobody wrote
-//! cost nothing where the system hands out zeroed pages.
+//! Files are allocated zeroed, so the operating system commits their memory only as pages are
+//! written.
 
 use super::format::ALIGN;
 use super::{SegmentFile, SegmentFiles};
@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-/// So large is a segment of a log in memory, which is given back as a whole.
+/// Segment size of an in-memory log, and the unit in which its memory is freed.
 pub const VOLATILE_SEGMENT_BYTES: u64 = 1 << 20;
 
-/// Files of a process that keeps nothing.
+/// In-memory segment files that are lost when the process exits.
 pub struct VolatileFiles {
     files: Mutex<BTreeMap<u64, Arc<VolatileFile>>>,
     apart: Arc<VolatileFile>,

@@ -1,7 +1,7 @@
-//! The same commands through the stock Rust driver: its pool, its sessions, its monitors.
+//! Load generation through the official Rust driver, including its connection pool, sessions and
+//! monitors.
 //!
-//! Owns one client for each thread of the load. What it says of the server includes what the driver
-//! costs, which shares the machine with it.
+//! Each generator thread has one client. The results include the driver's overhead.
 
 use super::LoadPlan;
 use crate::action::BenchAction;
@@ -14,7 +14,7 @@ use quire_bson::{DocBuilder, RawDoc};
 use quire_protocol::{DecodeLimits, decode};
 use quire_tests::{TestFailure, TestResult};
 
-/// What the driver sends by itself.
+/// Fields that the driver adds itself.
 const OF_THE_DRIVER: &[&str] = &["lsid", "$db"];
 
 pub(super) async fn client(plan: &LoadPlan, connections: usize) -> TestResult<Client> {
@@ -27,7 +27,7 @@ pub(super) async fn client(plan: &LoadPlan, connections: usize) -> TestResult<Cl
         .max_pool_size(pool)
         .min_pool_size(pool)
         .build();
-    let client = Client::with_options(options).map_err(TestFailure::during("the driver"))?;
+    let client = Client::with_options(options).map_err(TestFailure::during("creating the driver client"))?;
     let ping = client.database("admin").run_command(mongodb::bson::doc! { "ping": 1 }).await;
     ping.map_err(TestFailure::during("the driver's ping"))?;
     Ok(client)
@@ -60,8 +60,8 @@ impl DriverLink {
     pub(super) async fn exchange(&mut self) -> TestResult<()> {
         let command = std::mem::take(&mut self.command);
         let reply = self.database.run_raw_command(command).await;
-        let reply = reply.map_err(TestFailure::during("a command of the driver"))?;
-        self.reply = RawDocumentBuf::try_from(&reply).map_err(TestFailure::during("a reply"))?;
+        let reply = reply.map_err(TestFailure::during("running a command through the driver"))?;
+        self.reply = RawDocumentBuf::try_from(&reply).map_err(TestFailure::during("converting a reply"))?;
         Ok(())
     }
 
@@ -75,7 +75,7 @@ impl DriverLink {
     }
 }
 
-/// The request as one document, its sequences as arrays.
+/// Converts an OP_MSG to a single command document, with its sequences as arrays.
 fn command(message: Vec<u8>) -> TestResult<RawDocumentBuf> {
     let request = decode(message, DecodeLimits::default())
         .map_err(|rejected| TestFailure::new(format!("{rejected:?}")))?;
@@ -93,5 +93,5 @@ fn command(message: Vec<u8>) -> TestResult<RawDocumentBuf> {
         });
     }
     RawDocumentBuf::from_bytes(builder.finish().into_bytes())
-        .map_err(TestFailure::during("a command"))
+        .map_err(TestFailure::during("converting a command"))
 }

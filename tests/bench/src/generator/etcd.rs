@@ -1,7 +1,6 @@
-//! Puts to etcd: gRPC over HTTP/2, one connection for each client.
+//! The etcd baseline: `Put` requests over gRPC, with one HTTP/2 connection per client.
 //!
-//! Owns one connection and the two messages it needs. They are written by hand, because a gRPC
-//! library would only add to what the yardstick costs.
+//! The messages are encoded by hand, so that a gRPC library adds no overhead to the baseline.
 
 use crate::action::BenchAction;
 use crate::documents::BenchDocuments;
@@ -16,7 +15,7 @@ use tokio::net::TcpStream;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 
-/// Tags of protobuf for fields that are bytes.
+/// Protobuf tags of the length-delimited `key` and `value` fields.
 const KEY: u8 = 1 << 3 | 2;
 const VALUE: u8 = 2 << 3 | 2;
 
@@ -37,7 +36,7 @@ impl EtcdLink {
         socket.set_nodelay(true)?;
         let (sender, connection) =
             h2::client::handshake(socket).await.map_err(TestFailure::during("HTTP/2"))?;
-        // Whatever ends it also ends the requests on it.
+        // Connection errors surface through the requests.
         tokio::task::spawn_local(connection);
         Ok(EtcdLink {
             sender,
@@ -52,7 +51,7 @@ impl EtcdLink {
 
     pub(super) fn prepare(&mut self, action: BenchAction) -> TestResult<()> {
         let BenchAction::Insert { .. } = action else {
-            return Err(TestFailure::new("etcd is a yardstick of inserts only"));
+            return Err(TestFailure::new("the etcd baseline supports only inserts"));
         };
         let mut key = [0; 12];
         key[..4].copy_from_slice(&self.stream.window.to_be_bytes());
@@ -73,7 +72,7 @@ impl EtcdLink {
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(())
-            .map_err(TestFailure::during("a request"))?;
+            .map_err(TestFailure::during("building a request"))?;
         let http = |error: h2::Error| TestFailure::new(format!("etcd: {error}"));
         let mut sender = self.sender.clone().ready().await.map_err(http)?;
         let (answer, mut body) = sender.send_request(request, false).map_err(http)?;
@@ -89,12 +88,12 @@ impl EtcdLink {
         let status = trailers.and_then(|trailers| trailers.get("grpc-status").cloned()).or(early);
         match status {
             Some(status) if status == "0" => Ok(()),
-            status => Err(TestFailure::new(format!("etcd answered with the status {status:?}"))),
+            status => Err(TestFailure::new(format!("etcd returned gRPC status {status:?}"))),
         }
     }
 }
 
-/// A framed `PutRequest`.
+/// Encodes a `PutRequest` with gRPC framing.
 fn put(key: &[u8], value: &[u8]) -> Bytes {
     let mut message = Vec::with_capacity(key.len() + value.len() + 16);
     for (tag, bytes) in [(KEY, key), (VALUE, value)] {
@@ -103,7 +102,7 @@ fn put(key: &[u8], value: &[u8]) -> Bytes {
         message.extend_from_slice(bytes);
     }
     let mut framed = BytesMut::with_capacity(message.len() + 5);
-    // Not compressed.
+    // The compression flag: uncompressed.
     framed.extend_from_slice(&[0]);
     framed.extend_from_slice(&u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes());
     framed.extend_from_slice(&message);
@@ -123,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_put_is_framed_by_its_length_and_has_key_and_value() {
+    fn put_request_is_framed_and_encoded() {
         let framed = put(b"ab", &[7; 300]);
         let (head, message) = framed.split_at(5);
         assert_eq!(head, [0, 0, 0, 1, 51]);

@@ -1,10 +1,10 @@
-//! The load: connections that each send a request as soon as the last one is answered.
+//! The closed-loop load generator: each connection sends its next request as soon as the previous
+//! one is answered.
 //!
-//! Owns the threads and the clock of a window. A closed loop: the server is never asked for more than
-//! one request per connection at a time, so throughput and latency are two sides of one figure. A
-//! thread carries up to 32 connections; its own cost per request is measured and reported, because it
-//! shares the machine with the server. Requests are written before their clock starts and checked
-//! after it has stopped.
+//! With one outstanding request per connection, throughput and latency determine each other. A
+//! thread drives up to 32 connections. The generator's own CPU time is reported, because it shares
+//! the machine with the server. Requests are encoded and replies are checked outside the timed
+//! section.
 
 mod driver;
 mod etcd;
@@ -28,20 +28,20 @@ use tokio::task::LocalSet;
 
 const CONNECTIONS_PER_THREAD: usize = 32;
 
-/// How long connecting, or a last reply, may take.
+/// Timeout for connecting and for the last replies.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What is sent, to whom and for how long.
+/// The target, workload and duration of one measurement window.
 #[derive(Clone)]
 pub(crate) struct LoadPlan {
     pub(crate) target: BenchTarget,
     pub(crate) workload: &'static BenchWorkload,
     pub(crate) connections: u16,
-    /// Which window of the run this is.
+    /// The index of the window within the run.
     pub(crate) window: u32,
     pub(crate) warm_up: Duration,
     pub(crate) measured: Duration,
-    /// Where the load runs, unless it is wherever the scheduler likes.
+    /// The CPUs to pin the generator to, if any.
     pub(crate) processor: Option<CpuSet>,
 }
 
@@ -55,14 +55,14 @@ impl LoadPlan {
     }
 }
 
-/// From when to when replies count.
+/// The interval in which replies are counted.
 #[derive(Clone, Copy)]
 struct Span {
     from: Instant,
     until: Instant,
 }
 
-/// What a window gave.
+/// The result of one measurement window.
 pub(crate) struct Driven<S> {
     pub(crate) latencies: Histogram,
     pub(crate) took: Duration,
@@ -70,8 +70,8 @@ pub(crate) struct Driven<S> {
     pub(crate) after: S,
 }
 
-/// Sends the load and returns the latencies of the requests answered within the window, together with
-/// what `observe` saw at its beginning and its end.
+/// Runs the load. Returns the latencies within the window, and the results of `observe` at its
+/// start and end.
 pub(crate) fn drive<S>(
     plan: &LoadPlan,
     mut observe: impl FnMut() -> TestResult<S>,
@@ -88,7 +88,8 @@ pub(crate) fn drive<S>(
             threads.push(scope.spawn(move || run_thread(plan, share, is_ready, &started)));
         }
         drop(is_ready);
-        // A thread that fails says so by its end; the others end when nobody starts them.
+        // A failed thread drops its sender. The other threads then exit, because they never get the
+        // start signal.
         let all_ready = ready.iter().take(threads.len()).count() == threads.len();
         let from = Instant::now() + plan.warm_up;
         let span = Span { from, until: from + plan.measured };
@@ -103,7 +104,8 @@ pub(crate) fn drive<S>(
             sleep_until(span.until);
             Ok((before, observe()?))
         });
-        // Now connections may be closed: with them a process of theirs would end unobserved.
+        // Only now let the connections close: a per-connection server process would exit before it
+        // was observed.
         drop(starts);
         let mut latencies = Histogram::new();
         let mut last_answer = span.until;
@@ -113,8 +115,8 @@ pub(crate) fn drive<S>(
             last_answer = last_answer.max(own.last_answer);
         }
         let (before, after) =
-            observed.unwrap_or_else(|| Err(TestFailure::new("the load did not begin")))?;
-        // Requests longer than the window are counted to their end, and so is their time.
+            observed.unwrap_or_else(|| Err(TestFailure::new("the load generator failed to start")))?;
+        // Requests that outlast the window are counted in full, and extend the elapsed time.
         Ok(Driven { latencies, took: last_answer - span.from, before, after })
     })
 }
@@ -123,10 +125,10 @@ fn sleep_until(when: Instant) {
     std::thread::sleep(when.saturating_duration_since(Instant::now()));
 }
 
-/// What one thread has seen.
+/// The results of one generator thread.
 struct Seen {
     latencies: Histogram,
-    /// When the last of the requests was answered that were counted.
+    /// When the last counted request was answered.
     last_answer: Instant,
 }
 
@@ -152,11 +154,11 @@ fn run_thread(
         }
         Ok::<_, TestFailure>(connections)
     };
-    // The clock is the runtime's, so it is asked inside of it.
+    // `timeout` needs the runtime's timer, so it must be created inside the runtime.
     let opened = async { tokio::time::timeout(PATIENCE, connections).await };
     let opened = runtime.block_on(local.run_until(opened));
-    let connections = opened.map_err(|_| TestFailure::new("connecting took too long"))??;
-    // Nobody listens any more when another thread has failed.
+    let connections = opened.map_err(|_| TestFailure::new("timed out while connecting"))??;
+    // The receiver is gone if another thread has failed.
     let _ = is_ready.send(());
     drop(is_ready);
     let span = started.recv().map_err(|_| TestFailure::new("another connection failed"))?;
@@ -174,15 +176,15 @@ fn run_thread(
     let patience = plan.warm_up + plan.measured + PATIENCE;
     let outcome = async { tokio::time::timeout(patience, all).await };
     let outcome = runtime.block_on(local.run_until(outcome));
-    let open = outcome.map_err(|_| TestFailure::new("the server stopped answering"))??;
-    // Nothing more is sent: this waits for the other end to be dropped.
+    let open = outcome.map_err(|_| TestFailure::new("timed out waiting for replies from the server"))??;
+    // Nothing more is sent: this blocks until the sender is dropped.
     let _ = started.recv();
     drop(open);
     let seen = seen.replace(Seen { latencies: Histogram::new(), last_answer: span.until });
     Ok(seen)
 }
 
-/// One connection in its server's language.
+/// A connection in the target's protocol.
 enum Link {
     OpMsg(op_msg::OpMsgLink),
     Driver(driver::DriverLink),
@@ -224,12 +226,12 @@ impl Connection {
         Ok(Connection { link, actions })
     }
 
-    /// Gives itself back when the window is over, still open.
+    /// Sends requests until the window ends, and returns the connection still open.
     async fn run(mut self, span: Span, seen: Rc<RefCell<Seen>>) -> TestResult<Connection> {
-        // When the first request of a transaction was sent.
+        // When the first request of the current transaction was sent.
         let mut begun = None;
         loop {
-            // Before the request is made: what is made is sent, so that no `_id` is left out.
+            // Check before generating the request, so that no generated `_id` is skipped.
             if begun.is_none() && Instant::now() >= span.until {
                 return Ok(self);
             }
@@ -243,7 +245,7 @@ impl Connection {
                 continue;
             }
             begun = None;
-            // A request that was sent within the window may be answered behind it.
+            // A request sent within the window counts even if its reply arrives later.
             if answered >= span.from && sent < span.until {
                 let mut seen = seen.borrow_mut();
                 seen.latencies.record(answered - sent);
@@ -276,7 +278,7 @@ impl Connection {
             Link::OpMsg(link) => link.check(action),
             Link::Driver(link) => link.check(action),
             Link::Postgres(link) => link.check(action),
-            // An answer of etcd is checked where it is read.
+            // etcd replies are checked in `exchange`.
             Link::Etcd(_) => Ok(()),
         }
     }

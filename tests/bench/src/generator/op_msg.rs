@@ -1,6 +1,6 @@
-//! Raw OP_MSG over a socket, encrypted or not.
+//! Load generation with raw OP_MSG over TCP or TLS.
 //!
-//! Owns one connection. Replies are decoded and validated as a driver would, off the clock.
+//! Replies are decoded and validated as a driver would, outside the timed section.
 
 use crate::action::BenchAction;
 use crate::op_msg::{self, Concern, RequestWriter};
@@ -101,9 +101,9 @@ impl OpMsgLink {
     pub(super) fn check(&mut self, action: BenchAction) -> TestResult<()> {
         let message = std::mem::take(&mut self.reply);
         let reply = ClientReply::decode(message, DecodeLimits::default())
-            .map_err(|fault| TestFailure::new(format!("no reply: {fault}")))?;
+            .map_err(|fault| TestFailure::new(format!("invalid reply: {fault}")))?;
         if reply.header().response_to != self.request_id {
-            return Err(TestFailure::new("a reply to another request"));
+            return Err(TestFailure::new("the reply does not match the request id"));
         }
         match op_msg::fault(action, reply.body()) {
             None => Ok(()),

@@ -1,7 +1,7 @@
-//! PostgreSQL's protocol, as lean as the raw OP_MSG beside it.
+//! The PostgreSQL baseline: a minimal client on `postgres-protocol`, comparable to the raw OP_MSG
+//! client.
 //!
-//! Owns two forms of a connection: a blocking one for what is done beside measuring, and one of the
-//! load with prepared statements. Messages are made and read by the crate `postgres-protocol`.
+//! Provides a blocking connection for setup, and a load connection that uses prepared statements.
 
 use crate::action::{BenchAction, TransactionStep};
 use crate::sql::{self, ExpectedAnswer, PLACES, SqlValue, StatementValues};
@@ -20,7 +20,7 @@ use tokio::net::TcpStream;
 const BINARY: i16 = 1;
 const TEXT: i16 = 0;
 
-/// A blocking connection.
+/// A blocking PostgreSQL connection for setup.
 pub(crate) struct Conversation {
     stream: std::net::TcpStream,
     out: BytesMut,
@@ -38,7 +38,7 @@ impl Conversation {
         conversation.until_ready().map(|_| conversation)
     }
 
-    /// Runs a statement; the first value of its first row, if there is one.
+    /// Runs a statement and returns the first value of its first row, if any.
     pub(crate) fn query(&mut self, statement: &str) -> TestResult<Option<String>> {
         frontend::query(statement, &mut self.out)?;
         self.send()?;
@@ -72,7 +72,7 @@ impl Conversation {
         self.stream.write_all(&out).map_err(TestFailure::during("sending to PostgreSQL"))
     }
 
-    /// Reads to the end of an answer, be it an error.
+    /// Reads until `ReadyForQuery`, even after an error.
     fn until_ready(&mut self) -> TestResult<Option<String>> {
         let mut first = None;
         let mut failure = None;
@@ -105,14 +105,15 @@ impl Conversation {
     }
 }
 
-/// A connection of the load.
+/// A load generator connection to PostgreSQL.
 pub(super) struct PostgresLink {
     stream: TcpStream,
     received: BytesMut,
     out: BytesMut,
     values: StatementValues,
     prepared: [bool; PLACES],
-    /// What the last answer had.
+    /// The number of rows that the last statement returned. `changed` is the number that it
+    /// modified.
     rows: usize,
     changed: u64,
 }
@@ -148,7 +149,7 @@ impl PostgresLink {
             self.exchange().await?;
         }
         if matches!(action, BenchAction::Transaction(TransactionStep::First(_))) {
-            // Together with its first statement, as a lean driver sends it.
+            // Pipeline `begin` with the first statement, as an efficient driver does.
             frontend::parse("", "begin", [], &mut self.out)?;
             self.execute("", &[])?;
         }
@@ -158,14 +159,14 @@ impl PostgresLink {
         Ok(())
     }
 
-    /// Writes that a prepared statement is to be carried out with these values.
+    /// Encodes the `Bind` and `Execute` messages for a prepared statement.
     fn execute(&mut self, name: &str, values: &[SqlValue]) -> TestResult<()> {
         let formats = values.iter().map(|value| match value {
             SqlValue::Number(_) => BINARY,
             SqlValue::Text(_) => TEXT,
         });
         let bound = frontend::bind("", name, formats, values, append, [TEXT], &mut self.out);
-        bound.map_err(|_| TestFailure::new("a value cannot be sent to PostgreSQL"))?;
+        bound.map_err(|_| TestFailure::new("cannot encode a parameter for PostgreSQL"))?;
         Ok(frontend::execute("", 0, &mut self.out)?)
     }
 
@@ -187,7 +188,7 @@ impl PostgresLink {
                 Message::ReadyForQuery(_) => return failure.map_or(Ok(()), Err),
                 Message::DataRow(_) => self.rows += 1,
                 Message::CommandComplete(body) => {
-                    // "UPDATE 1", "INSERT 0 1": the count stands last.
+                    // The row count is the last word of the tag, as in "UPDATE 1" or "INSERT 0 1".
                     let count = body.tag()?.rsplit(' ').next().and_then(|count| count.parse().ok());
                     self.changed = count.unwrap_or(0);
                 }
@@ -207,7 +208,7 @@ impl PostgresLink {
         let (rows, changed) = (self.rows, self.changed);
         let expected = sql::expected(action);
         Err(TestFailure::new(format!(
-            "PostgreSQL: {expected:?}, not {rows} rows, {changed} changed"
+            "PostgreSQL: expected {expected:?}, got {rows} rows returned and {changed} changed"
         )))
     }
 }
@@ -237,7 +238,7 @@ fn refuse_error(message: &Message) -> TestResult<()> {
             Err(TestFailure::new(format!("PostgreSQL: {}", words.join(" "))))
         }
         Message::AuthenticationCleartextPassword | Message::AuthenticationMd5Password(_) => {
-            Err(TestFailure::new("PostgreSQL wants a password"))
+            Err(TestFailure::new("PostgreSQL requires a password"))
         }
         _ => Ok(()),
     }

@@ -1,4 +1,5 @@
-//! What those cost who only connect: a handshake of TLS, and a crowd that comes and goes.
+//! Measures the cost of new connections: the CPU time of a TLS handshake, and the effect of
+//! connection churn.
 
 use super::idle::per_second;
 use super::{Fact, FactBound, Measure};
@@ -21,7 +22,7 @@ const HANDSHAKES: u32 = 1000;
 
 const RECORDS: u64 = 10_000;
 
-/// A hundred thousand connections a minute.
+/// The interval that gives 100,000 connections per minute.
 const BETWEEN_ATTEMPTS: Duration = Duration::from_micros(600);
 
 pub(super) struct ConnectionAttempts;
@@ -32,7 +33,8 @@ impl Measure for ConnectionAttempts {
     }
 
     fn summary(&self) -> &'static str {
-        "a handshake of TLS (ECDSA, P-256), and finds by 8 others while 100,000 connections a minute come and go"
+        "cost of a TLS handshake (ECDSA P-256), and find throughput of 8 connections under a \
+         churn of 100,000 connections per minute"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -47,7 +49,7 @@ impl Measure for ConnectionAttempts {
         settle(&processes)?;
         let before = usage(quired.process_id())?.cpu;
         for _ in 0..HANDSHAKES {
-            // Each knows nothing of those before it, which would make it shorter.
+            // Use a new client each time, so that no session is resumed.
             Connection::open_with(quired.address.port(), Some(&certificates.client(None)))?;
         }
         let took = usage(quired.process_id())?.cpu.saturating_sub(before);
@@ -66,22 +68,22 @@ impl Measure for ConnectionAttempts {
         }
         let each = took.as_secs_f64() * 1000.0 / f64::from(HANDSHAKES);
         Ok(vec![
-            Fact::new("the server's processor time for a handshake", each, "ms")
+            Fact::new("server CPU time per handshake", each, "ms")
                 .reaching(FactBound::AtMost(1.0)),
-            Fact::new("finds a second among a crowd, of those without", with / without, "x")
+            Fact::new("find throughput with vs. without churn", with / without, "x")
                 .reaching(FactBound::AtLeast(0.5)),
         ])
     }
 }
 
-/// Does something while others connect, and say nothing.
+/// Runs `work` while another thread keeps opening and closing connections.
 fn among_a_crowd<T>(address: SocketAddr, work: impl FnOnce() -> T) -> T {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let mut next = Instant::now();
             while !is_over.load(Ordering::Relaxed) {
-                // Being refused is as good.
+                // A refused connection counts too.
                 drop(TcpStream::connect(address));
                 next += BETWEEN_ATTEMPTS;
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));

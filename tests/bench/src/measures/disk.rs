@@ -1,4 +1,4 @@
-//! What a document takes on disk, once the store has come to rest.
+//! Measures the disk space per document after compaction has finished.
 
 use super::{Fact, FactBound, Measure};
 use crate::client::BenchClient;
@@ -21,8 +21,8 @@ impl Measure for DiskPerDocument {
     }
 
     fn summary(&self) -> &'static str {
-        "bytes on disk for each document, the log aside, when no compaction is left to do; 1 KiB of \
-         random letters, and 254 bytes of a business"
+        "disk bytes per document after compaction, excluding the log; for 1 KiB random documents \
+         and 254-byte order documents"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -36,7 +36,7 @@ impl Measure for DiskPerDocument {
             let of_quired = stored(options, dataset)?;
             let of_raw = of_quired / bytes as f64;
             facts.push(Fact::new(format!("{bytes} bytes: quired"), of_quired, "bytes"));
-            let fact = Fact::new(format!("{bytes} bytes: quired, of the raw BSON"), of_raw, "x");
+            let fact = Fact::new(format!("{bytes} bytes: quired vs. raw BSON"), of_raw, "x");
             facts.push(match dataset {
                 Dataset::Numbered => fact.reaching(FactBound::AtMost(1.06)),
                 _ => fact,
@@ -49,7 +49,7 @@ impl Measure for DiskPerDocument {
                 let what = format!("{bytes} bytes: PostgreSQL, with its primary key");
                 facts.push(Fact::new(what, of_postgres, "bytes"));
                 let ratio = of_quired / of_postgres;
-                let what = format!("{bytes} bytes: quired, of PostgreSQL");
+                let what = format!("{bytes} bytes: quired vs. PostgreSQL");
                 let fact = Fact::new(what, ratio, "x");
                 facts.push(match dataset {
                     Dataset::Business => fact.reaching(FactBound::AtMost(0.3)),
@@ -68,7 +68,7 @@ fn stored(options: &BenchOptions, dataset: Dataset) -> TestResult<f64> {
     client.load(dataset, options.records)?;
     client.command("admin", doc! { "fsync": 1 })?;
     settle(&TargetProcesses::These(vec![quired.process_id()]))?;
-    // What the memory tables hold goes to disk with an orderly end.
+    // A clean shutdown flushes the memtables.
     quired.stop()?;
     Ok(bytes_below(&quired.data().join("data"))? as f64 / options.records as f64)
 }

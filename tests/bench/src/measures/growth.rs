@@ -1,4 +1,4 @@
-//! What ten times the documents cost, all of them in the cache.
+//! Measures the slowdown with ten times as many documents, all of which fit in the cache.
 
 use super::{Fact, FactBound, Measure};
 use crate::client::BenchClient;
@@ -15,13 +15,13 @@ use quire_tests::{TestFailure, TestResult};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many times fewer documents the other server has.
+/// The size ratio between the large and the small server.
 const SMALLER: u64 = 10;
 
-/// Everything is there twice: the scan has a collection of its own.
+/// The data is loaded twice, because the scan uses its own collection.
 const DATASETS: [Dataset; 2] = [Dataset::SmallNumbered, Dataset::Business];
 
-/// What is asked for, with how many connections, and how much of its speed must be left.
+/// Entries of (workload, connections, minimum relative speed).
 const ASKED: [(&str, u16, f64); 4] = [
     ("find-by-id", 8, 0.75),
     ("update-inc", 8, 0.75),
@@ -37,8 +37,8 @@ impl Measure for SizeGrowth {
     }
 
     fn summary(&self) -> &'static str {
-        "speed (by median latencies) with all documents (254 bytes), of that with a tenth of them; \
-         for the scan that of documents looked at"
+        "relative speed (from median latency) with all documents (254 bytes) vs. a tenth of them; \
+         for the scan, per document examined"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -50,7 +50,7 @@ impl Measure for SizeGrowth {
         for (name, connections, reach) in ASKED {
             let mut ratios = Vec::new();
             for round in 0..options.rounds {
-                // The larger one has more to compact after its updates.
+                // Wait for compactions: the larger server has more to do after updates.
                 settle(&both)?;
                 let before = small.documents_per_second(options, name, connections, round)?;
                 settle(&both)?;
@@ -65,9 +65,9 @@ impl Measure for SizeGrowth {
     }
 }
 
-/// A server that has been loaded.
+/// A running server with its data loaded.
 struct Grown {
-    /// Ends with this.
+    /// The process is stopped when this is dropped.
     quired: Quired,
     target: BenchTarget,
     records: u64,
@@ -92,7 +92,7 @@ impl Grown {
             is_pinnable: false,
         };
         let grown = Grown { quired, target, records };
-        // Whatever is read first comes from disk.
+        // Warm the cache.
         for (name, connections, _) in ASKED {
             grown.documents_per_second(options, name, connections, options.rounds)?;
         }
@@ -107,7 +107,7 @@ impl Grown {
         window: u32,
     ) -> TestResult<f64> {
         let workload = workloads::by_name(name);
-        let workload = workload.ok_or_else(|| TestFailure::new(format!("there is no {name}")))?;
+        let workload = workload.ok_or_else(|| TestFailure::new(format!("unknown workload {name}")))?;
         let plan = LoadPlan {
             target: self.target.clone(),
             workload,
@@ -118,7 +118,7 @@ impl Grown {
             processor: None,
         };
         let driven = generator::drive(&plan, || Ok(()))?;
-        // Of scans that take a second few end within a window: their number would say little.
+        // Use the median latency: too few long scans finish in a window for a count to be accurate.
         let each = driven.latencies.quantile(0.5).as_secs_f64();
         let documents = workload.documents_per_operation(self.records);
         Ok(f64::from(connections) * documents as f64 / each)

@@ -1,4 +1,4 @@
-//! What connections cost that say nothing, and what they take from those that do.
+//! Measures the memory use of idle connections and their effect on active ones.
 
 use super::{Fact, FactBound, Measure};
 use crate::client::BenchClient;
@@ -20,11 +20,11 @@ use std::time::Duration;
 
 const IDLE: u32 = 10_000;
 
-/// For the windows before and after.
+/// The dataset size for the throughput measurements.
 const RECORDS: u64 = 10_000;
 const CONNECTIONS: u16 = 8;
 
-/// After it an idle connection has given back what it can.
+/// How long an idle connection needs to release its buffers.
 const CALM: Duration = Duration::from_secs(3);
 
 pub(super) struct IdleConnections;
@@ -35,7 +35,8 @@ impl Measure for IdleConnections {
     }
 
     fn summary(&self) -> &'static str {
-        "10,000 connections that have pinged once, and finds by 8 others without and with them"
+        "10,000 idle connections: memory per connection, and find throughput of 8 other \
+         connections with and without them"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -52,7 +53,7 @@ impl Measure for IdleConnections {
             store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
             is_pinnable: false,
         };
-        // The first window's warmth would otherwise count for the second.
+        // Warm up, so that the first measured window is not penalised.
         per_second(options, &target, "find-by-id", 1)?;
         let mut without = per_second(options, &target, "find-by-id", 2)?;
         std::thread::sleep(CALM);
@@ -61,7 +62,7 @@ impl Measure for IdleConnections {
         std::thread::sleep(CALM);
         let after = usage(quired.process_id())?.rss_bytes;
         let mut with = per_second(options, &target, "find-by-id", 3)?;
-        // In turns, so that one slow moment does not decide.
+        // Alternate the measurements, so that one slow period does not decide the result.
         for round in 0..options.rounds.saturating_sub(1) {
             with += per_second(options, &target, "find-by-id", 4 + 2 * round)?;
             connections.clear();
@@ -71,8 +72,8 @@ impl Measure for IdleConnections {
         }
         let each = after.saturating_sub(before) as f64 / 1024.0 / f64::from(IDLE);
         Ok(vec![
-            Fact::new("memory of each", each, "KiB").reaching(FactBound::AtMost(4.0)),
-            Fact::new("finds a second with them, of those without", with / without, "x")
+            Fact::new("memory per connection", each, "KiB").reaching(FactBound::AtMost(4.0)),
+            Fact::new("find throughput with vs. without them", with / without, "x")
                 .reaching(FactBound::AtLeast(0.95)),
         ])
     }
@@ -87,7 +88,7 @@ fn open(quired: &Quired) -> TestResult<Vec<BenchClient>> {
     (0..IDLE).map(one).collect()
 }
 
-/// How many operations of a workload a server takes.
+/// Runs a workload for one window and returns its operations per second.
 pub(super) fn per_second(
     options: &BenchOptions,
     target: &BenchTarget,
@@ -97,7 +98,7 @@ pub(super) fn per_second(
     let workload = workloads::by_name(name);
     let plan = LoadPlan {
         target: target.clone(),
-        workload: workload.ok_or_else(|| TestFailure::new(format!("there is no {name}")))?,
+        workload: workload.ok_or_else(|| TestFailure::new(format!("unknown workload {name}")))?,
         connections: CONNECTIONS,
         window,
         warm_up: Duration::from_millis(300),
@@ -111,7 +112,7 @@ pub(super) fn per_second(
 pub(super) fn allow_descriptors(wanted: u64) -> TestResult<()> {
     let limit = getrlimit(Resource::Nofile);
     if limit.maximum.is_some_and(|most| most < wanted) {
-        return Err(TestFailure::new(format!("{wanted} descriptors are needed (ulimit -Hn)")));
+        return Err(TestFailure::new(format!("this measurement needs {wanted} file descriptors; raise the hard limit (ulimit -Hn)")));
     }
     if limit.current.is_some_and(|now| now < wanted) {
         let raised = Rlimit { current: Some(wanted), maximum: limit.maximum };

@@ -1,9 +1,8 @@
-//! What change streams cost those who write when each of them hears of each change.
+//! Measures the cost to writers of 1,000 change streams that each receive every change.
 //!
-//! Owns the thousand clients, which share a thread. With a thread each they all want a processor at once whenever
-//! something was written, and the system lets them go before the server and the load: that would measure the
-//! clients, who are on other machines mostly. What so many replies take by themselves is seen by as many
-//! clients that find a document at the same pace.
+//! The stream clients share one thread. With a thread each, they would all wake on every write and
+//! starve the server, which would measure the clients instead. As a baseline for the cost of the
+//! replies alone, the same number of clients run `find` at the same rate.
 
 use super::idle::{allow_descriptors, per_second};
 use super::streams::{WATCHED, start};
@@ -30,7 +29,7 @@ use tokio::task::{LocalSet, spawn_local};
 
 const CLIENTS: u32 = 1000;
 
-/// Between two documents that are written: each is a reply to every stream.
+/// The interval between inserts. Each insert causes a reply on every stream.
 const PACE: Duration = Duration::from_millis(50);
 
 pub(super) struct ListeningStreams;
@@ -41,8 +40,8 @@ impl Measure for ListeningStreams {
     }
 
     fn summary(&self) -> &'static str {
-        "1,000 change streams that hear of up to 20 documents a second, and inserts into their collection and \
-         into another one without and with them"
+        "1,000 change streams that receive up to 20 events per second; inserts into the watched \
+         collection and into another one, with and without the streams"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -65,38 +64,38 @@ impl Measure for ListeningStreams {
         let elsewhere = |some: &Attended| some.per_second / without.per_second;
         let own = with.pace() / without.pace();
         Ok(vec![
-            Fact::new("median until a stream tells of a document", median(&with.heard.told), "ms")
+            Fact::new("median event delivery latency", median(&with.heard.told), "ms")
                 .reaching(FactBound::AtMost(50.0)),
             Fact::new(
-                "inserts a second elsewhere with them, of those without",
+                "unwatched insert throughput with vs. without streams",
                 elsewhere(with),
                 "x",
             )
             .reaching(FactBound::AtLeast(0.7)),
-            Fact::new("documents that they hear of a second, of those without", own, "x")
+            Fact::new("watched insert rate with vs. without streams", own, "x")
                 .reaching(FactBound::AtLeast(0.7)),
-            Fact::new("median of an insert that they hear of", median(&with.written), "ms"),
-            Fact::new("median of the same insert without them", median(&without.written), "ms"),
-            Fact::new("replies to them", with.replies(), "/s"),
-            Fact::new("replies to as many clients that find a document", finds.replies(), "/s"),
-            Fact::new("inserts a second elsewhere with those", elsewhere(finds), "x"),
+            Fact::new("median watched insert latency with streams", median(&with.written), "ms"),
+            Fact::new("median watched insert latency without streams", median(&without.written), "ms"),
+            Fact::new("replies to the streams", with.replies(), "/s"),
+            Fact::new("replies to the same number of find clients", finds.replies(), "/s"),
+            Fact::new("unwatched insert throughput with vs. without find clients", elsewhere(finds), "x"),
         ])
     }
 }
 
-/// Who is there beside those that write.
+/// The background clients that run alongside the writers.
 #[derive(Clone, Copy)]
 enum Audience {
     Nobody,
     Streams,
-    /// The yardstick: each finds a document as often as the streams are told of one.
+    /// The baseline: clients that run `find` at the rate at which streams receive events.
     Finds,
 }
 
-/// What an audience was told.
+/// The replies that the background clients received.
 struct Heard {
     replies: u64,
-    /// How long each document took to each stream.
+    /// The delivery latency of each event on each stream.
     told: Histogram,
 }
 
@@ -105,7 +104,7 @@ impl Heard {
         Heard { replies: 0, told: Histogram::new() }
     }
 
-    /// Takes in a reply that came now. The server's clock is this one.
+    /// Records a reply that has just arrived. The server runs on this machine, so the clocks agree.
     fn note(&mut self, reply: RawDoc<'_>) {
         self.replies += 1;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -120,12 +119,12 @@ impl Heard {
     }
 }
 
-/// What was seen while an audience was there.
+/// The results measured with one kind of background client.
 struct Attended {
-    /// The work beside it, the sum over all windows.
+    /// The throughput of the concurrent workload, summed over all windows.
     per_second: f64,
     heard: Heard,
-    /// How long the writer waited for each answer.
+    /// The latencies of the inserts into the watched collection.
     written: Histogram,
     writing: Duration,
 }
@@ -144,7 +143,7 @@ impl Attended {
         self.writing += other.writing;
     }
 
-    /// Documents that the writer had on disk in a second.
+    /// Returns the inserts per second into the watched collection.
     fn pace(&self) -> f64 {
         self.written.total() as f64 / self.writing.as_secs_f64()
     }
@@ -154,7 +153,7 @@ impl Attended {
     }
 }
 
-/// Does some work while an audience is there, and somebody writes what streams hear of.
+/// Runs `work` with background clients and a writer that inserts into the watched collection.
 fn attended(
     address: SocketAddr,
     audience: Audience,
@@ -165,11 +164,11 @@ fn attended(
         let (is_ready, ready) = channel();
         let over = is_over.clone();
         let attending = scope.spawn(move || attend(address, audience, &is_ready, &over));
-        // Opening them is no part of it. Who fails says so by his end.
+        // Exclude connection setup from the measurement. A failed thread drops its sender.
         let are_there = ready.recv().is_ok();
         let writing = scope.spawn(|| write(address, &is_over));
         let worked =
-            if are_there { work() } else { Err(TestFailure::new("the clients did not come")) };
+            if are_there { work() } else { Err(TestFailure::new("the background clients failed to connect")) };
         is_over.store(true, Ordering::Relaxed);
         let heard = attending.join().map_err(|_| TestFailure::new("the clients panicked"))??;
         let writing = writing.join().map_err(|_| TestFailure::new("the writer panicked"))?;
@@ -178,7 +177,7 @@ fn attended(
     })
 }
 
-/// Writes at a pace until all is over; how long each document took, and all of them together.
+/// Inserts at a fixed pace until stopped. Returns the latencies and the total time.
 fn write(address: SocketAddr, is_over: &AtomicBool) -> TestResult<(Histogram, Duration)> {
     let mut client = BenchClient::connect(address)?;
     let (mut written, begun) = (Histogram::new(), Instant::now());
@@ -192,7 +191,7 @@ fn write(address: SocketAddr, is_over: &AtomicBool) -> TestResult<(Histogram, Du
     Ok((written, begun.elapsed()))
 }
 
-/// Has an audience on this thread until all is over.
+/// Runs the background clients on this thread until stopped.
 fn attend(
     address: SocketAddr,
     audience: Audience,
@@ -208,7 +207,7 @@ fn attend(
         for number in 0..count {
             clients.push(AudienceClient::open(address, audience, number).await?);
         }
-        // Nobody waits for it any more when all is over.
+        // The receiver may already be gone.
         let _ = is_ready.send(());
         let run = |client: AudienceClient| spawn_local(client.run(is_over.clone(), heard.clone()));
         let tasks: Vec<_> = clients.into_iter().map(run).collect();
@@ -221,12 +220,12 @@ fn attend(
     Ok(heard.replace(Heard::new()))
 }
 
-/// One of them. It sends the same request again and again.
+/// A background client, which repeats one request.
 struct AudienceClient {
     stream: TcpStream,
     frames: FrameBuffer,
     request: Vec<u8>,
-    /// Before the first request, so that not all come at once, and before each other one.
+    /// The pause before the first request, which staggers the clients, and before each later one.
     pauses: (Duration, Duration),
 }
 
@@ -273,7 +272,7 @@ impl AudienceClient {
             let message = self.frames.next_message(MESSAGE_BYTES_MAX);
             if let Some(message) = message.map_err(|e| TestFailure::new(e.to_string()))? {
                 let reply = ClientReply::decode(message, DecodeLimits::default())
-                    .map_err(|fault| TestFailure::new(format!("no reply: {fault}")))?;
+                    .map_err(|fault| TestFailure::new(format!("invalid reply: {fault}")))?;
                 let is_ok = reply.body().get("ok").and_then(as_exact_i64) == Some(1);
                 return match is_ok {
                     true => Ok(reply),
@@ -296,10 +295,10 @@ fn message_of(mut command: Document) -> Vec<u8> {
     out
 }
 
-/// What reads on from a stream that was opened.
+/// Builds the `getMore` request for an opened change stream.
 fn request_of_stream(opened: &ClientReply) -> TestResult<Vec<u8>> {
     let cursor = opened.body().get("cursor").and_then(RawValue::as_document);
     let id = cursor.and_then(|cursor| as_exact_i64(cursor.get("id")?));
-    let id = id.ok_or_else(|| TestFailure::new("a stream has no cursor"))?;
+    let id = id.ok_or_else(|| TestFailure::new("the change stream reply has no cursor id"))?;
     Ok(message_of(doc! { "getMore": id, "collection": WATCHED, "maxTimeMS": 1000 }))
 }

@@ -1,4 +1,5 @@
-//! What a measurement takes on disk in a time series, beside the same documents in an ordinary collection.
+//! Measures the disk space per measurement in a time series collection and in an ordinary
+//! collection.
 
 use super::disk::bytes_below;
 use super::{Fact, FactBound, Measure};
@@ -11,7 +12,7 @@ use crate::target::TargetProcesses;
 use quire_bson::{DateTime, Document, ObjectId, doc};
 use quire_tests::TestResult;
 
-/// A day, one a second.
+/// One measurement per second for a day.
 const MEASUREMENTS: u32 = 24 * 60 * 60;
 const BATCH: usize = 1000;
 
@@ -30,8 +31,9 @@ impl Measure for DiskPerMeasurement {
     }
 
     fn summary(&self) -> &'static str {
-        "bytes on disk for each of a sensor's values of a day, one a second, in a time series with its index, and in \
-         an ordinary collection without one; what an empty store takes is left out"
+        "disk bytes per measurement for one day of per-second sensor data, in a time series \
+         collection with its index and in an ordinary collection without one; excludes the size \
+         of an empty store"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -43,7 +45,7 @@ impl Measure for DiskPerMeasurement {
         Ok(vec![
             Fact::new("time series", series, "bytes"),
             Fact::new("ordinary collection", ordinary, "bytes"),
-            Fact::new("time series, of the ordinary collection", series / ordinary, "x")
+            Fact::new("time series vs. ordinary collection", series / ordinary, "x")
                 .reaching(FactBound::AtMost(1.0 / 3.0)),
         ])
     }
@@ -71,7 +73,7 @@ fn stored(options: &BenchOptions, kept: Kept) -> TestResult<u64> {
     bytes_below(&quired.data().join("data"))
 }
 
-/// What a thermometer says: slowly up and down, and never quite still.
+/// Generates a temperature reading: a slow drift with noise.
 fn measurement(second: u32) -> Document {
     let noise = second.wrapping_mul(2_654_435_761) >> 26;
     let hundredths = 2000 + second / 1000 * 7 + noise;

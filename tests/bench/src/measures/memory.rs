@@ -1,4 +1,4 @@
-//! What a node takes of memory: with nothing to do, and with more documents than its cache holds.
+//! Measures a node's memory use when idle, and under load with more data than its cache holds.
 
 use super::{Fact, FactBound, Measure};
 use crate::client::BenchClient;
@@ -17,10 +17,10 @@ use std::time::Duration;
 
 const MIB: f64 = (1 << 20) as f64;
 
-/// The memory setting of the node under load, in GiB.
+/// The cache size of the node under load.
 const SETTING_GIB: f64 = 0.25;
 
-/// More than the setting holds.
+/// More documents than fit in the cache.
 const RECORDS: u64 = 400_000;
 const CONNECTIONS: u16 = 64;
 
@@ -52,8 +52,8 @@ impl Measure for NodeUnderLoad {
     }
 
     fn summary(&self) -> &'static str {
-        "memory of a node with a cache of 0.25 GiB and 400,000 documents of 1 KiB, after reads and \
-         updates of 64 connections"
+        "memory of a node with a 0.25 GiB cache and 400,000 documents of 1 KiB, under reads and \
+         updates from 64 connections"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -70,7 +70,7 @@ impl Measure for NodeUnderLoad {
                 store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
                 is_pinnable: false,
             },
-            workload: workload.ok_or_else(|| TestFailure::new("there is no such mix"))?,
+            workload: workload.ok_or_else(|| TestFailure::new("unknown workload ycsb-a"))?,
             connections: CONNECTIONS,
             window: 1,
             warm_up: Duration::ZERO,
@@ -82,7 +82,7 @@ impl Measure for NodeUnderLoad {
         let setting = SETTING_GIB * 1024.0 * MIB;
         Ok(vec![
             Fact::new("resident", rss / MIB, "MiB"),
-            Fact::new("of its setting", rss / setting, "x").reaching(FactBound::AtMost(1.25)),
+            Fact::new("resident vs. cache size", rss / setting, "x").reaching(FactBound::AtMost(1.25)),
         ])
     }
 }

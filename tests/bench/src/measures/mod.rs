@@ -1,6 +1,6 @@
-//! What is no load: memory, starting, sizes. A measure is one file here and one line in [`ALL`].
+//! The measurements other than load tests: memory, startup time and sizes.
 //!
-//! Owns the list. What they find has one form, [`crate::measure`].
+//! To add one, add a file here and an entry in [`ALL`].
 
 mod attempts;
 mod disk;
@@ -17,7 +17,7 @@ mod transactions;
 
 pub(crate) use crate::measure::{Fact, FactBound, Measure};
 
-/// Every measure, in the order they are taken.
+/// All measurements, in the order in which they run.
 pub(crate) static ALL: &[&dyn Measure] = &[
     &idle::IdleConnections,
     &streams::IdleStreams,
@@ -35,7 +35,7 @@ pub(crate) static ALL: &[&dyn Measure] = &[
     &measurements::DiskPerMeasurement,
 ];
 
-/// The measure `name`.
+/// Looks up a measurement by name.
 pub(crate) fn by_name(name: &str) -> Option<&'static dyn Measure> {
     ALL.iter().copied().find(|measure| measure.name() == name)
 }

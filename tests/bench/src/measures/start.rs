@@ -1,4 +1,4 @@
-//! How long a start takes until the first ping is answered, or the first transaction committed.
+//! Measures the startup time until the first ping or the first committed transaction.
 
 use super::{Fact, FactBound, Measure};
 use crate::client::BenchClient;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 const STARTS: usize = 5;
 
-/// How many times fewer documents the other store has.
+/// The size ratio between the large and the small store.
 const SMALLER: u64 = 10;
 
 pub(super) struct StartTime;
@@ -22,9 +22,9 @@ impl Measure for StartTime {
     }
 
     fn summary(&self) -> &'static str {
-        "from the process's start to its first answered ping, after a clean end and after kill -9, \
-         with all documents (254 bytes) and with a tenth of them; and to its first committed transaction \
-         on an empty directory"
+        "time from process start to the first ping reply, after a clean shutdown and after kill \
+         -9, with all documents (254 bytes) and with a tenth of them; and to the first committed \
+         transaction on an empty directory"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -33,23 +33,23 @@ impl Measure for StartTime {
         let ratio = clean / clean_small;
         let committed = first_commit(options)?;
         Ok(vec![
-            Fact::new("after a clean end", clean, "ms").reaching(FactBound::AtMost(150.0)),
-            Fact::new("of that with a tenth", ratio, "x").reaching(FactBound::AtMost(1.2)),
+            Fact::new("after a clean shutdown", clean, "ms").reaching(FactBound::AtMost(150.0)),
+            Fact::new("all documents vs. a tenth", ratio, "x").reaching(FactBound::AtMost(1.2)),
             Fact::new("after kill -9, log replay included", killed, "ms")
                 .reaching(FactBound::AtMost(1000.0)),
-            Fact::new("after kill -9 with a tenth", killed_small, "ms"),
-            Fact::new("with no data, to a committed transaction", committed, "ms")
+            Fact::new("after kill -9, with a tenth of the documents", killed_small, "ms"),
+            Fact::new("empty directory, until the first commit", committed, "ms")
                 .reaching(FactBound::AtMost(300.0)),
         ])
     }
 }
 
-/// Medians in milliseconds.
+/// Returns the median startup times in milliseconds after a clean shutdown and after a kill.
 fn starts(options: &BenchOptions, records: u64) -> TestResult<(f64, f64)> {
     let launch = ServerLaunch::new(&options.quired);
     let mut quired = Quired::start(&launch, &options.directory, "starts")?;
     BenchClient::connect(quired.address)?.load(Dataset::Business, records)?;
-    // What the load has left in the log is there at the first of these.
+    // The first restart replays the log entries left by the load.
     quired.kill();
     let mut killed = vec![quired.restart()?];
     for _ in 1..STARTS {
@@ -64,7 +64,7 @@ fn starts(options: &BenchOptions, records: u64) -> TestResult<(f64, f64)> {
     Ok((median_millis(clean), median_millis(killed)))
 }
 
-/// The median in milliseconds until a process that finds nothing has committed a transaction.
+/// Returns the median milliseconds from starting on an empty directory to a committed transaction.
 fn first_commit(options: &BenchOptions) -> TestResult<f64> {
     let launch = ServerLaunch::new(&options.quired);
     let mut taken = Vec::new();

@@ -1,5 +1,5 @@
-//! How long a test waits for its data: databases that are saved, restored and forked, and collections that are
-//! dropped and made again.
+//! Measures test fixture resets: saving, restoring and forking named snapshots, and dropping and
+//! recreating collections.
 
 use super::start::median_millis;
 use super::{Fact, FactBound, Measure};
@@ -14,20 +14,20 @@ use quire_tests::{TestFailure, TestResult};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// As the packages for tests start it.
+/// The options with which the test helper packages start the server.
 pub(super) const FOR_TESTS: [&str; 4] =
     ["--storageEngine", "inMemory", "--setParameter", "enableTestCommands=1"];
 
 const ON_DISK: [&str; 2] = ["--setParameter", "enableTestCommands=1"];
 
-/// What is saved: three indexes each, besides those on `_id`.
+/// Number of collections in the snapshot. Each has three secondary indexes.
 const COLLECTIONS: u64 = 100;
 const FIELDS: [&str; 3] = ["user", "created", "city"];
 
-/// The documents of one insert while loading.
+/// Number of documents per insert while loading.
 const BATCH_DOCUMENTS: u64 = 2000;
 
-/// How often each is saved, restored and forked.
+/// Number of repetitions of save, restore and fork.
 const TIMES: usize = 21;
 
 const SHOP: &str = "shop";
@@ -40,7 +40,8 @@ impl Measure for SavedStates {
     }
 
     fn summary(&self) -> &'static str {
-        "all documents (254 bytes) in 100 collections with 300 indexes: to save, restore and fork them (medians)"
+        "median time to save, restore and fork a named snapshot of all documents (254 bytes) in \
+         100 collections with 300 indexes"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -88,7 +89,7 @@ fn load(client: &mut BenchClient, records: u64) -> TestResult<()> {
     Ok(())
 }
 
-/// Does all three again and again, with something to restore each time.
+/// Repeatedly saves, restores and forks, changing the data before each restore.
 fn take(client: &mut BenchClient, records: u64) -> TestResult<Taken> {
     let wanted = records / COLLECTIONS * COLLECTIONS;
     let mut taken = Taken::default();
@@ -107,7 +108,7 @@ fn take(client: &mut BenchClient, records: u64) -> TestResult<Taken> {
             let reply = client.command(database, doc! { "count": collection(0) })?;
             check_count(&reply, "n", records / COLLECTIONS)?;
         }
-        // A test is over: its fork goes, and the next one saves anew.
+        // Clean up as a test would: drop the fork and the snapshot.
         client.command(&fork, doc! { "dropDatabase": 1 })?;
         client.command("admin", doc! { "quireDropSnapshot": state })?;
     }
@@ -120,7 +121,8 @@ fn timed(client: &mut BenchClient, command: Document) -> TestResult<(Duration, D
     Ok((begun.elapsed(), reply))
 }
 
-/// A state that lacks something would be quick to save. The server's own documents may be in it too.
+/// Checks a document count, since an incomplete snapshot would be misleadingly fast. System
+/// documents may add to the count.
 fn check_count(reply: &Document, field: &str, wanted: u64) -> TestResult<()> {
     let reply = DocBuf::from(reply);
     let seen = reply.as_raw().get(field).and_then(as_exact_i64);
@@ -142,8 +144,8 @@ impl Measure for CollectionResets {
     }
 
     fn summary(&self) -> &'static str {
-        "to drop 25 collections and make them again with 4 indexes each, 1,000 times, with a command for each \
-         making, and one for each drop or for all: by one connection in turn, and by 25 at once"
+        "time to drop 25 collections and recreate them with 4 indexes each, 1,000 times; dropping \
+         each collection or the whole database, from one connection or from 25 concurrently"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -151,20 +153,20 @@ impl Measure for CollectionResets {
         let mut facts = Vec::new();
         for (place, words) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
             let quired = Quired::start(&launch.with(words), &options.directory, "resets")?;
-            for (how, reset) in [("each", drop_each as Reset), ("their database", drop_database)] {
+            for (how, reset) in [("each", drop_each as Reset), ("the database", drop_database)] {
                 let took = repeated(quired.address, reset)?.as_secs_f64();
                 let fact = Fact::new(format!("{place}, by dropping {how}"), took, "s");
                 facts.push(fact);
             }
             let at_once = resets_at_once(quired.address)?.as_secs_f64();
-            let fact = Fact::new(format!("{place}, by dropping each, all at once"), at_once, "s");
+            let fact = Fact::new(format!("{place}, by dropping each, concurrently"), at_once, "s");
             facts.push(fact);
         }
         Ok(facts)
     }
 }
 
-/// What a test suite does between two tests.
+/// The reset that a test suite runs between two tests.
 type Reset = fn(&mut BenchClient) -> TestResult<()>;
 
 fn repeated(address: SocketAddr, reset: Reset) -> TestResult<Duration> {
@@ -189,7 +191,8 @@ fn drop_database(client: &mut BenchClient) -> TestResult<()> {
     make(client)
 }
 
-/// As `Promise.all` has a driver do it: one thread sends over a pool of connections, and then awaits all replies.
+/// Resets concurrently, like a driver under `Promise.all`: one thread sends on a pool of
+/// connections, then awaits all replies.
 fn resets_at_once(address: SocketAddr) -> TestResult<Duration> {
     let pool = (0..DROPPED).map(|_| BenchClient::connect(address));
     let mut pool = pool.collect::<TestResult<Vec<_>>>()?;

@@ -1,4 +1,5 @@
-//! What change streams cost that hear of nothing: memory, time at rest, and what they take from those who write.
+//! Measures the cost of idle change streams: memory, idle CPU time, and the effect on writes to
+//! other collections.
 
 use super::idle::{allow_descriptors, per_second};
 use super::{Fact, FactBound, Measure};
@@ -18,17 +19,16 @@ use std::time::Duration;
 
 const IDLE: u32 = 10_000;
 
-/// What all streams are on. The load writes elsewhere.
+/// The collection that all streams watch. The load writes to another one.
 pub(super) const WATCHED: &str = "watched";
 
-/// After it a waiting connection has given back what it can.
+/// How long a waiting connection needs to release its buffers.
 const CALM: Duration = Duration::from_secs(3);
 
-/// How long nobody does anything while processor time is looked at, which the system counts in hundredths of a
-/// second.
+/// The interval over which idle CPU time is measured. The kernel counts it in units of 10 ms.
 const REST: Duration = Duration::from_secs(3);
 
-/// For the store of the load, which only inserts.
+/// A nominal dataset size; the workload only inserts.
 const RECORDS: u64 = 1000;
 
 pub(super) struct IdleStreams;
@@ -39,14 +39,14 @@ impl Measure for IdleStreams {
     }
 
     fn summary(&self) -> &'static str {
-        "10,000 change streams that wait on one collection: their memory, their processor time while nobody \
-         writes, and inserts into another without and with them"
+        "10,000 idle change streams on one collection: memory, idle CPU use, and inserts into \
+         another collection with and without them"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
         allow_descriptors(u64::from(IDLE) + 1000)?;
         let (quired, target) = start(options, "idle-streams")?;
-        // The first window's warmth would otherwise count for the second.
+        // Warm up, so that the first measured window is not penalised.
         per_second(options, &target, "insert", 0)?;
         let (mut with, mut without) = (ServerWork::default(), ServerWork::default());
         let (mut bytes, mut at_rest) = (0, Duration::ZERO);
@@ -72,22 +72,21 @@ impl Measure for IdleStreams {
         let busy = at_rest.as_secs_f64() / rested * 100.0;
         let (speed, cost) = (with.per_second / without.per_second, with.cost() / without.cost());
         Ok(vec![
-            Fact::new("memory of each, with its connection", each, "KiB")
+            Fact::new("memory per stream, including its connection", each, "KiB")
                 .reaching(FactBound::AtMost(16.0)),
-            Fact::new("of a processor while nobody writes", busy, "%")
+            Fact::new("CPU use while idle, of one core", busy, "%")
                 .reaching(FactBound::AtMost(1.0)),
-            Fact::new("inserts a second with them, of those without", speed, "x")
+            Fact::new("insert throughput with vs. without them", speed, "x")
                 .reaching(FactBound::AtLeast(0.95)),
-            Fact::new("processor time of an insert with them, of one without", cost, "x")
+            Fact::new("CPU time per insert with vs. without them", cost, "x")
                 .reaching(FactBound::AtMost(1.1)),
         ])
     }
 }
 
-/// What a server did in windows of one length.
+/// The throughput and CPU time of a server, summed over equally long windows.
 #[derive(Default)]
 struct ServerWork {
-    /// The sum over all windows.
     per_second: f64,
     cpu: Duration,
 }
@@ -100,7 +99,7 @@ impl ServerWork {
         Ok(())
     }
 
-    /// Its processor time for each operation, in a unit that all such windows share.
+    /// Returns a value proportional to the CPU time per operation.
     fn cost(&self) -> f64 {
         self.cpu.as_secs_f64() / self.per_second
     }
@@ -118,7 +117,7 @@ pub(super) fn start(options: &BenchOptions, name: &str) -> TestResult<(Quired, B
     Ok((quired, target))
 }
 
-/// A stream that waits for as long as its connection is there.
+/// Opens a change stream and leaves a `getMore` waiting on it.
 fn wait(address: SocketAddr) -> TestResult<BenchClient> {
     let mut client = BenchClient::connect(address)?;
     let stages = vec![doc! { "$changeStream": {} }];

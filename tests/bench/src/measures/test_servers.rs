@@ -1,5 +1,5 @@
-//! What a server costs that lives for one run of tests: until its first answer, as a set of three, and in memory when
-//! there are many.
+//! Measures short-lived test servers: time to the first reply, time to form a replica set of three,
+//! and the memory of many instances.
 
 use super::start::median_millis;
 use super::states::FOR_TESTS;
@@ -16,10 +16,10 @@ const STARTS: usize = 11;
 const MEMBERS: usize = 3;
 const MANY: usize = 50;
 
-/// After it a server that was started has come to rest.
+/// How long a new server needs to become idle.
 const CALM: Duration = Duration::from_secs(2);
 
-/// How long a set may take to have a primary.
+/// Timeout for electing a primary.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) struct TestServers;
@@ -30,8 +30,9 @@ impl Measure for TestServers {
     }
 
     fn summary(&self) -> &'static str {
-        "servers as the packages for tests start them, in memory: until the first answered ping, until three are a \
-         set that has taken a write of a majority (medians), and the memory of fifty that are idle"
+        "in-memory servers as the test helper packages start them: median time to the first ping \
+         reply and to the first majority write in a replica set of three, and the memory of 50 \
+         idle servers"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -46,16 +47,16 @@ impl Measure for TestServers {
         }
         let bytes = memory_of_many(&launch, options)? as f64;
         Ok(vec![
-            Fact::new("first answer", median_millis(alone), "ms")
+            Fact::new("first reply", median_millis(alone), "ms")
                 .reaching(FactBound::AtMost(100.0)),
-            Fact::new("first write of a set of three", median_millis(sets), "ms")
+            Fact::new("first write in a replica set of three", median_millis(sets), "ms")
                 .reaching(FactBound::AtMost(250.0)),
-            Fact::new("fifty servers", bytes / 1e6, "MB").reaching(FactBound::AtMost(1000.0)),
+            Fact::new("memory of 50 servers", bytes / 1e6, "MB").reaching(FactBound::AtMost(1000.0)),
         ])
     }
 }
 
-/// Starts several servers at once.
+/// Starts several servers concurrently.
 fn start_many(
     launch: &ServerLaunch,
     options: &BenchOptions,
@@ -79,7 +80,7 @@ fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Durati
     let launch = launch.with(&["--replSet", SET_NAME]);
     let begun = Instant::now();
     let members = start_many(&launch, options, "set", MEMBERS)?;
-    let Some(first) = members.first() else { return Err(TestFailure::new("there is no member")) };
+    let Some(first) = members.first() else { return Err(TestFailure::new("the replica set has no members")) };
     let hosts: Vec<Document> = (0..)
         .zip(&members)
         .map(|(id, member): (i32, _)| doc! { "_id": id, "host": member.address.to_string() })
@@ -93,7 +94,7 @@ fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Durati
     };
     while !is_primary(&mut client)? {
         if begun.elapsed() > PATIENCE {
-            return Err(TestFailure::new("the set has no primary"));
+            return Err(TestFailure::new("timed out waiting for a primary"));
         }
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -103,7 +104,7 @@ fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Durati
     Ok(begun.elapsed())
 }
 
-/// What fifty servers take together; what they share counts once.
+/// Returns the total memory of 50 servers, counting shared pages once.
 fn memory_of_many(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<u64> {
     let servers = start_many(launch, options, "many", MANY)?;
     std::thread::sleep(CALM);

@@ -1,4 +1,4 @@
-//! What transactions cost that nobody goes on with.
+//! Measures the cost of idle open transactions.
 
 use super::idle::per_second;
 use super::{Fact, FactBound, Measure};
@@ -14,10 +14,10 @@ use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::TestResult;
 use std::sync::Arc;
 
-/// All but a few of those that a server lets be open.
+/// Slightly below the server's limit on open transactions.
 const OPEN: u32 = 9_900;
 
-/// For the store of the load, which only inserts.
+/// A nominal dataset size; the workload only inserts.
 const RECORDS: u64 = 1000;
 
 const COLLECTION: &str = "kept";
@@ -30,8 +30,8 @@ impl Measure for IdleTransactions {
     }
 
     fn summary(&self) -> &'static str {
-        "9,900 open transactions that have inserted one document each, and inserts by others without and with \
-         them"
+        "9,900 idle transactions with one insert each: memory, and insert throughput of other \
+         clients with and without them"
     }
 
     fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
@@ -47,7 +47,7 @@ impl Measure for IdleTransactions {
         };
         let mut client = BenchClient::connect(quired.address)?;
         client.command(DATABASE, doc! { "create": COLLECTION })?;
-        // The first window's warmth would otherwise count for the second.
+        // Warm up, so that the first measured window is not penalised.
         per_second(options, &target, "insert", 0)?;
         let (mut with, mut without, mut bytes) = (0.0, 0.0, 0);
         for round in 0..options.rounds {
@@ -68,14 +68,14 @@ impl Measure for IdleTransactions {
         }
         let each = bytes as f64 / 1024.0 / f64::from(OPEN);
         Ok(vec![
-            Fact::new("memory of each", each, "KiB").reaching(FactBound::AtMost(16.0)),
-            Fact::new("inserts a second with them, of those without", with / without, "x")
+            Fact::new("memory per transaction", each, "KiB").reaching(FactBound::AtMost(16.0)),
+            Fact::new("insert throughput with vs. without them", with / without, "x")
                 .reaching(FactBound::AtLeast(0.9)),
         ])
     }
 }
 
-/// The first statement of a transaction.
+/// Builds an insert that starts a transaction.
 fn begin(session: u32, number: i64) -> Document {
     let insert = doc! { "insert": COLLECTION, "documents": [{ "text": "x".repeat(100) }] };
     let mut command = within(insert, session, number);

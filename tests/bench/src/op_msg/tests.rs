@@ -1,4 +1,4 @@
-//! Tests of what is sent and of what counts as an answer.
+//! Tests for the encoding of requests and the checking of replies.
 
 use super::*;
 use crate::workloads;
@@ -13,7 +13,7 @@ fn stream(window: u32, connection: u16) -> Stream {
 }
 
 #[test]
-fn every_workload_writes_requests_that_a_server_accepts() {
+fn every_workload_encodes_valid_requests() {
     for workload in workloads::ALL {
         let mut actions = (workload.actions)(stream(1, 2));
         let mut writer = RequestWriter::new(stream(1, 2), Concern::Journalled);
@@ -31,7 +31,7 @@ fn every_workload_writes_requests_that_a_server_accepts() {
 }
 
 #[test]
-fn the_canned_reply_passes_the_check_and_a_failure_does_not() {
+fn canned_replies_pass_and_failures_fail() {
     let failure = DocBuf::from(&doc! { "ok": 0.0, "code": 59 });
     for workload in workloads::ALL {
         let action = (workload.actions)(stream(1, 2)).next();
@@ -41,7 +41,7 @@ fn the_canned_reply_passes_the_check_and_a_failure_does_not() {
 }
 
 #[test]
-fn a_write_error_or_a_wrong_count_is_a_fault() {
+fn write_error_or_wrong_count_is_fault() {
     let with_errors = DocBuf::from(&doc! { "n": 1, "writeErrors": [], "ok": 1.0 });
     assert!(write_fault(with_errors.as_raw(), 1).is_some());
     let none_written = DocBuf::from(&doc! { "n": 0, "ok": 1.0 });
@@ -49,13 +49,13 @@ fn a_write_error_or_a_wrong_count_is_a_fault() {
 }
 
 #[test]
-fn too_few_documents_are_a_fault() {
+fn short_batch_is_fault() {
     assert!(batch_fault(canned_batch(99).as_raw(), 100).is_some());
     assert!(batch_fault(canned_batch(100).as_raw(), 100).is_none());
 }
 
 #[test]
-fn no_two_streams_insert_the_same_id() {
+fn inserted_ids_are_unique_across_streams() {
     let mut seen = HashSet::new();
     for (window, connection) in [(1, 0), (1, 1), (2, 0), (65_536, 0)] {
         let mut writer = RequestWriter::new(stream(window, connection), Concern::Majority);

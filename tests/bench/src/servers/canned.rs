@@ -1,8 +1,8 @@
-//! The wire's ceiling: a server that reads requests as the real one does and always answers the same.
+//! The network baseline: a server that parses requests like the real one and always sends the same
+//! reply.
 //!
-//! Owns both ends of it: the child process (this binary, started again) and the handle of it. It cuts,
-//! decodes and validates messages with the server's own code on the same kind of runtime; what the
-//! real server does beyond that is what the ratio shows.
+//! It runs as a child process of the benchmark binary. It uses the real server's framing, decoding,
+//! validation and runtime, so the ratio shows the cost of everything else.
 
 use crate::op_msg;
 use crate::stream::{Store, Stream};
@@ -18,10 +18,10 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The canned server's process. It ends when this is dropped, or when we die.
+/// The canned server's process, which exits when this is dropped or the benchmark dies.
 pub(crate) struct CannedServer {
     child: Child,
-    /// The child ends when this closes.
+    /// The child exits when this pipe closes.
     stdin: Option<ChildStdin>,
     pub(crate) address: SocketAddr,
 }
@@ -52,12 +52,12 @@ impl CannedServer {
 impl Drop for CannedServer {
     fn drop(&mut self) {
         drop(self.stdin.take());
-        // Nothing depends on how it ended.
+        // The exit status is irrelevant.
         let _ = self.child.wait();
     }
 }
 
-/// Is the canned server until standard input closes.
+/// Runs the canned server until standard input closes.
 pub(crate) fn serve(workload: &BenchWorkload) -> TestResult<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
@@ -68,7 +68,7 @@ pub(crate) fn serve(workload: &BenchWorkload) -> TestResult<()> {
     runtime.spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let reply = reply.clone();
-            // A broken connection is the load's to report.
+            // The load generator reports broken connections.
             tokio::spawn(async move { answer(stream, &reply).await.ok() });
         }
     });

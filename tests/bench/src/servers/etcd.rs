@@ -1,6 +1,4 @@
-//! A yardstick of replicated writes: three etcd with default settings, asked over gRPC.
-//!
-//! Owns its processes and finding their leader; its language is `generator/etcd`.
+//! The baseline for replicated writes: a three-node etcd cluster with default settings.
 
 use super::end;
 use crate::scratch::ScratchDirectory;
@@ -16,7 +14,7 @@ use std::time::{Duration, Instant};
 const NODES: usize = 3;
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The most it can be given.
+/// etcd's recommended maximum backend size.
 const QUOTA_BYTES: u64 = 8 << 30;
 
 struct Ports {
@@ -52,7 +50,7 @@ impl Etcd {
         self.children.iter().map(Child::id).collect()
     }
 
-    /// Waits until all know the same leader; returns its address.
+    /// Waits until all nodes agree on a leader, and returns its address.
     pub(crate) fn leader(&self) -> TestResult<SocketAddr> {
         let patience = Instant::now() + PATIENCE;
         loop {
@@ -60,7 +58,7 @@ impl Etcd {
                 return Ok(leader);
             }
             if Instant::now() > patience {
-                return Err(TestFailure::new("etcd does not become whole"));
+                return Err(TestFailure::new("timed out waiting for etcd to elect a leader"));
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -113,7 +111,7 @@ impl Drop for Etcd {
     }
 }
 
-/// Asks the gateway that speaks JSON, for what is no figure.
+/// Sends a request to etcd's JSON gateway. Used only for setup.
 fn post(port: u16, path: &str) -> Option<Value> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
@@ -127,7 +125,7 @@ fn post(port: u16, path: &str) -> Option<Value> {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).ok()?;
     let (_, body) = answer.split_once("\r\n\r\n")?;
-    // The body may come in chunks, each behind its length.
+    // The body may use chunked encoding, so extract the JSON by its braces.
     let (from, to) = (body.find('{')?, body.rfind('}')?);
     serde_json::from_str(body.get(from..=to)?).ok()
 }

@@ -1,6 +1,4 @@
-//! The processes that are measured: the server itself, and what it is compared with.
-//!
-//! Owns starting them on directories of their own, filling them, and ending them.
+//! Starts, loads and stops the processes under test: `quired` and the baseline servers.
 
 pub(crate) mod canned;
 pub(crate) mod etcd;
@@ -14,14 +12,14 @@ use quire_tests::TestResult;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-/// How often an idle process is looked at, and what it may use in between.
+/// The polling interval. A process is idle if it uses at most `IDLE_CPU_MAX` in one interval.
 const LOOK: Duration = Duration::from_millis(100);
 const IDLE: Duration = Duration::from_millis(10);
 
-/// How long background work may go on before a window begins all the same.
+/// Maximum time to wait for background work before a window starts anyway.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Waits until processes have nothing more to do: compactions of what was written before.
+/// Waits until the processes are idle, for example until compactions have finished.
 pub(crate) fn settle(processes: &TargetProcesses) -> TestResult<()> {
     let cpu = || -> TestResult<Duration> {
         let ids = processes.ids()?;
@@ -39,7 +37,7 @@ pub(crate) fn settle(processes: &TargetProcesses) -> TestResult<()> {
     Ok(())
 }
 
-/// Ends a process whose data is thrown away.
+/// Kills a process whose data is no longer needed.
 fn end(child: &mut Child) {
     let _ = child.kill();
     let _ = child.wait();

@@ -1,8 +1,8 @@
-//! A yardstick of everything a single node does: PostgreSQL with documents as `jsonb`.
+//! The single-node baseline: PostgreSQL, storing documents as `jsonb`.
 //!
-//! Owns a private cluster: an `id bigint primary key` and a `d jsonb` in each table, `fsync` and
-//! `synchronous_commit` on, one process per query. PostgreSQL refuses to run as root, so root runs it
-//! as the user that Debian's package makes, in a directory that this user can reach.
+//! It runs a private cluster with `fsync` and `synchronous_commit` on and no parallel query. Each
+//! table has `id bigint primary key` and `d jsonb`. PostgreSQL cannot run as root, so root runs it
+//! as the `postgres` user, in a directory that this user can access.
 
 use super::end;
 use crate::dataset::Dataset;
@@ -20,10 +20,10 @@ use std::time::{Duration, Instant};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Where Debian has its versions.
+/// The directory in which Debian installs PostgreSQL versions.
 const DEBIAN: &str = "/usr/lib/postgresql";
 
-/// A disk, and not memory, that every user can reach.
+/// A disk-backed directory that every user can access.
 const PUBLIC: &str = "/var/tmp";
 
 const SETTINGS: &[&str] = &[
@@ -38,7 +38,7 @@ const SETTINGS: &[&str] = &[
     "unix_socket_directories=",
 ];
 
-/// How many bytes of COPY are sent at a time.
+/// Size of one `COPY` data message.
 const COPY_BYTES: usize = 1 << 20;
 
 pub(crate) struct Postgres {
@@ -48,14 +48,14 @@ pub(crate) struct Postgres {
     _directory: ScratchDirectory,
 }
 
-/// The user it runs as, where that is not ours.
+/// The user and group to run PostgreSQL as.
 #[derive(Clone, Copy)]
 struct User {
     id: u32,
     group: u32,
 }
 
-/// The newest installed version's programs.
+/// Returns the binary directory of the newest installed version.
 fn programs() -> Option<PathBuf> {
     let mut versions: Vec<(u32, PathBuf)> = fs::read_dir(DEBIAN)
         .into_iter()
@@ -133,20 +133,21 @@ impl Postgres {
         self.control.query(statement).map(drop)
     }
 
-    /// The only value of the only row.
+    /// Runs a query that returns a single number.
     pub(crate) fn number(&mut self, query: &str) -> TestResult<u64> {
         let value = self.control.query(query)?;
         let number = value.and_then(|value| value.parse().ok());
-        number.ok_or_else(|| TestFailure::new(format!("{query}: no number")))
+        number.ok_or_else(|| TestFailure::new(format!("{query}: the result is not a number")))
     }
 
-    /// Forgets what inserts have left.
+    /// Removes the rows added by insert workloads.
     pub(crate) fn empty(&mut self) -> TestResult<()> {
         self.run(&format!("truncate {INSERTED}"))?;
         self.run("checkpoint")
     }
 
-    /// Fills a table, makes its indexes, and leaves nothing for later.
+    /// Loads a table and creates its indexes, then vacuums and checkpoints so that no background
+    /// work remains.
     pub(crate) fn load(&mut self, dataset: Dataset, records: u64) -> TestResult<()> {
         let table = dataset.name();
         self.run(&format!("create table {table} (id bigint, d jsonb not null)"))?;
@@ -175,15 +176,14 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        // Its children end when it is gone and their connections with it; an orderly end of the
-        // parent takes them along at once.
+        // SIGQUIT makes the postmaster terminate its children immediately.
         let process = rustix::process::Pid::from_child(&self.child);
         let _ = rustix::process::kill_process(process, rustix::process::Signal::QUIT);
         let _ = self.child.wait();
     }
 }
 
-/// Whom to be, which is nobody else unless we are root.
+/// Returns the `postgres` user when running as root, and `None` otherwise.
 fn user() -> TestResult<Option<User>> {
     if !rustix::process::geteuid().is_root() {
         return Ok(None);
@@ -194,7 +194,7 @@ fn user() -> TestResult<Option<User>> {
         let id = fields.next()?.parse().ok()?;
         Some(User { id, group: fields.next()?.parse().ok()? })
     });
-    found.map(Some).ok_or_else(|| TestFailure::new("there is no user postgres"))
+    found.map(Some).ok_or_else(|| TestFailure::new("running as root requires a 'postgres' user"))
 }
 
 fn wait_for_connection(

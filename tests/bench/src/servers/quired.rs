@@ -1,6 +1,6 @@
-//! The subject: a `quired` of our own, on an empty directory and a free port.
+//! The server under test: a `quired` process on an empty directory and a free port.
 //!
-//! Owns its process. Its log goes to a file that is shown when it does not start.
+//! Its log goes to a file, which is printed if startup fails.
 
 use super::end;
 use crate::client::BenchClient;
@@ -14,13 +14,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long starting may take.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Between two tries to reach a server that starts.
+/// The interval between connection attempts during startup.
 const PACE: Duration = Duration::from_millis(1);
 
-/// Which `quired`, and with which words on its command line.
+/// A `quired` binary and its extra command-line arguments.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerLaunch {
     pub(crate) binary: PathBuf,
@@ -43,12 +42,12 @@ pub(crate) struct Quired {
     launch: ServerLaunch,
     child: Child,
     pub(crate) address: SocketAddr,
-    /// Removed after the process that uses it has ended.
+    /// Removed after the process has exited.
     directory: ScratchDirectory,
 }
 
 impl Quired {
-    /// No two that run at one time have the same name.
+    /// Starts a server. `name` must be unique among the running servers.
     pub(crate) fn start(launch: &ServerLaunch, parent: &Path, name: &str) -> TestResult<Quired> {
         let directory = ScratchDirectory::new(parent, name)?;
         fs::create_dir(data_of(&directory))?;
@@ -67,7 +66,7 @@ impl Quired {
         data_of(&self.directory)
     }
 
-    /// Ends it in good order.
+    /// Shuts the server down cleanly.
     pub(crate) fn stop(&mut self) -> TestResult<()> {
         let process = Pid::from_child(&self.child);
         kill_process(process, Signal::TERM).map_err(std::io::Error::from)?;
@@ -75,12 +74,12 @@ impl Quired {
         Ok(())
     }
 
-    /// Ends it as a crash does.
+    /// Kills the server, simulating a crash.
     pub(crate) fn kill(&mut self) {
         end(&mut self.child);
     }
 
-    /// Starts one that was ended on what it left; the time until it has answered a first ping.
+    /// Restarts a stopped server on its data, and returns the time until its first ping reply.
     pub(crate) fn restart(&mut self) -> TestResult<Duration> {
         let begun = Instant::now();
         self.child = spawn(&self.launch, &self.directory, self.address)?;
@@ -97,7 +96,7 @@ impl Quired {
                 return Ok(());
             }
             let what = match self.child.try_wait()? {
-                Some(status) => format!("quired ended with {status}"),
+                Some(status) => format!("quired exited with {status}"),
                 None if Instant::now() > patience => "quired did not start in time".to_owned(),
                 None => {
                     std::thread::sleep(PACE);

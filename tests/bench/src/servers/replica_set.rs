@@ -1,6 +1,4 @@
-//! The subject as a set: three `quired` on one machine.
-//!
-//! Owns making one set of them, and finding its primary.
+//! The replica set under test: several `quired` processes on one machine.
 
 use super::quired::{Quired, ServerLaunch};
 use crate::client::BenchClient;
@@ -10,10 +8,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// How long they may take to become a set.
+/// Timeout for forming the replica set.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Background work of a busy machine must not make members stand for election.
+/// A long election timeout, so that a busy machine does not trigger elections.
 const ELECTION_TIMEOUT_MILLIS: i32 = 10_000;
 
 pub(crate) struct Members {
@@ -38,7 +36,7 @@ impl Members {
         self.members.iter().map(Quired::process_id).collect()
     }
 
-    /// The primary's address; the first member initiated the set, and nobody else has stood since.
+    /// Returns the primary's address.
     pub(crate) fn primary(&self) -> TestResult<SocketAddr> {
         for member in &self.members {
             let hello = ask(member, doc! { "hello": 1 })?;
@@ -46,7 +44,7 @@ impl Members {
                 return Ok(member.address);
             }
         }
-        Err(TestFailure::new("the set has no primary"))
+        Err(TestFailure::new("the replica set has no primary"))
     }
 
     fn initiate(&self) -> TestResult<()> {
@@ -61,14 +59,14 @@ impl Members {
         let patience = Instant::now() + PATIENCE;
         while !self.is_whole()? {
             if Instant::now() > patience {
-                return Err(TestFailure::new("the set does not become whole"));
+                return Err(TestFailure::new("timed out waiting for the replica set to become healthy"));
             }
             std::thread::sleep(Duration::from_millis(50));
         }
         Ok(())
     }
 
-    /// Whether there is a primary, all others follow, and the votes of all count.
+    /// Returns whether there is one primary, all other members are secondaries, and all are voters.
     fn is_whole(&self) -> TestResult<bool> {
         let mut primaries = 0;
         for member in &self.members {

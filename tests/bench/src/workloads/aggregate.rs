@@ -1,8 +1,8 @@
-//! Pipelines over all documents: `$group` into few and into many groups, `$lookup` by key, and a sum that
-//! runs by `$setWindowFields`.
+//! Aggregation workloads over a whole collection: `$group` with few and many groups, `$lookup` by
+//! key, and a running sum with `$setWindowFields`.
 //!
-//! Where much comes out it is summed up again, so that it is not measured as bytes on the wire; the sum
-//! makes PostgreSQL compute everything too.
+//! Large results are aggregated again, so that network transfer is not measured and PostgreSQL must
+//! still compute every row.
 
 use super::{BenchWorkload, Beside, Counted, throughput};
 use crate::action::{Analysis, BenchAction};
@@ -63,8 +63,7 @@ fn group(stage: &mut DocBuilder, by: &str) {
 
 pub(super) static FEW_GROUPS: BenchWorkload = BenchWorkload {
     name: "group-few",
-    summary: "$group into 4 groups, 254 bytes, figures for each document looked at; \
-              reads what is committed",
+    summary: "$group into 4 groups, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
     encrypts: false,
@@ -78,8 +77,7 @@ pub(super) static FEW_GROUPS: BenchWorkload = BenchWorkload {
 
 pub(super) static MANY_GROUPS: BenchWorkload = BenchWorkload {
     name: "group-many",
-    summary: "$group into a tenth as many groups as documents, 254 bytes, figures for each document \
-              looked at; reads what is committed",
+    summary: "$group into one group per 10 documents, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
     encrypts: false,
@@ -123,8 +121,7 @@ static JOIN: Analysis = Analysis {
 
 pub(super) static LOOKUP: BenchWorkload = BenchWorkload {
     name: "lookup",
-    summary: "$lookup by _id for every document, 254 bytes, figures for each document looked at; \
-              reads what is committed",
+    summary: "$lookup by _id for every document, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
     encrypts: false,
@@ -159,7 +156,7 @@ static SUM: Analysis = Analysis {
                     });
                 });
             });
-            // One number of them all, so that they are not measured as bytes on the wire.
+            // Reduce the result to one number, so that network transfer is not measured.
             stages.push_with(|stage| {
                 stage.append_with("$group", |group| {
                     group.append("_id", RawValue::Null);
@@ -179,8 +176,7 @@ static SUM: Analysis = Analysis {
 
 pub(super) static RUNNING_SUM: BenchWorkload = BenchWorkload {
     name: "running-sum",
-    summary: "$setWindowFields with a sum up to each document, 254 bytes, figures for each document \
-              looked at; reads what is committed",
+    summary: "running sum with $setWindowFields, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
     encrypts: false,

@@ -1,4 +1,4 @@
-//! A thousand documents of 1 KiB per request, on disk before it is answered.
+//! The durable bulk insert workload: 1,000 documents of 1 KiB per request.
 
 use super::{BenchWorkload, Beside, Counted, throughput};
 use crate::action::{BATCH_DOCUMENTS, BenchAction, Ids};
@@ -7,8 +7,8 @@ use crate::in_process::MeasuredWork;
 
 pub(super) static ONE_NODE: BenchWorkload = BenchWorkload {
     name: "insert-many",
-    summary: "insertMany of 1000 documents of 1 KiB, figures for each; w: 1, j: true, \
-              synchronous_commit = on",
+    summary: "insertMany of 1000 documents of 1 KiB, per document; w: 1, j: true, synchronous_commit = \
+         on",
     connections: &[1],
     members: 1,
     encrypts: false,

@@ -1,4 +1,5 @@
-//! Finds: one document by its `_id`, a hundred in the order of their `_id`s, a hundred by an index.
+//! Read workloads: a point lookup by `_id`, a range of 100 documents, and 100 documents through a
+//! secondary index.
 
 use super::{BenchWorkload, Beside, Counted, best, throughput};
 use crate::action::{BenchAction, GROUP_DOCUMENTS};
@@ -8,7 +9,7 @@ use crate::in_process::MeasuredWork;
 
 pub(super) static BY_ID: BenchWorkload = BenchWorkload {
     name: "find-by-id",
-    summary: "findOne by _id, uniformly, 1 KiB; reads what is committed",
+    summary: "findOne by _id, uniform keys, 1 KiB; read committed",
     connections: &[1, 8, 64],
     members: 1,
     encrypts: false,
@@ -30,7 +31,7 @@ pub(super) static BY_ID: BenchWorkload = BenchWorkload {
 
 pub(super) static BY_ID_ENCRYPTED: BenchWorkload = BenchWorkload {
     name: "find-by-id-tls",
-    summary: "findOne by _id over TLS, uniformly, 1 KiB; reads what is committed",
+    summary: "findOne by _id over TLS, uniform keys, 1 KiB; read committed",
     connections: &[1, 64],
     members: 1,
     encrypts: true,
@@ -44,7 +45,7 @@ pub(super) static BY_ID_ENCRYPTED: BenchWorkload = BenchWorkload {
 
 pub(super) static RANGE: BenchWorkload = BenchWorkload {
     name: "find-range",
-    summary: "100 documents of 1 KiB in the order of _id, in one batch; reads what is committed",
+    summary: "range of 100 documents of 1 KiB in _id order, in one batch; read committed",
     connections: &[1, 8],
     members: 1,
     encrypts: false,
@@ -62,7 +63,7 @@ pub(super) static RANGE: BenchWorkload = BenchWorkload {
 
 pub(super) static BY_INDEX: BenchWorkload = BenchWorkload {
     name: "find-by-index",
-    summary: "100 documents of 1 KiB by a secondary index, in one batch; reads what is committed",
+    summary: "100 documents of 1 KiB by a secondary index, in one batch; read committed",
     connections: &[1, 8],
     members: 1,
     encrypts: false,

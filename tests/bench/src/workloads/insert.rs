@@ -1,4 +1,4 @@
-//! One document per request, on disk before it is answered: without indexes, and with five.
+//! Durable single-document insert workloads, without secondary indexes and with five.
 
 use super::{BenchWorkload, Beside, Counted, throughput};
 use crate::action::{BenchAction, Ids};
@@ -33,8 +33,8 @@ pub(super) static ONE_NODE: BenchWorkload = BenchWorkload {
 
 pub(super) static WITH_INDEXES: BenchWorkload = BenchWorkload {
     name: "insert-indexed",
-    summary: "insertOne of 254 bytes into a collection with five indexes that has documents already; w: 1, \
-              j: true, synchronous_commit = on",
+    summary: "insertOne of 254 bytes into a preloaded collection with five indexes; w: 1, j: true, \
+         synchronous_commit = on",
     connections: &[1, 8, 64],
     members: 1,
     encrypts: false,

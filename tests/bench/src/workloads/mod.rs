@@ -1,7 +1,6 @@
-//! What is asked of the server. A family of workloads is one file here, a workload one line in
-//! [`ALL`].
+//! The benchmark workloads, one file per family.
 //!
-//! Owns the list. What a workload consists of stands in [`crate::workload`].
+//! To add a workload, define it in its family's file and list it in [`ALL`].
 
 mod aggregate;
 mod bulk;
@@ -18,7 +17,7 @@ pub(crate) use crate::workload::{BenchWorkload, Beside, Counted};
 
 use crate::workload::{best, throughput};
 
-/// Every workload, in the order they are run.
+/// All workloads, in the order in which they run.
 pub(crate) static ALL: &[&BenchWorkload] = &[
     &find::BY_ID,
     &find::BY_ID_ENCRYPTED,
@@ -50,7 +49,7 @@ pub(crate) static ALL: &[&BenchWorkload] = &[
     &sort::WITH_INDEX,
 ];
 
-/// The workload `name`.
+/// Looks up a workload by name.
 pub(crate) fn by_name(name: &str) -> Option<&'static BenchWorkload> {
     ALL.iter().copied().find(|workload| workload.name == name)
 }
@@ -61,7 +60,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn names_are_different_and_goals_speak_of_what_is_measured() {
+    fn names_are_unique_and_goals_are_measurable() {
         let mut names = HashSet::new();
         for workload in ALL {
             assert!(names.insert(workload.name), "{}", workload.name);

@@ -1,4 +1,4 @@
-//! Inserts on three nodes of one machine, on the disks of two before they are answered.
+//! Insert workloads with majority write concern, on a three-node replica set on one machine.
 
 use super::{BenchWorkload, Beside, Counted, bulk, throughput};
 use crate::action::{BATCH_DOCUMENTS, BenchAction, Ids};
@@ -20,8 +20,7 @@ pub(super) static ONE: BenchWorkload = BenchWorkload {
 
 pub(super) static MANY: BenchWorkload = BenchWorkload {
     name: "insert-many-majority",
-    summary: "insertMany of 1000 documents of 1 KiB on three nodes, figures for each; \
-              w: majority, j: true",
+    summary: "insertMany of 1000 documents of 1 KiB on three nodes, per document; w: majority, j: true",
     connections: &[1],
     members: 3,
     encrypts: false,

@@ -1,4 +1,4 @@
-//! A filter that no index helps.
+//! The collection scan workload: a filter that no index supports.
 
 use super::{BenchWorkload, Beside, Counted, throughput};
 use crate::action::{Analysis, BenchAction};
@@ -27,8 +27,7 @@ static ANALYSIS: Analysis = Analysis {
 
 pub(super) static FILTER: BenchWorkload = BenchWorkload {
     name: "scan-filter",
-    summary: "find by three fields without an index, 254 bytes, figures for each document looked at; \
-              reads what is committed",
+    summary: "find by three fields without an index, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
     encrypts: false,

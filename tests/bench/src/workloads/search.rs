@@ -1,4 +1,4 @@
-//! Searches by indexes of other kinds: documents with either of two words, and places within a circle.
+//! Full-text search and geospatial query workloads.
 
 use super::{BenchWorkload, Beside, Counted, throughput};
 use crate::action::{Actions, BenchAction, GeoSurface};
@@ -8,8 +8,8 @@ use crate::stream::Stream;
 
 pub(super) static WORDS: BenchWorkload = BenchWorkload {
     name: "text-search",
-    summary: "$text of two words, about 100 documents of 8 words that have either, in one batch, beside a GIN \
-              index; reads what is committed",
+    summary: "$text search for either of two terms, about 100 documents of 8 terms, in one batch, vs. \
+         a GIN index; read committed",
     connections: &[1, 8],
     members: 1,
     encrypts: false,
@@ -26,8 +26,8 @@ pub(super) static WORDS: BenchWorkload = BenchWorkload {
 
 pub(super) static CIRCLE: BenchWorkload = BenchWorkload {
     name: "geo-circle",
-    summary: "$geoWithin of a circle on the plane, about 100 points, in one batch, beside a GiST index; reads what \
-              is committed",
+    summary: "$geoWithin a circle with a 2d index, about 100 points, in one batch, vs. a GiST index; \
+         read committed",
     connections: &[1, 8],
     members: 1,
     encrypts: false,
@@ -41,7 +41,8 @@ pub(super) static CIRCLE: BenchWorkload = BenchWorkload {
 
 pub(super) static CIRCLE_ON_SPHERE: BenchWorkload = BenchWorkload {
     name: "geo-circle-sphere",
-    summary: "the same points within a circle on the sphere; PostgreSQL has them on the plane",
+    summary: "$geoWithin a circle with a 2dsphere index, about 100 points; PostgreSQL uses planar \
+         distance",
     connections: &[1, 8],
     members: 1,
     encrypts: false,

@@ -1,4 +1,4 @@
-//! The first hundred documents of an order, without and with an index.
+//! Top-k sort workloads: the first 100 documents, without and with an index.
 
 use super::{BenchWorkload, Beside, Counted, throughput};
 use crate::action::{Analysis, BenchAction};
@@ -32,8 +32,7 @@ static BY_DATE: Analysis = Analysis {
 
 pub(super) static WITHOUT_INDEX: BenchWorkload = BenchWorkload {
     name: "sort-limit",
-    summary: "the first 100 by a field without an index, 254 bytes, figures for each document looked \
-              at; reads what is committed",
+    summary: "top 100 by a field without an index, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
     encrypts: false,
@@ -47,7 +46,7 @@ pub(super) static WITHOUT_INDEX: BenchWorkload = BenchWorkload {
 
 pub(super) static WITH_INDEX: BenchWorkload = BenchWorkload {
     name: "sort-limit-index",
-    summary: "the first 100 by an indexed field, 254 bytes; reads what is committed",
+    summary: "top 100 by an indexed field, 254 bytes; read committed",
     connections: &[1],
     members: 1,
     encrypts: false,

@@ -1,5 +1,5 @@
-//! `$inc` of a field by `_id`, on disk before it is answered: of any document, always of one, or of two
-//! together.
+//! Durable `$inc` update workloads: uniform keys, a single hot document, and two updates in a
+//! transaction.
 
 use super::{BenchWorkload, Beside, Counted, throughput};
 use crate::action::{BenchAction, TransactionStep};
@@ -8,13 +8,13 @@ use crate::documents::DOCUMENT_BYTES;
 use crate::random::LoadRandom;
 use crate::stream::Stream;
 
-/// So many connections never meet in a document of a transaction: what waiting for each other costs is no
-/// part of that figure.
+/// Documents are partitioned among this many connections, so that the transaction workload has no
+/// write conflicts.
 const CONNECTIONS_APART: i64 = 1024;
 
 pub(super) static INCREMENT: BenchWorkload = BenchWorkload {
     name: "update-inc",
-    summary: "updateOne by _id with $inc, uniformly, 1 KiB; w: 1, j: true, synchronous_commit = on",
+    summary: "updateOne by _id with $inc, uniform keys, 1 KiB; w: 1, j: true, synchronous_commit = on",
     connections: &[1, 64],
     members: 1,
     encrypts: false,
@@ -31,8 +31,7 @@ pub(super) static INCREMENT: BenchWorkload = BenchWorkload {
 
 pub(super) static HOT: BenchWorkload = BenchWorkload {
     name: "update-hot",
-    summary: "updateOne with $inc, always of the same document; w: 1, j: true, \
-              synchronous_commit = on",
+    summary: "updateOne with $inc on a single hot document; w: 1, j: true, synchronous_commit = on",
     connections: &[64],
     members: 1,
     encrypts: false,
@@ -66,11 +65,12 @@ pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
     counted: Counted::Transaction,
     durable_bytes: 2 * DOCUMENT_BYTES,
     beside: &[Beside::Postgres, Beside::Own(&INCREMENT)],
-    // Half as many as single updates would be for nothing; one and a half times as slow is allowed.
+    // With no overhead, two updates would reach half the single-update rate. The goal allows 1.5
+    // times that cost.
     goals: &[throughput(1, "update-inc", 0.33)],
 };
 
-/// One of the documents that no other connection writes to.
+/// Returns a random `_id` from this connection's partition.
 fn own(stream: &Stream, random: &mut LoadRandom) -> i64 {
     let any = stream.store.uniform(random);
     let own = any - any % CONNECTIONS_APART + i64::from(stream.connection) % CONNECTIONS_APART;

@@ -1,6 +1,6 @@
-//! The six core workloads of YCSB, over documents of 1 KiB with ten texts.
+//! The six core YCSB workloads, on 1 KiB documents with ten text fields.
 //!
-//! Owns their mixes. A read-modify-write (F) is two requests, and each counts as one, on both sides.
+//! A read-modify-write (workload F) counts as two requests, for the server and the baseline alike.
 
 use super::{BenchWorkload, Beside, Counted, best};
 use crate::action::{Actions, BenchAction, Ids};
@@ -37,7 +37,7 @@ const fn mix(
 
 pub(super) static A: BenchWorkload = mix(
     "ycsb-a",
-    "50 % reads, 50 % updates of one text, zipfian; w: 1, j: true, synchronous_commit = on",
+    "50 % reads, 50 % single-field updates, zipfian; w: 1, j: true, synchronous_commit = on",
     |stream| popular(stream, 50, set_text),
     DOCUMENT_BYTES / 2,
     &[best(64, "postgresql", 4.0)],
@@ -45,7 +45,7 @@ pub(super) static A: BenchWorkload = mix(
 
 pub(super) static B: BenchWorkload = mix(
     "ycsb-b",
-    "95 % reads, 5 % updates of one text, zipfian; w: 1, j: true, synchronous_commit = on",
+    "95 % reads, 5 % single-field updates, zipfian; w: 1, j: true, synchronous_commit = on",
     |stream| popular(stream, 95, set_text),
     DOCUMENT_BYTES / 20,
     &[best(64, "postgresql", 3.0)],
@@ -53,7 +53,7 @@ pub(super) static B: BenchWorkload = mix(
 
 pub(super) static C: BenchWorkload = mix(
     "ycsb-c",
-    "reads, zipfian; reads what is committed",
+    "100 % reads, zipfian; read committed",
     |stream| popular(stream, 100, set_text),
     0,
     &[best(64, "postgresql", 3.0)],
@@ -61,7 +61,7 @@ pub(super) static C: BenchWorkload = mix(
 
 pub(super) static D: BenchWorkload = mix(
     "ycsb-d",
-    "95 % reads of what is new, 5 % inserts; w: 1, j: true, synchronous_commit = on",
+    "95 % reads of recent documents, 5 % inserts; w: 1, j: true, synchronous_commit = on",
     |stream| {
         let mut random = stream.random();
         Box::new(move || match random.below(100) < 95 {
@@ -93,8 +93,7 @@ pub(super) static E: BenchWorkload = mix(
 
 pub(super) static F: BenchWorkload = mix(
     "ycsb-f",
-    "50 % reads, 50 % reads with an update of the same document behind, zipfian; w: 1, j: true, \
-     synchronous_commit = on",
+    "50 % reads, 50 % read-modify-writes, zipfian; w: 1, j: true, synchronous_commit = on",
     |stream| {
         let mut random = stream.random();
         let mut to_change: Option<i64> = None;
@@ -111,7 +110,7 @@ pub(super) static F: BenchWorkload = mix(
     &[best(64, "postgresql", 3.0)],
 );
 
-/// So many reads of a hundred, and otherwise something else.
+/// Generates actions on Zipfian keys: `reads` percent finds, and `otherwise` for the rest.
 fn popular(
     stream: Stream,
     reads: u64,

@@ -1,7 +1,7 @@
-//! Clients and a nemesis side by side, and the verdict on what came of it.
+//! The chaos test: client workloads run while a nemesis injects faults.
 //!
-//! Owns the course of a run: the set comes up, workers start, faults come and are healed, workers stop,
-//! everything is healed, and only then is anything looked at.
+//! A run starts the replica set and the workers, injects and heals faults, stops the workers, heals
+//! everything, and then checks the results.
 
 mod report;
 mod verdict;
@@ -22,32 +22,34 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// What to run.
+/// The configuration of a chaos run.
 #[derive(Clone, Debug)]
 pub struct Chaos {
     pub quired: PathBuf,
-    /// Where data and logs are written; on a real disk.
+    /// The directory for data and logs. Must be on a real disk.
     pub directory: PathBuf,
     pub time: Duration,
     pub seed: u64,
-    /// Members forget their logs at once, and need copies of each other's state; streams catch up.
+    /// Whether members truncate their logs aggressively, which forces snapshot transfers and change
+    /// stream catch-up.
     pub log_forgets: bool,
     /// Members use a key file, clients authenticate, and all connections use TLS.
     pub secured: bool,
 }
 
-/// How long writes may stay away when everything is healed.
+/// Maximum time for writes to resume after all faults are healed.
 const RECOVERY: Duration = Duration::from_secs(30);
 
-/// What every member is started with: points at which its disk fails, and a quick end of what expires.
+/// The server parameters of every member: fail points for disk faults, and a fast TTL monitor.
 const PARAMETERS: &[&str] = &["enableTestCommands=1", "ttlMonitorSleepSecs=1"];
 
-/// The same for members whose logs forget.
+/// The server parameters for runs with aggressive log truncation.
 const FORGETFUL: &[&str] =
     &["enableTestCommands=1", "ttlMonitorSleepSecs=1", "quireLogRetainEntries=20"];
 
 impl Chaos {
-    /// Runs it. What is wrong with the server is in the report.
+    /// Runs the test. Server bugs are returned as findings in the report; an error means that the
+    /// run itself failed.
     pub async fn run(&self) -> TestResult<ChaosReport> {
         say(&format!("seed {}, {:?}", self.seed, self.time));
         let mut scratch = Scratch::new(&self.directory, "quire-chaos")?;
@@ -84,7 +86,7 @@ impl Chaos {
         Ok(report)
     }
 
-    /// Inflicts fault after fault until the time is over and every kind was seen.
+    /// Injects faults until the time is up and every kind has occurred.
     async fn disturb(
         &self,
         cluster: &mut Cluster,
@@ -95,7 +97,7 @@ impl Chaos {
         let begun = Instant::now();
         let mut deck = Deck::new(random.branch());
         let mut drawn = Vec::new();
-        // Short runs have to see everything, long ones can wait and see.
+        // Short runs hold each fault briefly so that every kind fits; long runs hold them longer.
         let hold_most = (self.time / 30).clamp(Duration::from_secs(2), Duration::from_secs(8));
         tokio::time::sleep(Duration::from_secs(1)).await;
         while begun.elapsed() < self.time || !report.every_kind_was_seen() {
@@ -118,12 +120,12 @@ impl Chaos {
             cluster.heal().await?;
             let healed = begun.elapsed().as_secs_f64();
             let recovery = await_writes(shared, report).await;
-            say(&format!("{healed:>6.1} s  healed, and written to after {recovery:.1?}"));
+            say(&format!("{healed:>6.1} s  healed; writes resumed after {recovery:.1?}"));
             if matches!(kind, FaultKind::LoseDisk | FaultKind::Reconfigure)
                 && let Err(failure) = cluster.wait_until_whole().await
             {
-                // The next disk may only go when all members have everything again.
-                let what = format!("a member that was taken away did not return: {failure}");
+                // Another disk may be lost only after all members have caught up.
+                let what = format!("a removed or wiped member did not rejoin: {failure}");
                 report.findings.push(what);
             }
             if kind == FaultKind::LoseDisk {
@@ -131,7 +133,7 @@ impl Chaos {
             }
             tokio::time::sleep(random.between(Duration::from_millis(200), hold_most / 2)).await;
             if !report.findings.is_empty() {
-                // What comes behind the first finding only hides it.
+                // Stop at the first finding: further faults would only obscure it.
                 return Ok(());
             }
         }
@@ -153,9 +155,9 @@ impl Chaos {
     }
 }
 
-/// Whether a second fault can come on top of the first. One that is paused cannot end when asked,
-/// pausing more members only makes a run wait, a set survives the loss of one disk at a time, and its
-/// members change while it works.
+/// Returns whether `second` can be injected while `first` is active. A paused node cannot shut
+/// down, more pauses only stall the run, the set survives only one lost disk, and reconfiguration
+/// needs a working set.
 fn go_together(first: FaultKind, second: FaultKind) -> bool {
     let can_be_second = !matches!(
         second,
@@ -183,13 +185,13 @@ fn kept(scratch: &Scratch) -> String {
     format!("data and logs are in {}", scratch.path().display())
 }
 
-/// One line about the course of the run.
+/// Prints a progress line.
 fn say(line: &str) {
-    // Whoever does not listen any more does not have to.
+    // Standard error may be closed.
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
-/// Makes what the workloads begin with, and sends everybody to work.
+/// Prepares the workloads' initial data and starts all workers.
 async fn start_working(
     cluster: &Cluster,
     crews: &[Crew],
@@ -200,7 +202,7 @@ async fn start_working(
     for crew in crews {
         crew.prepare(&database).await?;
     }
-    // Reads from secondaries count on it.
+    // Reads from secondaries rely on the initial data being replicated.
     cluster.wait_until_whole().await?;
     let clients = Clients::new(cluster)?;
     Ok(crews.iter().map(|crew| crew.start(&clients, shared, random)).collect())

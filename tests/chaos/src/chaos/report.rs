@@ -1,6 +1,6 @@
-//! What a run has done and found.
+//! The report of a chaos run: what it did and what it found.
 //!
-//! Owns the words and the gate: a run that has not done enough has shown nothing, whatever it found.
+//! Also checks that the run had enough coverage to be meaningful.
 
 use crate::nemesis::{FaultKind, KINDS};
 use crate::workload::{Crew, OutcomeCounts};
@@ -13,17 +13,17 @@ use std::time::Duration;
 pub struct ChaosReport {
     seed: u64,
     crews: &'static [Crew],
-    /// What is wrong with the server. Empty when nothing is.
+    /// The problems found in the server. Empty if the run passed.
     pub findings: Vec<String>,
     pub(super) inflicted: BTreeMap<FaultKind, u32>,
     pub(super) counts: OutcomeCounts,
-    /// How much each workload has written down.
+    /// Number of history events per workload.
     pub(super) events: BTreeMap<&'static str, usize>,
     pub(super) hash: String,
     pub(super) longest_outage: Duration,
-    /// From each healing to the first acknowledged write.
+    /// The time from each healing to the first acknowledged write.
     pub(super) recoveries: Vec<Duration>,
-    /// Where data and logs are, when they are worth looking at.
+    /// The directory of the data and logs, if they were kept for inspection.
     pub(super) kept_at: Option<PathBuf>,
 }
 
@@ -52,11 +52,11 @@ impl ChaosReport {
         KINDS.iter().filter(|kind| seen(kind) < times).copied().collect()
     }
 
-    /// Why the run was too small to show anything, if it was.
+    /// Returns why the run's coverage was insufficient, if it was.
     pub fn shortfall(&self, times_each: u32, operations: u64) -> Option<String> {
         let missing = self.not_seen(times_each);
         if !missing.is_empty() {
-            return Some(format!("inflicted fewer than {times_each} times: {missing:?}"));
+            return Some(format!("faults injected fewer than {times_each} times: {missing:?}"));
         }
         let not_done: Vec<String> = self
             .crews
@@ -69,7 +69,7 @@ impl ChaosReport {
             return Some(format!("succeeded fewer than {times_each} times: {not_done:?}"));
         }
         let ok = self.counts.all_ok();
-        (ok < operations).then(|| format!("only {ok} operations succeeded, not {operations}"))
+        (ok < operations).then(|| format!("only {ok} operations succeeded; at least {operations} are required"))
     }
 }
 
@@ -80,11 +80,11 @@ impl fmt::Display for ChaosReport {
         for (kind, count) in &self.inflicted {
             writeln!(f, "  {:<12} {count:>6}", format!("{kind:?}"))?;
         }
-        writeln!(f, "operations that succeeded, and what was seen:")?;
+        writeln!(f, "successful operations and observations:")?;
         for ((workload, operation), count) in &self.counts.ok {
             writeln!(f, "  {workload:<14} {operation:<22} {count:>6}")?;
         }
-        writeln!(f, "others: {} failed, {} unknown", self.counts.failed, self.counts.unknown)?;
+        writeln!(f, "other operations: {} failed, {} with unknown outcome", self.counts.failed, self.counts.unknown)?;
         for (told, count) in &self.counts.told {
             writeln!(f, "  {count:>6}  {told}")?;
         }
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_left_something_out_has_shown_nothing() {
+    fn insufficient_coverage_is_reported() {
         assert_eq!(whole().shortfall(1, 10), None);
         assert!(whole().shortfall(2, 10).is_some_and(|what| what.contains("inflicted")));
         assert!(whole().shortfall(1, 10_000).is_some_and(|what| what.contains("only")));

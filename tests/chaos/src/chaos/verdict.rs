@@ -1,7 +1,7 @@
-//! Looking at what is there when everything is healed.
+//! The final consistency checks of a chaos run, after all faults are healed.
 //!
-//! Owns the checks behind a run. They read every member directly, so that none hides behind another;
-//! what all of them have is then given to each workload's own check.
+//! Every member is read directly and compared with the others. The common state is then passed to
+//! each workload's checker.
 
 use super::ChaosReport;
 use crate::cluster::Cluster;
@@ -12,14 +12,14 @@ use mongodb::options::{ReadPreference, SelectionCriteria};
 use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
-/// Findings of one sort that are worth reading.
+/// Maximum number of findings to report per check.
 const SHOWN_MAX: usize = 20;
 
-/// How long equal members may need to say so: the last entries are applied everywhere, but the
-/// primary's own no-op may come between two hashes.
+/// How long to retry comparing hashes. The primary may apply a no-op entry between two `dbHash`
+/// calls.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// How long the primary may need to look for what has expired, which it does each second.
+/// Timeout for two passes of the TTL monitor, which runs every second.
 const TTL_PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) async fn judge(
@@ -51,18 +51,18 @@ pub(super) async fn judge(
     Ok(())
 }
 
-/// Waits until all members have all writes, and what had expired by then is deleted.
+/// Waits until all members have all writes and the TTL monitor has deleted the expired documents.
 async fn everything_has_come_and_gone(cluster: &Cluster) -> TestResult<()> {
     let mut primary = cluster.wait_until_whole().await?;
     let (patience, mut begun_at) = (Instant::now() + TTL_PATIENCE, None);
     loop {
         let passes = ttl_passes(&cluster.members[primary]).await?;
-        // The first may have begun before the last write came.
+        // Wait for two passes, since the first may have started before the last write.
         if passes >= *begun_at.get_or_insert(passes) + 2 {
             return cluster.wait_until_whole().await.map(|_| ());
         }
         if Instant::now() > patience {
-            return Err(TestFailure::new("nobody looks for what has expired".to_owned()));
+            return Err(TestFailure::new("the TTL monitor is not running".to_owned()));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
         if let Some(now) = cluster.primary_now().await
@@ -103,7 +103,7 @@ async fn hashes_are_equal(members: &[ClusterMember], report: &mut ChaosReport) -
     }
 }
 
-/// Reads everything that each member has: catalogue, indexes, documents and their order.
+/// Reads each member's full state and compares the catalog, indexes, documents and document order.
 async fn states_are_equal(
     members: &[ClusterMember],
     report: &mut ChaosReport,
@@ -120,7 +120,7 @@ async fn states_are_equal(
     Ok(states)
 }
 
-/// The first thing in which two members differ.
+/// Describes the first difference between two members' states.
 fn difference(one: &FinalState, other: &FinalState) -> Option<String> {
     let (names, others) = (one.collections.keys(), other.collections.keys());
     if !names.clone().eq(others.clone()) {
@@ -165,7 +165,7 @@ async fn first_batch(member: &ClusterMember, command: Document) -> TestResult<Ve
     Ok(batch.iter().filter_map(|listed| listed.as_document().cloned()).collect())
 }
 
-/// Every document of a collection, as this member has it.
+/// Reads all documents of a collection from this member.
 async fn documents(member: &ClusterMember, collection: &str) -> TestResult<Vec<Document>> {
     let here =
         SelectionCriteria::ReadPreference(ReadPreference::SecondaryPreferred { options: None });
@@ -178,7 +178,7 @@ async fn documents(member: &ClusterMember, collection: &str) -> TestResult<Vec<D
         }
         mongodb::error::Result::Ok(found)
     };
-    reading.await.map_err(TestFailure::during("reading what is there"))
+    reading.await.map_err(TestFailure::during("reading the final documents"))
 }
 
 #[cfg(test)]
@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_differ_in_collections_documents_and_their_order() {
+    fn difference_detects_collections_documents_and_order() {
         let state = |name: &str, ids: &[i32]| {
             FinalState::with(name, ids.iter().map(|id| doc! { "_id": *id }).collect())
         };

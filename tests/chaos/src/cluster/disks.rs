@@ -1,7 +1,7 @@
-//! Disks that are full or slow.
+//! Disk faults: full and slow disks.
 //!
-//! Owns the fail points by which a node's disk does as it is told; nothing else of the machine is
-//! touched, so that anybody can run it.
+//! They are simulated with the `quireDisk` fail point, so they need no privileges and do not affect
+//! the machine.
 
 use super::{Cluster, NODES, PATIENCE};
 use crate::member::MemberAnswer;
@@ -9,14 +9,14 @@ use mongodb::bson::{Document, doc};
 use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
-/// What becomes of what a node writes.
+/// A disk fault to inject on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeDiskFault {
-    /// There is no room for the log, so nothing can be promised.
+    /// The log's disk is full, so no write can be acknowledged.
     FullLog,
-    /// There is no room for what is applied.
+    /// The data store's disk is full, so entries cannot be applied.
     FullData,
-    /// Each write of the log takes its time.
+    /// Every log write is delayed.
     SlowLog,
 }
 
@@ -35,7 +35,7 @@ impl Cluster {
         self.failing_disks[node] = true;
         let command =
             doc! { "configureFailPoint": "quireDisk", "mode": "alwaysOn", "data": fault.data() };
-        // Who was killed before has other troubles.
+        // Ignore the error: the node may have been killed already.
         let _ = self.members[node].answer("admin", command).await;
     }
 

@@ -1,6 +1,5 @@
-//! Who belongs to the set, and who is to lead it.
-//!
-//! Owns the configurations: the one that a run begins with, and how it comes back after another.
+//! Replica set reconfiguration faults: removing a member, raising its priority, and restoring the
+//! initial configuration.
 
 use super::{Cluster, NODES, PATIENCE, SET};
 use crate::member::MemberAnswer;
@@ -8,7 +7,7 @@ use mongodb::bson::{Document, doc};
 use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
-/// What is preferred over the others.
+/// The priority of a preferred member.
 const PREFERRED: i32 = 3;
 
 impl Cluster {
@@ -17,22 +16,22 @@ impl Cluster {
         self.members[0].run("admin", command).await.map(|_| ())
     }
 
-    /// Takes a node out of the set. It goes on running.
+    /// Removes a node from the replica set. Its process keeps running.
     pub(crate) async fn remove_member(&mut self, node: usize) -> TestResult<()> {
         let mut members = self.all_members();
         members.remove(node);
         self.reconfigure(&members).await
     }
 
-    /// Makes the others hand over to this node when it has everything.
+    /// Raises a node's priority, so that it takes over once it has caught up.
     pub(crate) async fn prefer_member(&mut self, node: usize) -> TestResult<()> {
         let mut members = self.all_members();
         members[node].insert("priority", PREFERRED);
         self.reconfigure(&members).await
     }
 
-    /// Gives the set the configuration that it began with. Whatever was asked for before and not
-    /// answered has come or never comes when this is done.
+    /// Restores the initial configuration. After this, an earlier unanswered reconfiguration can no
+    /// longer take effect.
     pub(super) async fn restore_members(&mut self) -> TestResult<()> {
         let patience = Instant::now() + PATIENCE;
         while self.is_reconfigured {

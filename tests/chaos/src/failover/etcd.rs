@@ -1,7 +1,7 @@
-//! The yardstick: three etcd with default settings, whose leader is killed.
+//! The failover baseline: a three-node etcd cluster with default settings whose leader is killed.
 //!
-//! Owns its processes. Writes are tried every few milliseconds at both survivors, without waiting for
-//! those that hang: what is measured is etcd, not the patience of a client.
+//! Writes are attempted on both survivors every few milliseconds without waiting for earlier
+//! attempts, so that client timeouts do not affect the result.
 
 use super::figures::Figure;
 use super::http::post;
@@ -16,10 +16,10 @@ use tokio::sync::mpsc;
 
 const NODES: usize = 3;
 
-/// How often a write is tried while there is no leader.
+/// The interval between write attempts while there is no leader.
 const PACE: Duration = Duration::from_millis(10);
 
-/// Where one of them listens.
+/// The ports of one etcd node.
 #[derive(Clone, Copy)]
 struct Ports {
     clients: u16,
@@ -32,7 +32,7 @@ struct Etcd<'d> {
     children: Vec<Option<Child>>,
 }
 
-/// Outages of etcd, or `None` when it is not installed.
+/// Measures etcd's outages. Returns `None` if etcd is not installed.
 pub(super) async fn measure(
     directory: &Path,
     rounds: u32,
@@ -103,7 +103,7 @@ impl Etcd<'_> {
         Ok(())
     }
 
-    /// Waits until all answer, know one leader and have applied the same; returns the leader.
+    /// Waits until all nodes agree on the leader and the Raft index, and returns the leader.
     async fn wait_until_whole(&self) -> TestResult<usize> {
         let begun = Instant::now();
         loop {
@@ -111,7 +111,7 @@ impl Etcd<'_> {
                 return Ok(leader);
             }
             if begun.elapsed() > PATIENCE {
-                return Err(TestFailure::new("etcd does not become whole"));
+                return Err(TestFailure::new("timed out waiting for etcd to become healthy"));
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -131,18 +131,18 @@ impl Etcd<'_> {
         agreed.then(|| states.iter().position(|(id, ..)| id == leader)).flatten()
     }
 
-    /// From `killed` to the first write that a survivor has acknowledged.
+    /// Returns the time from `killed` until a surviving node acknowledges a write.
     async fn first_write(&self, dead: usize, killed: Instant) -> TestResult<Duration> {
         let survivors: Vec<u16> =
             (0..NODES).filter(|node| *node != dead).map(|node| self.ports[node].clients).collect();
         let (sender, mut acknowledged) = mpsc::unbounded_channel();
-        // "quire", in base 64, as the gateway wants it.
+        // "quire" in Base64, as the JSON gateway requires.
         let write = json!({ "key": "cXVpcmU=", "value": "cXVpcmU=" });
         for port in survivors.iter().cycle() {
             let (port, write, sender) = (*port, write.clone(), sender.clone());
             tokio::spawn(async move {
                 if post(port, "/v3/kv/put", &write, Duration::from_secs(2)).await.is_ok() {
-                    // Only the first is waited for.
+                    // Only the first acknowledgement is received.
                     let _ = sender.send(killed.elapsed());
                 }
             });
@@ -152,14 +152,14 @@ impl Etcd<'_> {
                 _ => {}
             }
         }
-        Err(TestFailure::new("etcd has no new leader"))
+        Err(TestFailure::new("timed out waiting for etcd to elect a new leader"))
     }
 }
 
 impl Drop for Etcd<'_> {
     fn drop(&mut self) {
         for node in 0..self.children.len() {
-            // Its data is thrown away.
+            // The data is discarded, so no clean shutdown is needed.
             let _ = self.kill(node);
         }
     }

@@ -1,12 +1,11 @@
-//! Figures, and what was promised of them.
-//!
-//! Owns percentiles, the table for people and one line each for machines.
+//! Failover statistics: outage percentiles, their goals, and the human-readable and
+//! machine-readable output.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// Times of one sort.
+/// The measured durations of one kind of outage.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Figure {
     times: Vec<Duration>,
@@ -17,7 +16,7 @@ impl Figure {
         self.times.push(time);
     }
 
-    /// The time that this share of all does not exceed (nearest rank).
+    /// Returns a percentile by the nearest-rank method.
     fn percentile(&self, percent: usize) -> Duration {
         let mut sorted = self.times.clone();
         sorted.sort_unstable();
@@ -26,21 +25,22 @@ impl Figure {
     }
 }
 
-/// Everything that was measured.
+/// The results of a failover run.
 #[derive(Debug)]
 pub struct FailoverStats {
-    /// From the kill to the first write begun behind it that was acknowledged.
+    /// The time from the kill until a write started after it is acknowledged.
     pub(super) first_writes: Figure,
     pub(super) crash_gaps: Figure,
     pub(super) step_downs: Figure,
     pub(super) terminations: Figure,
-    /// The same as `first_writes`, of etcd.
+    /// The equivalent of `first_writes` for etcd.
     pub(super) etcd: Option<Figure>,
-    /// What clients were told meanwhile.
+    /// The errors that the client received, with their counts.
     pub(super) errors: BTreeMap<String, u64>,
 }
 
-/// Bounds that are promised: what, which figure, median and 99th percentile in milliseconds.
+/// A row of the report, with optional limits for the median and the 99th percentile in
+/// milliseconds.
 struct Promise<'f> {
     key: &'static str,
     says: &'static str,
@@ -87,13 +87,13 @@ impl FailoverStats {
         rows
     }
 
-    /// How the median after a crash compares with etcd's.
+    /// Returns the median outage after a crash, divided by etcd's.
     fn share_of_etcd(&self) -> Option<f64> {
         let etcd = self.etcd.as_ref()?.percentile(50).as_secs_f64();
         (etcd > 0.0).then(|| self.first_writes.percentile(50).as_secs_f64() / etcd)
     }
 
-    /// What was promised and not held.
+    /// Returns the goals that were missed.
     pub fn missed(&self) -> Vec<String> {
         let mut missed = Vec::new();
         for row in self.rows() {
@@ -101,12 +101,12 @@ impl FailoverStats {
             for (name, percent, most) in [("median", 50, median), ("p99", 99, p99)] {
                 let time = row.figure.percentile(percent);
                 if time >= Duration::from_millis(most) {
-                    missed.push(format!("{}: {name} {time:.1?}, not under {most} ms", row.says));
+                    missed.push(format!("{}: {name} is {time:.1?}; the goal is under {most} ms", row.says));
                 }
             }
         }
         if let Some(share) = self.share_of_etcd().filter(|share| *share >= 0.5) {
-            missed.push(format!("{share:.2} of etcd's outage, not under 0.5"));
+            missed.push(format!("the median outage is {share:.2} of etcd's; the goal is under 0.5"));
         }
         missed
     }
@@ -126,8 +126,8 @@ impl fmt::Display for FailoverStats {
             writeln!(f, "{says:<48} {rounds:>6} {median:>9.1} {p99:>9.1} {most:>9.1}")?;
         }
         match self.share_of_etcd() {
-            Some(share) => writeln!(f, "share of etcd's median: {share:.2}")?,
-            None => writeln!(f, "etcd NOT MEASURED: it is not installed, or was left out")?,
+            Some(share) => writeln!(f, "median outage relative to etcd: {share:.2}")?,
+            None => writeln!(f, "etcd NOT MEASURED: it is not installed, or --without-etcd was given")?,
         }
         for (error, count) in &self.errors {
             writeln!(f, "  {count:>6}  {error}")?;
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_times_that_were_measured() {
+    fn percentiles_use_nearest_rank() {
         let figure = figure((1..=50).rev());
         assert_eq!(figure.percentile(50), Duration::from_millis(25));
         assert_eq!(figure.percentile(99), Duration::from_millis(50));
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missed_is_told() {
+    fn missed_goals_are_reported() {
         let held = figures(figure([300, 400].into_iter()), Some(figure([1500].into_iter())));
         assert_eq!(held.missed(), [""; 0]);
         let slow = figures(figure([700, 2500].into_iter()), Some(figure([1200].into_iter())));

@@ -1,6 +1,4 @@
-//! One JSON request over HTTP, as etcd's gateway takes it.
-//!
-//! Owns nothing but the exchange: a connection per request, read to its end.
+//! A minimal HTTP client for etcd's JSON gateway, with one connection per request.
 
 use quire_tests::{TestFailure, TestResult};
 use serde_json::Value;
@@ -9,7 +7,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Posts `body`; `Err` unless the answer says 200 and is JSON.
+/// Posts `body`. Fails unless the response has status 200 and a JSON body.
 pub(super) async fn post(
     port: u16,
     path: &str,
@@ -29,7 +27,7 @@ pub(super) async fn post(
 async fn exchange(port: u16, path: &str, body: String) -> TestResult<String> {
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
     let length = body.len();
-    // HTTP/1.0: the answer comes whole and ends with the connection.
+    // Use HTTP/1.0, so that the response is not chunked and ends with the connection.
     let request = format!(
         "POST {path} HTTP/1.0\r\nHost: 127.0.0.1:{port}\r\nContent-Type: application/json\r\n\
          Content-Length: {length}\r\n\r\n{body}"

@@ -1,7 +1,8 @@
-//! How long nobody can write: after a crash of the primary, a planned step-down, and its end on request.
+//! The failover test: measures write unavailability after a primary crash, a step-down and a
+//! SIGTERM.
 //!
-//! Owns the course of the rounds. Three nodes with default settings, no proxies, one stock driver with
-//! retries off; etcd, when it is installed, is measured in the same run on the same machine.
+//! It uses three nodes with default settings, no proxies, and the official driver with retries off.
+//! etcd, if installed, is measured in the same run as a baseline.
 
 mod etcd;
 mod figures;
@@ -20,24 +21,24 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use writer::FailoverWriter;
 
-/// What to measure.
+/// The configuration of a failover run.
 #[derive(Clone, Debug)]
 pub struct Failover {
     pub quired: PathBuf,
-    /// Where data and logs are written; on a real disk.
+    /// The directory for data and logs. Must be on a real disk.
     pub directory: PathBuf,
     pub rounds: u32,
     pub with_etcd: bool,
 }
 
-/// How long writing goes on undisturbed before each round.
+/// How long writes run undisturbed before each round.
 const CALM: Duration = Duration::from_millis(500);
 
-/// How long an outage may be before the run gives up.
+/// Maximum outage before the run fails.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 impl Failover {
-    /// Measures; what was missed is in the figures.
+    /// Runs the measurements. Missed goals are reported in the statistics, not as an error.
     pub async fn run(&self) -> TestResult<FailoverStats> {
         let mut scratch = Scratch::new(&self.directory, "quire-failover")?;
         let measured = self.measure(&scratch).await;
@@ -88,12 +89,12 @@ fn say(what: &str, round: u32, outage: Duration) {
 }
 
 fn tell(line: &str) {
-    // Whoever does not listen any more does not have to.
+    // Standard error may be closed.
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
-/// Kills the primary. Returns the time from the kill to the end of the first write that was begun
-/// behind it and acknowledged, and the time between two acknowledged writes.
+/// Kills the primary. Returns the time until a write started after the kill is acknowledged, and
+/// the gap between acknowledged writes.
 async fn crash(cluster: &mut Cluster, writer: &FailoverWriter) -> TestResult<(Duration, Duration)> {
     let primary = cluster.wait_until_whole().await?;
     tokio::time::sleep(CALM).await;
@@ -109,7 +110,8 @@ async fn step_down(cluster: &Cluster, writer: &FailoverWriter) -> TestResult<Dur
     let primary = cluster.wait_until_whole().await?;
     tokio::time::sleep(CALM).await;
     let asked = Instant::now();
-    // As short as can be: one that stepped down does not stand for so long, and is needed again.
+    // Use the shortest step-down period: the member cannot be elected during it, and is needed in
+    // the next round.
     let command = doc! { "replSetStepDown": 1, "secondaryCatchUpPeriodSecs": 1 };
     cluster.members[primary].run("admin", command).await?;
     let gap = writer.gap_around(asked, PATIENCE).await?;
@@ -125,7 +127,7 @@ async fn terminate(cluster: &mut Cluster, writer: &FailoverWriter) -> TestResult
     let gap = writer.gap_around(asked, PATIENCE).await?;
     let status = cluster.nodes[primary].wait_for_end().await?;
     if !status.success() {
-        return Err(TestFailure::new(format!("SIGTERM ended it with {status}")));
+        return Err(TestFailure::new(format!("the primary exited with {status} after SIGTERM")));
     }
     cluster.start_node(primary).await?;
     Ok(gap)

@@ -1,6 +1,5 @@
-//! One client that writes without a pause, and when its writes were acknowledged.
-//!
-//! Owns the record of acknowledged writes.
+//! The failover test's client, which writes continuously and records when each write was
+//! acknowledged.
 
 use crate::cluster::SET;
 use crate::member;
@@ -14,8 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// How long writing must go on behind an event before the gap around it counts as its whole outage:
-/// a second one might follow.
+/// How long writes must continue after a gap before the outage counts as over, since another gap
+/// might follow.
 const SETTLED: Duration = Duration::from_millis(700);
 
 #[derive(Clone, Copy)]
@@ -45,7 +44,7 @@ impl FailoverWriter {
             .retry_reads(false)
             .write_concern(WriteConcern::builder().w(Acknowledgment::Majority).build())
             .build();
-        let client = Client::with_options(options).map_err(TestFailure::during("a client"))?;
+        let client = Client::with_options(options).map_err(TestFailure::during("creating a client"))?;
         let shared = Arc::new(Shared::default());
         let task = tokio::spawn(write(client, Arc::clone(&shared)));
         Ok(FailoverWriter { shared, task })
@@ -55,7 +54,7 @@ impl FailoverWriter {
         self.shared.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// From `event` to the end of the first write that began behind it.
+    /// Returns the time from `event` until the first write started after it is acknowledged.
     pub(super) async fn first_after(
         &self,
         event: Instant,
@@ -70,8 +69,8 @@ impl FailoverWriter {
         }
     }
 
-    /// The longest time between two acknowledged writes since shortly before `event`, when writing
-    /// goes on behind it.
+    /// Waits until writes have resumed, and returns the longest gap between acknowledged writes
+    /// since just before `event`.
     pub(super) async fn gap_around(
         &self,
         event: Instant,
@@ -85,7 +84,7 @@ impl FailoverWriter {
         }
     }
 
-    /// Ends it; returns what writes that failed were told.
+    /// Stops the writer and returns the errors that it received, with their counts.
     pub(super) async fn stop(self) -> TestResult<BTreeMap<String, u64>> {
         self.shared.stopping.store(true, Ordering::Relaxed);
         self.task.await.map_err(TestFailure::during("the writer"))?;
@@ -101,7 +100,8 @@ async fn wait(event: Instant, patience: Duration) -> TestResult<()> {
     Ok(())
 }
 
-/// The longest gap that ends behind `event`, once writes have gone on for a while behind it.
+/// Returns the longest gap that ends after `event`, or `None` until writes have continued for long
+/// enough.
 fn gap(writes: &[Acknowledged], event: Instant) -> Option<Duration> {
     let last_before = writes.partition_point(|write| write.ended < event);
     let around = writes.get(last_before.saturating_sub(1)..)?;
@@ -129,12 +129,12 @@ async fn write(client: Client, shared: Arc<Shared>) {
                 shared.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).push(write);
             }
             Err(error) => {
-                // A write whose answer is lost may be there: the next one has another `_id` anyway.
+                // The write may have succeeded, but the next one uses a new `_id` either way.
                 let mut errors = shared.errors.lock().unwrap_or_else(PoisonError::into_inner);
                 *errors.entry(error.kind.to_string()).or_default() += 1;
             }
         }
-        // Enough to leave the processors to the servers.
+        // Pause briefly to leave CPU time for the servers.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
@@ -144,10 +144,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_gap_lies_around_the_event_and_is_known_when_writes_go_on() {
+    fn gap_is_reported_after_writes_resume() {
         let origin = Instant::now();
         let at = |milliseconds| origin + Duration::from_millis(milliseconds);
-        // A long gap before the event is none of its business.
+        // A long gap before the event is ignored.
         let ends = [0, 500, 510, 520, 600, 610];
         let mut writes: Vec<Acknowledged> =
             ends.iter().map(|end| Acknowledged { begun: at(*end), ended: at(*end) }).collect();

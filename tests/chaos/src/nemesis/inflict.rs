@@ -1,7 +1,4 @@
-//! Doing it.
-//!
-//! Owns what each fault means. Healing is not here: everything that is inflicted is undone at once by
-//! [`Cluster::heal`].
+//! Injects faults into the cluster. [`Cluster::heal`] undoes all of them at once.
 
 use super::{ChaosFault, Whom};
 use crate::cluster::{Cluster, NODES};
@@ -11,13 +8,13 @@ use quire_tests::Random;
 use quire_tests::TestResult;
 use std::time::Duration;
 
-/// Inflicts a fault; returns in words what was done to whom.
+/// Injects a fault and returns a description of it.
 pub(crate) async fn inflict(
     fault: ChaosFault,
     cluster: &mut Cluster,
     random: &mut Random,
 ) -> TestResult<String> {
-    // Without a primary somebody else takes its part.
+    // If there is no primary, target a random node instead.
     let primary = cluster.primary_now().await.unwrap_or_else(|| random.below(NODES));
     let secondaries = others(primary);
     let secondary = random.pick(&secondaries).copied().unwrap_or(primary);
@@ -72,11 +69,11 @@ pub(crate) async fn inflict(
         }
         ChaosFault::StepDown => step_down(cluster, primary, random).await,
         ChaosFault::TroubleDisk(who, fault) => cluster.trouble_disk(whom(who), fault).await,
-        // Without a primary nobody changes the set, which is as good.
+        // Ignore errors: without a primary, the reconfiguration simply does not happen.
         ChaosFault::Remove => drop(cluster.remove_member(secondary).await),
         ChaosFault::Prefer => drop(cluster.prefer_member(secondary).await),
         ChaosFault::Terminate(who) => {
-            // It may take its time: meanwhile others go on. Healing starts what has ended.
+            // Clients keep running during the shutdown. Healing restarts the node.
             cluster.nodes[whom(who)].ask_to_end()?;
             cluster.nodes[whom(who)].wait_for_end().await?;
         }
@@ -105,6 +102,6 @@ async fn step_down(cluster: &Cluster, primary: usize, random: &mut Random) {
         "secondaryCatchUpPeriodSecs": if force { 0 } else { 2 },
         "force": force,
     };
-    // A primary that just lost its place refuses, which is as good.
+    // Ignore errors: the node may no longer be primary.
     let _ = cluster.members[primary].answer("admin", command).await;
 }

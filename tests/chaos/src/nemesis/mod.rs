@@ -1,7 +1,6 @@
-//! What is done to the set while clients use it.
+//! The nemesis: the faults that a chaos run injects, and their order.
 //!
-//! Owns the table of faults and the order in which they come: every kind comes once before any comes
-//! again, so that a short run has seen each.
+//! Every kind of fault occurs once before any kind repeats, so a short run covers them all.
 
 mod inflict;
 
@@ -10,7 +9,7 @@ pub(crate) use inflict::inflict;
 use crate::cluster::NodeDiskFault;
 use quire_tests::Random;
 
-/// Kinds that a run must have seen each.
+/// The kinds of fault. A run must inject each at least once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FaultKind {
     Kill,
@@ -38,7 +37,7 @@ pub(crate) const KINDS: &[FaultKind] = &[
     FaultKind::Reconfigure,
 ];
 
-/// One thing that can be done.
+/// A specific fault and its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChaosFault {
     Kill(Whom),
@@ -46,26 +45,26 @@ pub(crate) enum ChaosFault {
     KillAll,
     Pause(Whom),
     PauseTwo,
-    /// Cut off from the other members; clients still reach it.
+    /// Partitions a node from the other members; clients can still reach it.
     Isolate(Whom),
-    /// Cut off from everybody.
+    /// Partitions a node from both members and clients.
     IsolateWholly(Whom),
-    /// Two members do not reach each other; the third reaches both.
+    /// A partial partition: two members cannot reach each other, but the third reaches both.
     PartPrimaryFromOne,
     PartSecondaries,
-    /// What it says to other members does not arrive.
+    /// Blocks a node's outgoing traffic to other members.
     Mute(Whom),
-    /// What other members say to it does not arrive.
+    /// Blocks a node's incoming traffic from other members.
     Deafen(Whom),
     Slow(Whom),
     StepDown,
     Terminate(Whom),
-    /// Killed, and its data is gone: it has to come back as somebody new.
+    /// Kills a node and deletes its data, so that it must rejoin with a new identity.
     LoseDisk(Whom),
     TroubleDisk(Whom, NodeDiskFault),
-    /// A secondary is no member any more until the set is healed.
+    /// Removes a secondary from the replica set until faults are healed.
     Remove,
-    /// A secondary is preferred as primary.
+    /// Raises a secondary's priority.
     Prefer,
 }
 
@@ -111,10 +110,10 @@ const FAULTS: &[(FaultKind, ChaosFault)] = &[
     (FaultKind::Reconfigure, ChaosFault::Prefer),
 ];
 
-/// Faults in a random order that leaves no kind out for long.
+/// Draws faults in random order, cycling through all kinds.
 pub(crate) struct Deck {
     random: Random,
-    /// Of each kind the faults that have not had their turn.
+    /// For each kind, the faults not yet drawn in the current cycle.
     left: Vec<(FaultKind, Vec<ChaosFault>)>,
     kinds: Vec<FaultKind>,
 }
@@ -151,7 +150,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn every_kind_comes_once_before_any_comes_again() {
+    fn every_kind_is_drawn_before_repeats() {
         let mut deck = Deck::new(Random::new(5));
         for _ in 0..4 {
             let drawn: BTreeSet<FaultKind> = KINDS.iter().map(|_| deck.draw().0).collect();
@@ -160,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_has_its_turn() {
+    fn every_fault_is_eventually_drawn() {
         let mut deck = Deck::new(Random::new(9));
         let drawn: Vec<ChaosFault> = (0..KINDS.len() * 6).map(|_| deck.draw().1).collect();
         for (_, fault) in FAULTS {

@@ -1,19 +1,17 @@
-//! Which ways between nodes and clients are open, and how long bytes take on them.
+//! The state of each directed link between nodes and clients: open or cut, and its delay.
 //!
-//! Owns the table and the news of its changes. A way has a direction: one can be cut while its
-//! opposite is open.
+//! One direction can be cut while the other stays open.
 
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How many nodes there are.
 pub(crate) const NODES: usize = 3;
 
-/// Nodes and, behind them, all clients as one.
+/// The nodes, plus all clients as a single party.
 const PARTIES: usize = NODES + 1;
 
-/// One end of a way.
+/// An endpoint of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Party {
     Node(usize),
@@ -29,7 +27,7 @@ impl Party {
     }
 }
 
-/// The condition of one way.
+/// The state of one directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProxyLink {
     pub(crate) open: bool,
@@ -43,7 +41,7 @@ impl ProxyLink {
 
 type Table = [[ProxyLink; PARTIES]; PARTIES];
 
-/// All ways.
+/// The states of all directed links.
 #[derive(Clone)]
 pub(crate) struct ProxyLinks {
     table: Arc<watch::Sender<Table>>,
@@ -72,7 +70,7 @@ impl ProxyLinks {
     }
 }
 
-/// One way, as those see it that are under way.
+/// A handle for observing one directed link.
 #[derive(Clone)]
 pub(crate) struct Way {
     table: watch::Receiver<Table>,
@@ -89,7 +87,7 @@ impl Way {
         self.link().delay
     }
 
-    /// Waits until the way is open; for ever when the run has ended.
+    /// Waits until the link is open. Never returns once the run has ended.
     pub(crate) async fn until_open(&self) {
         let (from, to) = (self.from, self.to);
         let mut table = self.table.clone();

@@ -1,8 +1,8 @@
-//! A proxy in front of each node, through which everybody reaches it: clients and the other nodes.
+//! A TCP proxy in front of each node, through which clients and other members connect, for
+//! simulating network faults.
 //!
-//! Owns sockets and the bytes under way. What becomes of them is said by [`ProxyLinks`]: a link that is cut
-//! holds bytes, ends and new connections until it heals, as a network without packets does; nobody is
-//! told that anything is wrong.
+//! A link that is cut in [`ProxyLinks`] stalls data, closes and new connections until it heals,
+//! like a network that drops all packets. Neither side receives an error.
 
 mod links;
 mod origin;
@@ -15,7 +15,7 @@ use quire_tests::{TestFailure, TestResult};
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Starts the proxy of node number `node`, and returns the port at which others shall reach it.
+/// Starts a proxy on `port` that forwards to the node's `node_port`.
 pub(crate) async fn serve(
     node: usize,
     node_port: u16,
@@ -25,9 +25,9 @@ pub(crate) async fn serve(
 ) -> TestResult<()> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let listener =
-        TcpListener::bind(address).await.map_err(TestFailure::during("a proxy's port"))?;
+        TcpListener::bind(address).await.map_err(TestFailure::during("binding the proxy port"))?;
     tokio::spawn(async move {
-        // A failed accept concerns one connection (or descriptors that come back); the next may do.
+        // Ignore accept errors: they affect one connection or are temporary.
         loop {
             if let Ok((near, peer)) = listener.accept().await {
                 let from = processes.owner_of(peer, address).map_or(Party::Clients, Party::Node);
@@ -38,7 +38,7 @@ pub(crate) async fn serve(
     Ok(())
 }
 
-/// Joins an accepted connection with one to the node.
+/// Connects to the node and forwards traffic in both directions.
 async fn connect(near: TcpStream, from: Party, node: usize, node_port: u16, links: ProxyLinks) {
     let (there, back) = (links.way(from, Party::Node(node)), links.way(Party::Node(node), from));
     there.until_open().await;
@@ -60,10 +60,10 @@ mod tests {
     use std::time::{Duration, Instant};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    /// Long enough for a chunk to cross two sockets, where it would show that something does not hold.
+    /// Long enough for data to cross the proxy if the link were open.
     const SOON: Duration = Duration::from_millis(200);
 
-    /// A node that says everything again, behind a proxy; and a client's connection to it.
+    /// Starts an echo server behind a proxy, and returns the links and a client connection.
     async fn echo() -> (ProxyLinks, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let node_port = listener.local_addr().unwrap().port();
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cut_in_either_direction_holds_what_is_said_until_it_heals() {
+    async fn cut_link_stalls_data_until_healed() {
         let ways = [(Party::Clients, Party::Node(1)), (Party::Node(1), Party::Clients)];
         for (from, to) in ways {
             let (links, mut stream) = echo().await;
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cut_between_others_concerns_nobody_else() {
+    async fn cut_affects_only_its_link() {
         let (links, mut stream) = echo().await;
         links.set_both_ways(Party::Node(0), Party::Node(1), ProxyLink::CUT);
         stream.write_u8(1).await.unwrap();
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_link_takes_its_time() {
+    async fn slow_link_delays_data() {
         let (links, mut stream) = echo().await;
         let delay = Duration::from_millis(60);
         links.set(Party::Clients, Party::Node(1), ProxyLink { open: true, delay });
@@ -124,9 +124,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_reaches_nobody_is_told_unless_the_way_is_cut() {
+    async fn connection_failure_is_reported_unless_cut() {
         let links = ProxyLinks::sound();
-        // Nobody listens at either.
+        // Nothing listens on the node's port.
         let ports = [quire_tests::free_port(), quire_tests::free_port()];
         serve(1, ports[0], ports[1], links.clone(), NodeProcesses::default()).await.unwrap();
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();

@@ -1,14 +1,13 @@
-//! Who opened a connection: one of the nodes, or a client.
+//! Identifies whether a proxied connection comes from a node or a client.
 //!
-//! Owns the reading of /proc. All of them connect from the loopback address, so the kernel is asked
-//! which process holds the other end.
+//! All connections come from the loopback address, so the owning process is looked up in `/proc`.
 
 use std::fmt::Write;
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The process of each node that runs.
+/// The process id of each running node.
 #[derive(Clone, Default)]
 pub(crate) struct NodeProcesses {
     ids: Arc<Mutex<Vec<Option<u32>>>>,
@@ -23,7 +22,7 @@ impl NodeProcesses {
         ids[node] = process;
     }
 
-    /// The node that holds the end `own` of a connection to `other`.
+    /// Returns the node that owns the socket from `own` to `other`.
     pub(super) fn owner_of(&self, own: SocketAddr, other: SocketAddr) -> Option<usize> {
         let socket = inode(&fs::read_to_string("/proc/net/tcp").ok()?, own, other)?;
         let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -31,18 +30,19 @@ impl NodeProcesses {
     }
 }
 
-/// The inode of the socket with these two ends.
+/// Finds the inode of the socket with these endpoints in `/proc/net/tcp`.
 fn inode(table: &str, own: SocketAddr, other: SocketAddr) -> Option<String> {
     let (own, other) = (spelled(own)?, spelled(other)?);
     table.lines().skip(1).find_map(|line| {
         let mut fields = line.split_whitespace().skip(1);
         let ends = (fields.next()?, fields.next()?);
-        // State, queues, timer, retransmissions, user and timeout lie between.
+        // Skip the state, queue, timer, retransmission, uid and timeout columns.
         (ends == (own.as_str(), other.as_str())).then(|| fields.nth(6))?.map(str::to_owned)
     })
 }
 
-/// An address as the kernel spells it: bytes of the address in reverse, and the port.
+/// Formats an address as `/proc/net/tcp` does: the IP's bytes reversed and the port, in
+/// hexadecimal.
 fn spelled(address: SocketAddr) -> Option<String> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     let mut text = String::new();
@@ -67,7 +67,7 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
 
     #[test]
-    fn a_socket_is_found_by_its_two_ends() {
+    fn inode_is_found_by_endpoints() {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   \
                      uid  timeout inode\n   0: 0100007F:4E20 0100007F:9C41 01 00000000:00000000 \
                      00:00000000 00000000     0        0 4711 1 0000000000000000\n";
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_of_a_known_process_are_told_from_others() {
+    fn connection_is_attributed_to_its_process() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let near = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (own, other) = (near.local_addr().unwrap(), near.peer_addr().unwrap());

@@ -1,7 +1,6 @@
-//! Carrying bytes from one socket to another, at the pace the way allows.
+//! Forwards bytes between two sockets, subject to the link's delay and cuts.
 //!
-//! Owns what is under way: a bounded number of chunks, each with the time at which it is due. An end or
-//! a reset travels the same way as bytes do.
+//! A bounded queue holds chunks with their due times. End of stream is delayed like data.
 
 use super::links::Way;
 use std::io;
@@ -14,22 +13,22 @@ use tokio::time::Instant;
 
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// As much as kernels buffer, roughly, before a sender has to wait.
+/// Roughly what kernel socket buffers hold before a sender blocks.
 const CHUNKS_UNDER_WAY: usize = 64;
 
-/// Carries until both directions have ended, or one is broken.
+/// Forwards until both directions have ended or one fails.
 pub(super) async fn both_ways(near: TcpStream, far: TcpStream, there: Way, back: Way) {
     let (near_read, near_write) = near.into_split();
     let (far_read, far_write) = far.into_split();
     let there = carry(near_read, far_write, there);
     let back = carry(far_read, near_write, back);
-    // When one is broken, both halves of both sockets are dropped: each side sees an end.
+    // On an error both sockets are dropped, so both sides see the connection close.
     let _ = tokio::try_join!(there, back);
 }
 
-/// Closes a connection as the kernel of a dead process's machine does.
+/// Closes a connection with a TCP reset, like a host whose server process has died.
 pub(super) fn reset(stream: TcpStream) {
-    // Without it the connection ends in order, which says nearly the same.
+    // If this fails, the connection closes normally, which is nearly equivalent.
     let _ = rustix::net::sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
 }
 
@@ -39,7 +38,7 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, way: Way) -> io:
         let sender = sender;
         loop {
             let mut chunk = vec![0; CHUNK_BYTES];
-            // A broken connection ends the stream too, and is told behind what came before it.
+            // A read error is forwarded as end of stream, after the preceding data.
             let read = from.read(&mut chunk).await.unwrap_or(0);
             chunk.truncate(read);
             let due = Instant::now() + way.delay();

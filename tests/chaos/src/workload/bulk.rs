@@ -1,7 +1,7 @@
-//! Statements of all kinds in one ordered `bulkWrite`.
+//! Workload: an ordered `bulkWrite` with every kind of statement.
 //!
-//! Owns the record of bulks. Each statement leaves its own trace, and later ones need earlier ones. Who
-//! was answered finds all of them; who was not finds a beginning: never a later one without an earlier.
+//! Each statement leaves a distinct trace. An acknowledged bulk must have left all traces, and one
+//! with an unknown outcome a prefix of them.
 
 use super::{ClientKnowledge, DATABASE, FinalState, Worker, Workload};
 use mongodb::Namespace;
@@ -16,7 +16,7 @@ pub(crate) struct Bulk;
 #[derive(Clone, Debug)]
 pub(crate) struct BulkWritten {
     bulk: i64,
-    /// What its statements stand on.
+    /// The outcome of inserting the documents that the statements operate on.
     base: ClientKnowledge,
     told: ClientKnowledge,
     counts_are_right: bool,
@@ -56,10 +56,10 @@ impl Workload for Bulk {
                 ClientKnowledge::Refused => !done.contains(&true),
             };
             if !is_right || !written.counts_are_right {
-                findings.push(format!("{written:?} has done {done:?}: {documents:?}"));
+                findings.push(format!("{written:?} applied the statements {done:?}: {documents:?}"));
             }
         }
-        findings.extend(there.keys().map(|bulk| format!("bulk {bulk} never was")));
+        findings.extend(there.keys().map(|bulk| format!("bulk {bulk} exists but was never written")));
         findings
     }
 }
@@ -86,7 +86,7 @@ async fn write(worker: &mut Worker) -> BulkWritten {
     written
 }
 
-/// What [`traces`] looks for, in this order.
+/// Builds the statements, in the order in which [`traces`] checks them.
 fn statements(bulk: i64, namespace: Namespace) -> Vec<WriteModel> {
     let with_role = |role: &str| doc! { "bulk": bulk, "role": role };
     let insert = |role| {
@@ -113,7 +113,7 @@ fn statements(bulk: i64, namespace: Namespace) -> Vec<WriteModel> {
     ]
 }
 
-/// Which statements have left their trace.
+/// Returns which statements have taken effect.
 fn traces(documents: &[&Document]) -> [bool; 8] {
     let role = |role: &str| documents.iter().find(|found| found.get_str("role").ok() == Some(role));
     let has = |name, field: &str| role(name).is_some_and(|found| found.contains_key(field));
@@ -134,7 +134,7 @@ fn traces(documents: &[&Document]) -> [bool; 8] {
 mod tests {
     use super::*;
 
-    /// What the first so many statements leave.
+    /// Returns the documents after the first `statements` statements.
     fn after(statements: usize) -> Vec<Document> {
         let document = |role: &str, fields: &[(&str, usize)]| {
             let mut document = doc! { "bulk": 1_i64, "role": role };
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bulk_is_there_or_its_beginning_where_nobody_answered() {
+    fn complete_bulk_or_unacknowledged_prefix_passes() {
         assert_eq!(findings(ClientKnowledge::Acknowledged, true, after(8)), 0);
         for statements in 0..=8 {
             assert_eq!(
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn holes_and_losses_are_found() {
+    fn missing_statements_are_detected() {
         for statements in 0..8 {
             assert_eq!(
                 findings(ClientKnowledge::Acknowledged, true, after(statements)),

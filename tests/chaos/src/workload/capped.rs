@@ -1,7 +1,7 @@
-//! A capped collection whose size changes while several write to it.
+//! Workload: concurrent inserts into a capped collection that is being resized.
 //!
-//! Owns the record of inserts with their times. In the end the newest are there in the order in which
-//! they came, no more than the bound, and nothing older than what is missing.
+//! The collection must end with the newest documents in insertion order, within its limit, and with
+//! no document older than an evicted one.
 
 use super::{ClientKnowledge, DATABASE, FinalState, Span, Worker, Workload, unless_refused};
 use mongodb::Database;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 pub(crate) struct CappedWorkload;
 
-/// The collection's bounds, between which it changes.
+/// The document limits that the collection switches between.
 const SIZES: [i32; 3] = [30, 45, 60];
 
 const NAMESPACE_EXISTS: i32 = 48;
@@ -56,7 +56,7 @@ impl Workload for CappedWorkload {
         let acknowledged =
             history.iter().filter(|one| one.told == ClientKnowledge::Acknowledged).count();
         if there.len() > most || there.len() < acknowledged.min(least) {
-            findings.push(format!("{} documents are there of {acknowledged}", there.len()));
+            findings.push(format!("{} documents remain after {acknowledged} acknowledged inserts", there.len()));
         }
         let by_id: BTreeMap<i64, &Appended> = history.iter().map(|one| (one.id, one)).collect();
         let ids: Vec<i64> = there.iter().map(id_of).collect();
@@ -65,15 +65,15 @@ impl Workload for CappedWorkload {
             match by_id.get(id) {
                 None => findings.push(format!("{id} was never appended")),
                 Some(one) if one.told == ClientKnowledge::Refused => {
-                    findings.push(format!("{id} is there though it was refused"));
+                    findings.push(format!("{id} exists although its insert was rejected"));
                 }
                 Some(one) if one.told == ClientKnowledge::Acknowledged => {
                     if one.span.returned < newest_call {
-                        findings.push(format!("{id} stands behind a later one: {ids:?}"));
+                        findings.push(format!("{id} is stored after a later insert: {ids:?}"));
                     }
                     newest_call = newest_call.max(one.span.called);
                 }
-                // What nobody answered may be late.
+                // An insert with an unknown outcome may be applied late.
                 Some(_) => {}
             }
         }
@@ -84,7 +84,7 @@ impl Workload for CappedWorkload {
             let is_gone = one.told == ClientKnowledge::Acknowledged && !ids.contains(&one.id);
             is_gone && one.span.called > oldest_kept
         });
-        findings.extend(skipped.map(|one| format!("{} is gone before older ones", one.id)));
+        findings.extend(skipped.map(|one| format!("{} was evicted before older documents", one.id)));
         findings
     }
 }
@@ -124,29 +124,29 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_in_their_order_pass() {
+    fn newest_documents_in_order_pass() {
         let mut history: Vec<Appended> = (1..=100).map(appended).collect();
         assert_eq!(findings(&history, 61..=100), [""; 0]);
         history[9].told = ClientKnowledge::Nothing;
         assert_eq!(findings(&history, (61..=100).chain([10])), [""; 0]);
-        // Two at the same time come in either order.
+        // Concurrent inserts may be stored in either order.
         history[99].span.called = history[98].span.called;
         assert_eq!(findings(&history, (61..=98).chain([100, 99])), [""; 0]);
         assert_eq!(findings(&history[..5], 1..=5), [""; 0]);
     }
 
     #[test]
-    fn disorder_losses_and_surplus_are_found() {
+    fn reordering_loss_and_overflow_are_detected() {
         let mut history: Vec<Appended> = (1..=100).map(appended).collect();
         history[2].told = ClientKnowledge::Refused;
         let all_but = |gone: i64| (61..=100).filter(move |id| *id != gone);
         for (ids, wanted) in [
-            ((1..=100).collect::<Vec<_>>(), "100 documents are there"),
-            ((90..=100).collect(), "11 documents are there"),
-            (all_but(80).collect(), "80 is gone before older ones"),
-            (all_but(80).chain([80]).collect(), "80 stands behind a later one"),
+            ((1..=100).collect::<Vec<_>>(), "100 documents remain"),
+            ((90..=100).collect(), "11 documents remain"),
+            (all_but(80).collect(), "80 was evicted before older documents"),
+            (all_but(80).chain([80]).collect(), "80 is stored after a later insert"),
             (all_but(61).chain([200]).collect(), "200 was never appended"),
-            ([3].into_iter().chain(62..=100).collect(), "3 is there though it was refused"),
+            ([3].into_iter().chain(62..=100).collect(), "3 exists although its insert was rejected"),
         ] {
             let found = findings(&history, ids);
             assert!(found.iter().any(|what| what.contains(wanted)), "{wanted}: {found:?}");

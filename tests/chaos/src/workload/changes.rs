@@ -1,8 +1,7 @@
-//! Documents that are inserted several at a time, and somebody who watches the collection.
+//! Workload: batch inserts observed by a change stream.
 //!
-//! Owns the record of what was told. Whoever watches is told of each document once, in the order in which
-//! they came, however often the stream goes on from another place and whichever member is asked. That order
-//! is the natural one, so what is there in the end says what had to be told.
+//! The stream must report each document exactly once in insertion order, however often and on
+//! whichever member it resumes. The collection's final natural order is the expected sequence.
 
 use super::stream::{FollowedStream, LATEST, LastValue, WatchedScope};
 use super::{ClientKnowledge, FinalState, Worker, Workload};
@@ -13,14 +12,14 @@ use std::time::Instant;
 
 pub(crate) struct ChangesWorkload;
 
-/// Documents that go in together at the most: one entry of the log has many events.
+/// Maximum documents per insert, so that one log entry produces several events.
 const TOGETHER: usize = 7;
 
 #[derive(Clone, Debug)]
 pub(crate) enum StreamStep {
-    /// Documents that went in together.
+    /// The ids of one batch insert, and its outcome.
     Inserted(Vec<i64>, ClientKnowledge),
-    /// All of which the watcher was told, in this order.
+    /// The ids that the stream reported, in order.
     Told(Vec<i64>),
 }
 
@@ -59,19 +58,19 @@ impl Workload for ChangesWorkload {
     }
 }
 
-/// What is wrong with what a watcher was told.
+/// Compares the stream's events with the final documents, and describes the first discrepancy.
 fn finding(told: &[i64], there: &[i64], acknowledged: &BTreeSet<i64>) -> Option<String> {
     let right = told.iter().zip(there).take_while(|(told, there)| told == there).count();
     if let Some(wrong) = told.get(right) {
         let expected = there.get(right);
-        return Some(format!("behind {right} documents it told of {wrong}, and not {expected:?}"));
+        return Some(format!("after {right} events the stream reported {wrong}, expected {expected:?}"));
     }
     let rest = there.get(right..).unwrap_or_default();
     let missing = rest.iter().find(|id| acknowledged.contains(*id))?;
-    Some(format!("it did not tell of {missing}, which was acknowledged"))
+    Some(format!("the stream missed the acknowledged insert of {missing}"))
 }
 
-/// Inserts until the run stops, and then until one insert is acknowledged, which is the last.
+/// Inserts until the run stops, then until one final insert is acknowledged.
 async fn insert(worker: &mut Worker, last: &LastValue) -> Vec<StreamStep> {
     let mut history = Vec::new();
     while !worker.shared.stopping() {
@@ -102,10 +101,10 @@ async fn insert_several(worker: &mut Worker) -> (Vec<i64>, ClientKnowledge) {
     (ids, outcome.told_of_many())
 }
 
-/// The document that an event tells of.
+/// Returns the `_id` of an event's document.
 fn id_in(event: &ChangeStreamEvent<Document>) -> i64 {
     let id = event.document_key.as_ref().and_then(|key| key.get_i64("_id").ok());
-    // No document has it.
+    // The default, zero, is not the id of any document.
     id.unwrap_or_default()
 }
 
@@ -124,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_told_of_all_in_order_passes() {
+    fn complete_ordered_stream_passes() {
         for (told, there) in [
             (&[1, 2, 3, 4][..], &[1, 2, 3, 4][..]),
             (&[1, 2, 3], &[1, 2, 3, 4]),
@@ -135,14 +134,14 @@ mod tests {
     }
 
     #[test]
-    fn gaps_and_doubles_are_found() {
+    fn gaps_and_duplicates_are_detected() {
         for (told, there, wanted) in [
-            (&[1, 3][..], &[1, 2, 3][..], "behind 1 documents it told of 3, and not Some(2)"),
-            (&[1, 2, 2, 3], &[1, 2, 3], "behind 2 documents it told of 2, and not Some(3)"),
-            (&[1, 2, 3, 4], &[1, 2, 3], "behind 3 documents it told of 4, and not None"),
-            (&[2, 3], &[1, 2, 3], "behind 0 documents it told of 2, and not Some(1)"),
-            (&[], &[1, 2, 3], "it did not tell of 1, which was acknowledged"),
-            (&[1, 2], &[1, 2, 3], "it did not tell of 3, which was acknowledged"),
+            (&[1, 3][..], &[1, 2, 3][..], "after 1 events the stream reported 3, expected Some(2)"),
+            (&[1, 2, 2, 3], &[1, 2, 3], "after 2 events the stream reported 2, expected Some(3)"),
+            (&[1, 2, 3, 4], &[1, 2, 3], "after 3 events the stream reported 4, expected None"),
+            (&[2, 3], &[1, 2, 3], "after 0 events the stream reported 2, expected Some(1)"),
+            (&[], &[1, 2, 3], "the stream missed the acknowledged insert of 1"),
+            (&[1, 2], &[1, 2, 3], "the stream missed the acknowledged insert of 3"),
         ] {
             assert_eq!(findings(told, there), [wanted]);
         }

@@ -1,7 +1,6 @@
-//! How workers reach the set.
+//! The driver clients that workers use.
 //!
-//! Owns the clients' options. Retries are off, for a retry that succeeds hides what happened to the
-//! first attempt.
+//! Retries are off, because a successful retry would hide the outcome of the first attempt.
 
 use crate::cluster::{Cluster, SET};
 use crate::member;
@@ -10,13 +9,13 @@ use mongodb::options::{Acknowledgment, ClientOptions, WriteConcern};
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
-/// Whom a worker asks.
+/// How a workload's workers connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClientReach {
-    /// Whoever is the primary, as applications do.
+    /// To the replica set's current primary, as applications do.
     Set,
-    /// Two of three workers believe in one node, primary or not: they are the first to hear from a
-    /// primary that is none.
+    /// Two of three workers connect directly to single nodes, primary or not, so that they can
+    /// reach a stale primary.
     SetOrOneNode,
 }
 
@@ -35,7 +34,7 @@ impl Clients {
         Ok(Clients { of_the_set, of_one_node })
     }
 
-    /// The clients between which one worker changes at random.
+    /// Returns the clients from which a worker picks at random.
     pub(super) fn of(&self, reach: ClientReach, worker: u32) -> Vec<Client> {
         match reach {
             ClientReach::SetOrOneNode if !worker.is_multiple_of(3) => self.of_one_node.clone(),
@@ -44,7 +43,7 @@ impl Clients {
     }
 }
 
-/// A client of the whole set, as applications configure it: majority writes.
+/// Creates a replica set client with majority write concern.
 pub(crate) fn client_of_the_set(cluster: &Cluster) -> TestResult<Client> {
     let ports = cluster.public_ports();
     let options = ClientOptions::builder()
@@ -60,7 +59,7 @@ pub(crate) fn client_of_the_set(cluster: &Cluster) -> TestResult<Client> {
     connect(cluster, options)
 }
 
-/// A client that believes in one node, primary or not.
+/// Creates a direct client for one node, whether or not it is primary.
 fn client_of_one_node(cluster: &Cluster, port: u16) -> TestResult<Client> {
     let options = ClientOptions::builder()
         .hosts(vec![member::address(port)])

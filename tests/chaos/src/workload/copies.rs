@@ -1,8 +1,8 @@
-//! Copies of a collection that are kept by a change stream, and left alone for so long each time that the log has
-//! forgotten where they were.
+//! Workload: change streams with `catchUp` maintain copies of a collection, pausing until the log
+//! is truncated past their resume token.
 //!
-//! Owns the copies. With `catchUp` a stream tells what has changed since, and from there on each change once. A number
-//! that every change moves on by one shows what was told twice, or not at all; and in the end a copy is what is there.
+//! Such a stream reports the net changes since its token, and then each change once. A per-document
+//! counter reveals duplicate or missing events, and each copy must match the final collection.
 
 use super::stream::LATEST;
 use super::{ClientKnowledge, DATABASE, FinalState, Worker, Workload};
@@ -13,31 +13,32 @@ use std::time::{Duration, Instant};
 
 pub(crate) struct CopiesWorkload;
 
-/// The document that is written last. No other has a greater `_id`, so it is told behind all of them.
+/// The `_id` of the final document. It is the largest, so catch-up reports it last.
 const LAST: i64 = i64::MAX;
 
-/// Events that are read at once.
+/// The change stream batch size.
 const BATCH: i32 = 40;
 
-/// How long a member may take to forget.
+/// Timeout for truncating a member's log.
 const FORGETTING: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
 pub(crate) enum CopyStep {
     Wrote(i64, ClientKnowledge),
-    /// An event that does not fit to those before it.
+    /// An event that is inconsistent with the earlier ones.
     Contradicted(String),
-    /// A copy in the end.
+    /// The final contents of a copy.
     Copied(BTreeMap<i64, i64>),
 }
 
 impl Workload for CopiesWorkload {
     const NAME: &'static str = "copies";
     const OPERATIONS: &'static [&'static str] =
-        &["insert", "count on", "delete", "forget", "remaining", "replace", "update"];
+        &["insert", "increment", "delete", "forget", "remaining", "replace", "update"];
     type Event = CopyStep;
 
-    /// One writes by way of the set. The others ask one member at a time, whatever that is.
+    /// Worker 0 writes through the replica set. The others each read from one member at a time, in
+    /// any state.
     async fn work(worker: &mut Worker) -> Vec<CopyStep> {
         match worker.number {
             0 => write(worker).await,
@@ -51,7 +52,7 @@ impl Workload for CopiesWorkload {
         let (mut unsure, mut findings) = (BTreeSet::new(), Vec::new());
         for step in history {
             match step {
-                // What nobody was answered may have come behind the last document.
+                // A write with an unknown outcome may have been applied after the final document.
                 CopyStep::Wrote(id, ClientKnowledge::Nothing) => _ = unsure.insert(*id),
                 CopyStep::Wrote(..) | CopyStep::Copied(_) => {}
                 CopyStep::Contradicted(what) => findings.push(what.clone()),
@@ -66,12 +67,12 @@ impl Workload for CopiesWorkload {
     }
 }
 
-/// A document as a copy has it: its `_id` and its number.
+/// Returns a document's `_id` and counter.
 fn entry_of(document: &Document) -> Option<(i64, i64)> {
     Some((document.get_i64("_id").ok()?, document.get_i64("n").ok()?))
 }
 
-/// The first document that a copy does not have as it is.
+/// Describes the first document in which a copy differs from the collection.
 fn difference(
     copy: &BTreeMap<i64, i64>,
     there: &BTreeMap<i64, i64>,
@@ -80,10 +81,10 @@ fn difference(
     let mut ids = copy.keys().chain(there.keys()).filter(|id| !unsure.contains(*id));
     let id = ids.find(|id| copy.get(*id) != there.get(*id))?;
     let (copied, found) = (copy.get(id), there.get(id));
-    Some(format!("{id} has {copied:?} in a copy, and {found:?} where it was copied from"))
+    Some(format!("{id} is {copied:?} in a copy but {found:?} in the collection"))
 }
 
-/// Changes documents until the run stops, and then writes the last one.
+/// Modifies documents until the run stops, then writes the final document.
 async fn write(worker: &mut Worker) -> Vec<CopyStep> {
     let (mut history, mut known) = (Vec::new(), Vec::<i64>::new());
     while !worker.shared.stopping() {
@@ -113,7 +114,7 @@ async fn write(worker: &mut Worker) -> Vec<CopyStep> {
     history
 }
 
-/// Makes a document unless it is there.
+/// Inserts a document unless it exists.
 async fn insert(worker: &mut Worker, id: i64) -> ClientKnowledge {
     let collection = worker.collection(CopiesWorkload::NAME);
     let new = doc! { "$setOnInsert": { "n": 0_i64 } };
@@ -126,7 +127,7 @@ async fn count_on(worker: &mut Worker, id: i64) -> ClientKnowledge {
     let collection = worker.collection(CopiesWorkload::NAME);
     let next = doc! { "$inc": { "n": 1_i64 } };
     let counting = async move { collection.update_one(doc! { "_id": id }, next).await };
-    worker.write_outcome("count on", counting).await.told()
+    worker.write_outcome("increment", counting).await.told()
 }
 
 async fn delete(worker: &mut Worker, id: i64) -> ClientKnowledge {
@@ -135,7 +136,7 @@ async fn delete(worker: &mut Worker, id: i64) -> ClientKnowledge {
     worker.write_outcome("delete", deleting).await.told()
 }
 
-/// Follows what is written, with pauses, up to the last document.
+/// Follows the change stream, with pauses, until it reports the final document.
 async fn keep_a_copy(worker: &mut Worker) -> Vec<CopyStep> {
     let mut copy = CollectionCopy::default();
     let (mut client, mut latest) = (worker.client(), None);
@@ -150,7 +151,7 @@ async fn keep_a_copy(worker: &mut Worker) -> Vec<CopyStep> {
             worker.rest(!has_more).await;
         } else if !has_more {
             worker.rest_between(100, 1_000).await;
-            // Whoever is asked next.
+            // Truncate the log of the member that will be read next.
             forget(worker, &client).await;
         }
     }
@@ -158,11 +159,11 @@ async fn keep_a_copy(worker: &mut Worker) -> Vec<CopyStep> {
     contradicted.into_iter().chain([CopyStep::Copied(copy.documents)]).collect()
 }
 
-/// Has a member's log forget what it may, which it does by itself twice a minute.
+/// Makes a member truncate its log now; it otherwise does so every 30 seconds.
 async fn forget(worker: &mut Worker, client: &Client) {
     let admin = client.database("admin");
     let forgetting = run(&admin, doc! { "fsync": 1 });
-    // Whose disk is full, or who is away, does so later.
+    // Failures are harmless: a member that is down or has a full disk truncates later.
     if matches!(tokio::time::timeout(FORGETTING, forgetting).await, Ok(Ok(_))) {
         worker.saw("forget");
     }
@@ -172,19 +173,19 @@ async fn run(database: &Database, command: Document) -> mongodb::error::Result<D
     database.run_command(command).await
 }
 
-/// What somebody knows of the collection who has only seen its stream.
+/// A copy of the collection, built only from change events.
 #[derive(Debug, Default)]
 struct CollectionCopy {
     documents: BTreeMap<i64, i64>,
-    /// `None` before the first event.
+    /// The resume token, or `None` before the first event.
     place: Option<Document>,
-    /// The first one; what comes behind it follows from that.
+    /// The first inconsistent event. Later ones would only be its consequences.
     contradiction: Option<String>,
 }
 
 impl CollectionCopy {
-    /// Opens the stream at a member, behind what is known, and reads what it has at once. False when that was
-    /// nothing.
+    /// Resumes the stream on a member and applies its first batch. Returns `false` if there were no
+    /// events.
     async fn follow(&mut self, worker: &mut Worker, client: &Client) -> bool {
         let database = client.database(DATABASE);
         let name = CopiesWorkload::NAME;
@@ -195,7 +196,7 @@ impl CollectionCopy {
         let cursor = reply.as_ref().and_then(|reply| reply.get_document("cursor").ok());
         let Some(cursor) = cursor else { return false };
         let batch = cursor.get_array("firstBatch").map_or(&[][..], Vec::as_slice);
-        // Some go away in the middle of it.
+        // Sometimes stop in the middle of a batch.
         let count = match worker.random.chance(20) {
             true => worker.random.below(batch.len()),
             false => batch.len(),
@@ -214,7 +215,7 @@ impl CollectionCopy {
         !batch.is_empty()
     }
 
-    /// What the stream is asked for: what has changed since, or all that there is.
+    /// Returns the `$changeStream` options: resume from the token, or start from the beginning.
     fn beginning(&self) -> Document {
         match &self.place {
             Some(place) => doc! { "resumeAfter": place.clone(), "catchUp": true },
@@ -225,7 +226,7 @@ impl CollectionCopy {
         }
     }
 
-    /// Carries out an event, and gives what kind of event it was.
+    /// Applies an event to the copy and returns its type.
     fn learn(&mut self, event: &Document) -> &'static str {
         let part = |name: &str| event.get_document(name).cloned().unwrap_or_default();
         let id = part("documentKey").get_i64("_id").unwrap_or_default();
@@ -235,7 +236,8 @@ impl CollectionCopy {
                 self.keep(&part("remaining"));
                 ("remaining", true)
             }
-            // As it is now: it may have changed often since, or not at all.
+            // A catch-up event with the current document, which may have changed any number of
+            // times.
             "replace" => {
                 let now = number(&part("fullDocument"));
                 let known = self.documents.insert(id, now);
@@ -251,14 +253,14 @@ impl CollectionCopy {
                 ("update", self.documents.insert(id, now) == Some(now - 1))
             }
             "delete" => {
-                // Of those that were not told yet some are gone already.
+                // The document may be absent if it was deleted before catch-up reported it.
                 self.documents.remove(&id);
                 ("delete", true)
             }
             _ => ("another event", false),
         };
         if !fits {
-            self.contradiction.get_or_insert_with(|| format!("told twice, or too late: {event}"));
+            self.contradiction.get_or_insert_with(|| format!("duplicate or out-of-order event: {event}"));
         }
         if let Ok(place) = event.get_document("_id") {
             self.place = Some(place.clone());
@@ -266,9 +268,9 @@ impl CollectionCopy {
         kind
     }
 
-    /// Of the documents between two of them only these are there.
+    /// Applies a `remaining` event: within its `_id` range, only the listed documents still exist.
     fn keep(&mut self, remaining: &Document) {
-        // The ends of the collection are no numbers.
+        // `MinKey` and `MaxKey` stand for the ends of the collection.
         let after = remaining.get_i64("after").unwrap_or(i64::MIN);
         let through = remaining.get_i64("through").unwrap_or(i64::MAX);
         let ids = remaining.get_array("ids").map_or(&[][..], Vec::as_slice);
@@ -297,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_follows_what_it_is_told() {
+    fn copy_applies_all_event_types() {
         let remaining = doc! { "after": Bson::MinKey, "through": 3_i64, "ids": [1_i64, 3_i64] };
         let copy = copy_of(&[
             event("insert", 1, 0),
@@ -315,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_and_doubles_are_found() {
+    fn gaps_and_duplicates_are_detected() {
         let first = event("insert", 1, 0);
         for next in [
             first.clone(),
@@ -330,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_in_the_end_what_is_there() {
+    fn final_copy_must_match_collection() {
         let there = vec![doc! { "_id": 1_i64, "n": 4_i64 }, doc! { "_id": 2_i64, "n": 0_i64 }];
         let end = FinalState::with(CopiesWorkload::NAME, there);
         let findings = |copy: &[(i64, i64)]| {
@@ -339,7 +341,7 @@ mod tests {
             CopiesWorkload::findings(&[unsure, copied], &end).len()
         };
         assert_eq!(findings(&[(1, 4), (2, 0)]), 0);
-        assert_eq!(findings(&[(1, 4)]), 0, "nobody was told that it is there");
+        assert_eq!(findings(&[(1, 4)]), 0, "the write of 2 was not acknowledged");
         for wrong in [&[(1, 3), (2, 0)][..], &[(2, 0)], &[(1, 4), (2, 0), (3, 0)]] {
             assert_eq!(findings(wrong), 1, "{wrong:?}");
         }

@@ -1,7 +1,5 @@
-//! What a workload is, and the workers that carry it out.
-//!
-//! Owns the bridge between the table of workloads, which knows nothing of their histories, and each
-//! workload's own kind of history.
+//! The `Workload` trait, and the type-erased wrapper that starts a workload's workers and collects
+//! their histories.
 
 use super::clients::{ClientReach, Clients};
 use super::{CrewShared, FinalState, OutcomeCounts, Worker};
@@ -12,34 +10,35 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// How long a set without faults may refuse what every workload begins with.
+/// How long to retry a workload's setup.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// One way to use the set, with its own check.
+/// A chaos workload: a pattern of operations with its own consistency checker.
 pub(crate) trait Workload: 'static {
     const NAME: &'static str;
 
-    /// Operations that must have succeeded in a run that shows anything.
+    /// The operations that must succeed for a run to have sufficient coverage.
     const OPERATIONS: &'static [&'static str];
 
-    /// One thing that was done, with what was answered.
+    /// One history entry: an operation and its outcome.
     type Event: Send + Sync + 'static;
 
-    /// Makes what has to be there before anybody works. It may be called again after a failure.
+    /// Creates the workload's initial data. Must be idempotent, since it is retried after a
+    /// failure.
     fn prepare(_: Database) -> impl Future<Output = mongodb::error::Result<()>> + Send {
         async { Ok(()) }
     }
 
-    /// Works until the run stops.
+    /// Runs one worker until the run stops, and returns its history.
     fn work(worker: &mut Worker) -> impl Future<Output = Vec<Self::Event>> + Send;
 
-    /// What is wrong with the answers, or with what is there in the end.
+    /// Checks the history against the final state, and returns the violations.
     fn findings(history: &[Self::Event], end: &FinalState) -> Vec<String>;
 }
 
 type Preparing = Pin<Box<dyn Future<Output = mongodb::error::Result<()>> + Send>>;
 
-/// A workload and the number of its workers.
+/// A type-erased workload and its number of workers.
 #[derive(Debug)]
 pub(crate) struct Crew {
     pub(crate) name: &'static str,
@@ -50,12 +49,12 @@ pub(crate) struct Crew {
     start: fn(Vec<Worker>) -> JoinHandle<TestResult<Harvest>>,
 }
 
-/// What the workers of a crew bring home.
+/// The combined result of a workload's workers.
 pub(crate) struct Harvest {
     pub(crate) workload: &'static str,
     pub(crate) counts: OutcomeCounts,
     pub(crate) events: usize,
-    /// Says what is wrong, given what is there in the end.
+    /// Checks the recorded history against the final state.
     pub(crate) judge: Judge,
 }
 
@@ -89,7 +88,7 @@ impl Crew {
         Ok(())
     }
 
-    /// Sends the workers to work.
+    /// Starts the workers.
     pub(crate) fn start(
         &self,
         clients: &Clients,

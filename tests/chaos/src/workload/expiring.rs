@@ -1,7 +1,7 @@
-//! Documents with a time to live, some of which are renewed while the server looks for them.
+//! Workload: documents under a TTL index, some of which are renewed while the TTL monitor runs.
 //!
-//! Owns the record of leases. What lies far in the future or has no time stays, what has expired goes,
-//! and who was told that a lease is renewed finds it.
+//! Expired documents must be deleted. Documents with a future date or no date, and those with an
+//! acknowledged renewal, must remain.
 
 use super::{ClientKnowledge, FinalState, Worker, Workload};
 use mongodb::bson::{DateTime, Document, doc};
@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 pub(crate) struct Expiring;
 
-/// Farther away than any run is long.
+/// Longer than any run.
 const FAR: Duration = Duration::from_secs(7 * 86_400);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub(crate) struct Lease {
 enum Renewed {
     Never,
     Yes,
-    /// It was gone.
+    /// The document had already been deleted.
     TooLate,
     Uncertain,
 }
@@ -56,7 +56,7 @@ impl Workload for Expiring {
         let mut history: Vec<Lease> = Vec::new();
         while !worker.shared.stopping() {
             history.push(insert(worker).await);
-            // One of the last, which the server may be about to delete.
+            // Renew a recent document, which the TTL monitor may be about to delete.
             let back = worker.random.below(8) + 1;
             if let Some(place) = history.len().checked_sub(back)
                 && history[place].until == Until::Past
@@ -88,7 +88,7 @@ impl Workload for Expiring {
 }
 
 impl Lease {
-    /// `None` when nobody knows.
+    /// Returns whether the document must exist at the end, or `None` if either is valid.
     fn should_be_there(&self) -> Option<bool> {
         match (self.told, self.until, self.renewed) {
             (ClientKnowledge::Refused, ..) => Some(false),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_expired_goes_and_the_rest_stays() {
+    fn only_expired_documents_are_deleted() {
         use ClientKnowledge::{Acknowledged, Nothing, Refused};
         for (until, told, renewed, should_be_there) in [
             (Until::Past, Acknowledged, Renewed::Never, false),

@@ -1,6 +1,4 @@
-//! What one member has when everything is over.
-//!
-//! Owns its shape: it is read once, and then every workload's check looks into it.
+//! The contents of one member at the end of a run, which every workload's checker inspects.
 
 use mongodb::bson::Document;
 use std::collections::BTreeMap;
@@ -12,10 +10,10 @@ pub(crate) struct FinalState {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct FinalCollection {
-    /// What `listCollections` says of it.
+    /// The collection's `listCollections` entry.
     pub(crate) listed: Document,
     pub(crate) indexes: Vec<Document>,
-    /// In natural order.
+    /// The documents, in natural order.
     pub(crate) documents: Vec<Document>,
 }
 
@@ -27,7 +25,7 @@ impl FinalState {
 
 #[cfg(test)]
 impl FinalState {
-    /// A state of one collection.
+    /// Creates a state with one collection.
     pub(crate) fn with(collection: &str, documents: Vec<Document>) -> FinalState {
         let found = FinalCollection { documents, ..FinalCollection::default() };
         FinalState { collections: [(collection.to_owned(), found)].into() }

@@ -1,7 +1,6 @@
-//! Indexes that are built and dropped on a collection that others write to.
+//! Workload: builds and drops indexes on a collection that is being written to.
 //!
-//! Owns the record of what was made and dropped. What an index holds is checked by `validate` behind
-//! every run; here it is only there or not.
+//! Only their existence is checked here; `validate` checks their contents after every run.
 
 use super::ledger::LedgerWorkload;
 use super::{ClientKnowledge, DATABASE, FinalState, Worker, Workload, unless_refused};
@@ -12,14 +11,14 @@ pub(crate) struct Indexes;
 
 const INDEX_NOT_FOUND: i32 = 27;
 
-/// How the name of each of them begins.
+/// The name prefix of this workload's indexes.
 const PREFIX: &str = "extra-";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Built {
     name: String,
     built: ClientKnowledge,
-    /// `None` when nobody tried.
+    /// `None` if no drop was attempted.
     dropped: Option<ClientKnowledge>,
 }
 
@@ -40,7 +39,8 @@ impl Workload for Indexes {
             let built = run(worker, "build", build).await;
             worker.rest_between(50, 800).await;
             let mut one = Built { name: field, built, dropped: None };
-            // What nobody is sure of is dropped until somebody is: collections have few indexes.
+            // Retry the drop until it is acknowledged, because a collection can have only a few
+            // indexes.
             while !worker.shared.stopping() && one.dropped != Some(ClientKnowledge::Acknowledged) {
                 let drop = doc! { "dropIndexes": LedgerWorkload::NAME, "index": &one.name };
                 one.dropped = Some(run(worker, "drop", drop).await);
@@ -65,7 +65,7 @@ impl Workload for Indexes {
                     Some(true)
                 }
                 (ClientKnowledge::Acknowledged, Some(ClientKnowledge::Acknowledged)) => Some(false),
-                // Building may begin after the drop when nobody has answered.
+                // A build with an unknown outcome may start after the drop.
                 (ClientKnowledge::Nothing, _) | (_, Some(ClientKnowledge::Nothing)) => None,
             };
             if should_be_there.is_some_and(|should| should != is_there) {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_is_there_from_its_building_to_its_dropping() {
+    fn index_exists_between_build_and_drop() {
         use ClientKnowledge::{Acknowledged, Nothing, Refused};
         let (with, without) = (&["_id_", "extra-1"][..], &["_id_"][..]);
         for (built, dropped, right, wrong) in [

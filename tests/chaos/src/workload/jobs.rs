@@ -1,7 +1,6 @@
-//! A queue from which everybody takes the first job: `findAndModify` with a sort.
+//! Workload: job queues from which workers take the first job using `findAndModify` with a sort.
 //!
-//! Owns the record of what was put in and who took what. A job is taken once, none is passed over that
-//! was there all the time, and none is lost. A queue is used for a few seconds.
+//! No job may be taken twice, skipped or lost. Each queue is used for a few seconds.
 
 use super::{ClientKnowledge, FinalState, Span, Worker, Workload, WorkloadOutcome};
 use mongodb::bson::{Document, doc};
@@ -10,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) struct Jobs;
 
-/// One thing that was done to one queue.
+/// One operation on one queue.
 #[derive(Clone, Debug)]
 pub(crate) struct JobEvent {
     queue: i64,
@@ -24,7 +23,7 @@ enum Step {
         job: i64,
         told: ClientKnowledge,
     },
-    /// The first job there was, if any; `None` when nobody knows.
+    /// The job that was taken, if any. The outer `None` means that the outcome is unknown.
     Take(Option<Option<i64>>),
 }
 
@@ -121,13 +120,13 @@ fn taken(
     Some(JobEvent { queue, span, step: Step::Take(took) })
 }
 
-/// All that is known of one queue.
+/// The history and final state of one queue.
 #[derive(Default)]
 struct Queue {
     put: BTreeMap<i64, (ClientKnowledge, Span)>,
     takes: Vec<(Option<i64>, Span)>,
     takes_without_answer: usize,
-    /// The jobs that are there in the end, and whether they are taken.
+    /// The jobs that exist at the end, and whether each is marked as taken.
     there: BTreeMap<i64, bool>,
 }
 
@@ -152,14 +151,14 @@ impl Queue {
             }
         }
         for job in taken.keys().filter(|job| self.there.get(job) == Some(&false)) {
-            findings.push(format!("job {job} was taken and is there to be taken again"));
+            findings.push(format!("job {job} was taken but is still available"));
         }
         let known: BTreeSet<_> = taken.keys().chain(self.there.keys()).collect();
         for job in known {
             match self.put.get(job) {
-                None => findings.push(format!("job {job} was never put in")),
+                None => findings.push(format!("job {job} was never enqueued")),
                 Some((ClientKnowledge::Refused, _)) => {
-                    findings.push(format!("job {job} was refused"))
+                    findings.push(format!("job {job} exists although its insert was rejected"))
                 }
                 Some(_) => {}
             }
@@ -169,7 +168,7 @@ impl Queue {
         findings
     }
 
-    /// Jobs that nobody took must be there, but for those that may have gone without an answer.
+    /// Checks that untaken jobs still exist, allowing one loss per take with an unknown outcome.
     fn look_for_losses(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
         let gone: Vec<i64> = self
             .put
@@ -182,11 +181,11 @@ impl Queue {
             .collect();
         if gone.len() > self.takes_without_answer {
             let takes = self.takes_without_answer;
-            findings.push(format!("jobs {gone:?} are gone, and only {takes} takes are uncertain"));
+            findings.push(format!("jobs {gone:?} are missing, but only {takes} takes have an unknown outcome"));
         }
     }
 
-    /// A job that was there during the whole of a take comes before all behind it.
+    /// Checks that no take skipped an earlier job that was available for its whole duration.
     fn look_for_passed_over(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
         for (took, take) in &self.takes {
             let before = took.unwrap_or(i64::MAX);
@@ -198,7 +197,7 @@ impl Queue {
                 *told == ClientKnowledge::Acknowledged && put.returned < take.called && stayed
             });
             if let Some((job, _)) = passed_over {
-                findings.push(format!("job {job} was passed over by a take that got {took:?}"));
+                findings.push(format!("job {job} was skipped by a take that returned {took:?}"));
             }
         }
     }
@@ -226,34 +225,34 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_that_works_passes() {
+    fn correct_queue_passes() {
         let nothing = event(9, Step::Take(Some(None)));
         let history = [put(1, 1), put(2, 2), put(3, 3), took(4, 1), took(5, 2)];
         assert_eq!(findings(&history, &[3]), [""; 0]);
         assert_eq!(findings(&[put(1, 1), took(2, 1), nothing], &[]), [""; 0]);
-        // Without an answer a job may be gone or not.
+        // After a take with an unknown outcome, the job may or may not exist.
         let lost = event(4, Step::Take(None));
         assert_eq!(findings(&[put(1, 1), lost.clone()], &[]), [""; 0]);
         assert_eq!(findings(&[put(1, 1), lost], &[1]), [""; 0]);
-        // Two at the same time may come in either order.
+        // Concurrent takes may be ordered either way.
         let mut second = took(4, 1);
         second.span.called = 35;
         assert_eq!(findings(&[put(1, 1), put(2, 2), took(3, 2), second], &[]), [""; 0]);
     }
 
     #[test]
-    fn what_a_broken_queue_does_is_found() {
+    fn queue_violations_are_detected() {
         let nothing = event(9, Step::Take(Some(None)));
         let refused = event(1, Step::Put { job: 1, told: ClientKnowledge::Refused });
         for (history, open, wanted) in [
             (vec![put(1, 1), took(2, 1), took(3, 1)], &[][..], "job 1 was taken twice"),
-            (vec![put(1, 1), took(2, 1)], &[1], "taken and is there to be taken again"),
-            (vec![took(2, 7)], &[], "job 7 was never put in"),
-            (vec![refused], &[1], "job 1 was refused"),
-            (vec![put(1, 1)], &[], "jobs [1] are gone"),
-            (vec![put(1, 1), put(2, 2), took(3, 2)], &[1], "job 1 was passed over"),
-            (vec![put(1, 1), put(2, 2), took(3, 2), took(4, 1)], &[], "job 1 was passed over"),
-            (vec![put(1, 1), nothing], &[1], "job 1 was passed over"),
+            (vec![put(1, 1), took(2, 1)], &[1], "was taken but is still available"),
+            (vec![took(2, 7)], &[], "job 7 was never enqueued"),
+            (vec![refused], &[1], "job 1 exists although its insert was rejected"),
+            (vec![put(1, 1)], &[], "jobs [1] are missing"),
+            (vec![put(1, 1), put(2, 2), took(3, 2)], &[1], "job 1 was skipped"),
+            (vec![put(1, 1), put(2, 2), took(3, 2), took(4, 1)], &[], "job 1 was skipped"),
+            (vec![put(1, 1), nothing], &[1], "job 1 was skipped"),
         ] {
             let found = findings(&history, open);
             assert!(found.iter().any(|what| what.contains(wanted)), "{wanted}: {found:?}");

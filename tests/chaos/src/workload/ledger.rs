@@ -1,6 +1,4 @@
-//! Inserts that each happen once: what was acknowledged must be there, what was refused must not.
-//!
-//! Owns the record of what was inserted, and what it says about what is there in the end.
+//! Workload: unique inserts. Every acknowledged insert must exist at the end, and no rejected one.
 
 use super::{ClientKnowledge, FinalState, Worker, Workload};
 use mongodb::Database;
@@ -10,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) struct LedgerWorkload;
 
-/// One document that was inserted.
+/// One insert and its outcome.
 #[derive(Clone, Debug)]
 pub(crate) struct InsertedDocument {
     id: String,
@@ -22,7 +20,7 @@ impl Workload for LedgerWorkload {
     const OPERATIONS: &'static [&'static str] = &["insert"];
     type Event = InsertedDocument;
 
-    /// Makes an index, which every insert has to keep.
+    /// Creates a secondary index, which every insert must maintain.
     async fn prepare(database: Database) -> mongodb::error::Result<()> {
         let index = IndexModel::builder().keys(doc! { "n": 1 }).build();
         database.collection::<()>(Self::NAME).create_index(index).await.map(|_| ())
@@ -53,19 +51,19 @@ impl Workload for LedgerWorkload {
         for document in end.documents(Self::NAME) {
             let id = document.get_str("_id").unwrap_or_default();
             if !seen.insert(id) {
-                findings.push(format!("{id} is there twice"));
+                findings.push(format!("{id} exists twice"));
             }
             match told.get(id) {
                 None => findings.push(format!("{document} was never inserted")),
                 Some(ClientKnowledge::Refused) => {
-                    findings.push(format!("{id} is there though it was refused"));
+                    findings.push(format!("{id} exists although its insert was rejected"));
                 }
                 Some(ClientKnowledge::Acknowledged | ClientKnowledge::Nothing) => {}
             }
         }
         for (id, told) in told {
             if told == ClientKnowledge::Acknowledged && !seen.contains(id) {
-                findings.push(format!("{id} was acknowledged and is lost"));
+                findings.push(format!("{id} was acknowledged but is lost"));
             }
         }
         findings
@@ -89,17 +87,17 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_answered_may_be_there_or_not() {
+    fn unknown_outcome_may_be_present_or_absent() {
         assert_eq!(findings(&["a", "b"]), [""; 0]);
         assert_eq!(findings(&["a", "c", "b"]), [""; 0]);
     }
 
     #[test]
-    fn losses_doubles_and_strangers_are_found() {
+    fn lost_duplicate_and_unexpected_documents_are_detected() {
         for (ids, wanted) in [
-            (&["a"][..], "b was acknowledged and is lost"),
-            (&["a", "b", "b"], "b is there twice"),
-            (&["a", "b", "d"], "d is there though it was refused"),
+            (&["a"][..], "b was acknowledged but is lost"),
+            (&["a", "b", "b"], "b exists twice"),
+            (&["a", "b", "d"], "d exists although its insert was rejected"),
             (&["a", "b", "x"], "{ \"_id\": \"x\" } was never inserted"),
         ] {
             assert_eq!(findings(ids), [wanted]);

@@ -1,9 +1,8 @@
-//! Transactions that read a few lists and append to them, while two watch: the histories that are held against
-//! snapshot isolation.
+//! Workload: list-append transactions, checked for snapshot isolation.
 //!
-//! Owns the record of transactions with their times, and of what the watchers were told, one of the collection and
-//! one of the whole deployment. Each client sees what it has seen and written before, whomever it asks. A list is
-//! used for a few seconds and then left alone for good.
+//! Two change streams observe the writes, one on the collection and one on the deployment. Each
+//! client uses causally consistent sessions, whichever member it reads from. A list is used for
+//! only a few seconds.
 
 mod plan;
 
@@ -21,13 +20,13 @@ use tokio::task::JoinSet;
 
 pub(crate) struct ListsWorkload;
 
-/// Clients that work at the same time.
+/// Number of concurrent clients.
 const CLIENTS: u32 = 4;
 
 #[derive(Clone, Debug)]
 pub(crate) enum ListEvent {
     Done(ObservedTransaction),
-    /// Everything that one watcher was told.
+    /// All events that one change stream reported.
     Told(ObservedStream),
 }
 
@@ -49,7 +48,7 @@ impl Workload for ListsWorkload {
         );
         worker.counts.add(&one.counts);
         worker.counts.add(&other.counts);
-        for (name, told) in [("the collection's stream", of_this), ("the deployment's", of_all)] {
+        for (name, told) in [("the collection stream", of_this), ("the deployment stream", of_all)] {
             history.push(ListEvent::Told(ObservedStream { name, told }));
         }
         history
@@ -77,15 +76,15 @@ fn values_in(list: &Document) -> Vec<i64> {
     values.iter().filter_map(Bson::as_i64).collect()
 }
 
-/// The value whose append an event tells of.
+/// Returns the appended value that an event reports.
 fn value_in(event: &ChangeStreamEvent<Document>) -> i64 {
     let updated = event.update_description.as_ref().map(|description| &description.updated_fields);
     let fields = updated.or(event.full_document.as_ref());
-    // Nobody appends what stands for none.
+    // The default, zero, is never appended.
     fields.and_then(|fields| fields.get_i64("last").ok()).unwrap_or_default()
 }
 
-/// Has all clients work until the run stops, and then writes for the last time.
+/// Runs all clients until the run stops, then makes the final write.
 async fn use_lists(worker: &mut Worker, last: &LastValue) -> Vec<ListEvent> {
     let mut clients = JoinSet::new();
     for number in 0..CLIENTS {
@@ -106,7 +105,7 @@ async fn use_lists(worker: &mut Worker, last: &LastValue) -> Vec<ListEvent> {
 struct ListClient {
     number: u32,
     worker: Worker,
-    /// The last one that it used. Each is told the times of the one before it.
+    /// The most recent session. Each new session inherits its cluster time and operation time.
     session: Option<ClientSession>,
 }
 
@@ -138,7 +137,7 @@ impl ListClient {
         history
     }
 
-    /// `None` where nothing was asked, or nothing answered that says anything.
+    /// Executes a plan. Returns `None` if it produced no recorded action.
     async fn carry_out(&mut self, plan: &ListPlan) -> Option<ObservedTransaction> {
         let client = self.worker.client();
         let starting = async move { client.start_session().await };
@@ -146,7 +145,7 @@ impl ListClient {
         if let Some(before) = &self.session {
             hand_on(before, &mut session);
         }
-        // With the one before goes whatever it had open.
+        // Dropping the previous session aborts any transaction that it left open.
         let session = self.session.insert(session);
         let begun = self.worker.shared.now();
         let ListAttempt { actions, told } = plan.carry_out(&mut self.worker, session).await;
@@ -168,7 +167,8 @@ mod tests {
     use mongodb::bson::doc;
     use quire_check::ListAction;
 
-    /// Two appends to one list, what is there of them, and what a stream told.
+    /// Checks a history of two appends to one list, given the list's final contents and a stream's
+    /// events.
     fn findings(there: &[i64], told: &[i64]) -> Vec<String> {
         let appended = |value: i64| {
             ListEvent::Done(ObservedTransaction {
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_and_streams_are_held_against_each_other() {
+    fn checker_compares_lists_and_streams() {
         assert_eq!(findings(&[1, 2], &[1, 2]), [""; 0]);
         assert_eq!(
             findings(&[1], &[1]),
@@ -195,12 +195,12 @@ mod tests {
               T1 client 0 1.000 ms .. 2.500 ms committed: append 2 to 7"]
         );
         assert!(
-            findings(&[1, 2], &[1])[0].starts_with("wrong change stream: it did not tell of 2")
+            findings(&[1, 2], &[1])[0].starts_with("incorrect change stream: it missed 2")
         );
     }
 
     #[test]
-    fn every_kind_of_event_tells_the_value() {
+    fn value_is_extracted_from_every_event_type() {
         for fields in [
             doc! { "operationType": "insert", "fullDocument": { "last": 5_i64 } },
             doc! { "operationType": "replace", "fullDocument": { "last": 5_i64 } },

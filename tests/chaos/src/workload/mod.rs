@@ -1,8 +1,7 @@
-//! What clients do to the set, and what they were told.
+//! The chaos workloads.
 //!
-//! Owns the table of workloads. Each is a file that knows how to work and how to judge: workers write
-//! down what they did and what they heard, and when all is over a pure function compares that with what
-//! is there.
+//! Each workload records a history of operations and outcomes. After the run, a pure checker
+//! function compares the history with the final state.
 
 mod bulk;
 mod capped;
@@ -38,7 +37,7 @@ pub(crate) use outcome::{
 };
 pub(crate) use worker::{CrewShared, DATABASE, Span, Worker};
 
-/// Everything that is done at the same time, and by how many workers.
+/// The workloads that run concurrently, with their worker counts.
 pub(crate) const CREWS: &[Crew] = &[
     Crew::of::<ledger::LedgerWorkload>(2, ClientReach::Set),
     Crew::of::<tally::TallyWorkload>(2, ClientReach::Set),
@@ -60,7 +59,8 @@ pub(crate) const CREWS: &[Crew] = &[
     Crew::of::<lists::ListsWorkload>(1, ClientReach::Set),
 ];
 
-/// The same for members whose logs forget so soon that no other stream could go on.
+/// The workloads for runs with aggressive log truncation, where ordinary change streams could not
+/// resume.
 pub(crate) const FORGETFUL_CREWS: &[Crew] = &[
     Crew::of::<copies::CopiesWorkload>(3, ClientReach::SetOrOneNode),
     Crew::of::<ledger::LedgerWorkload>(1, ClientReach::Set),

@@ -1,7 +1,6 @@
-//! Inserts into a collection that is renamed under them, again and again.
+//! Workload: inserts into a collection that is renamed repeatedly.
 //!
-//! Owns the record of inserts. Each acknowledged one is in exactly one of the collections that bear or
-//! bore the name.
+//! Each acknowledged insert must end up in exactly one of the resulting collections.
 
 use super::{ClientKnowledge, DATABASE, FinalState, Worker, Workload, unless_refused};
 use mongodb::bson::doc;
@@ -11,7 +10,8 @@ pub(crate) struct Moves;
 
 const NAMESPACE_NOT_FOUND: i32 = 26;
 
-/// How often the collection is moved away: rarely enough for runs of hours.
+/// The range of the pause between renames, long enough to limit the number of collections in a long
+/// run.
 const REST_MILLIS: (u64, u64) = (500, 3000);
 
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,7 @@ impl Workload for Moves {
                 ClientKnowledge::Nothing => places.len() <= 1,
             };
             if !is_right {
-                findings.push(format!("{id} was told {told:?} and is in {places:?}"));
+                findings.push(format!("{id} has status {told:?} but is in {places:?}"));
             }
         }
         findings.extend(places.keys().map(|id| format!("{id} was never inserted")));
@@ -79,7 +79,7 @@ async fn move_away(worker: &mut Worker) {
     let to = format!("{from}-{}", worker.shared.new_value());
     let command = doc! { "renameCollection": from, "to": to, "writeConcern": { "w": "majority" } };
     let renaming = async move {
-        // Nobody has inserted anything since the last time.
+        // The collection does not exist if nothing was inserted since the last rename.
         unless_refused(client.database("admin").run_command(command).await, NAMESPACE_NOT_FOUND)
     };
     worker.write_outcome("rename", renaming).await;
@@ -103,18 +103,18 @@ mod tests {
     }
 
     #[test]
-    fn what_was_inserted_is_in_one_place() {
+    fn document_in_one_collection_passes() {
         assert_eq!(findings(&[("moving", 1)]), [""; 0]);
         assert_eq!(findings(&[("moving-7", 1), ("moving", 3), ("other", 3)]), [""; 0]);
     }
 
     #[test]
-    fn what_is_nowhere_or_in_two_places_is_found() {
+    fn lost_and_duplicated_documents_are_detected() {
         for (places, wanted) in [
-            (&[][..], "1 was told Acknowledged and is in []"),
-            (&[("moving-7", 1), ("moving", 1)], "1 was told Acknowledged and is in"),
-            (&[("moving", 1), ("moving", 2)], "2 was told Refused and is in"),
-            (&[("moving", 1), ("moving", 3), ("moving-7", 3)], "3 was told Nothing and is in"),
+            (&[][..], "1 has status Acknowledged but is in []"),
+            (&[("moving-7", 1), ("moving", 1)], "1 has status Acknowledged but is in"),
+            (&[("moving", 1), ("moving", 2)], "2 has status Rejected but is in"),
+            (&[("moving", 1), ("moving", 3), ("moving-7", 3)], "3 has status Unknown but is in"),
             (&[("moving", 1), ("moving", 9)], "9 was never inserted"),
         ] {
             let found = findings(places);

@@ -1,8 +1,8 @@
-//! Two collections that everybody creates, drops, renames and changes.
+//! Workload: concurrent `create`, `drop`, `renameCollection` and `collMod` on a pair of collection
+//! names, checked for linearizability.
 //!
-//! Owns the model of two names and the record of what was done to them. What a collection is known by
-//! stands in its options, so that the answer of each change tells on the ones before it. A pair is used
-//! for a few seconds.
+//! Each collection carries an identifying mark in its validator. A pair of names is used for a few
+//! seconds.
 
 use super::register::story;
 use super::{DATABASE, FinalState, Worker, Workload, WorkloadOutcome, refused_with};
@@ -15,11 +15,11 @@ pub(crate) struct Names;
 const NAMESPACE_NOT_FOUND: i32 = 26;
 const NAMESPACE_EXISTS: i32 = 48;
 
-/// What is known by each of the two names; nothing where there is no collection.
+/// The mark of the collection under each of the two names, or `None` if it does not exist.
 type Pair = [Option<i64>; 2];
 
-/// A change of one of the names, `at`, and whether it was made; `None` when nobody knows. Those of a
-/// collection that is not there are refused, as is taking a name that is in use.
+/// A catalog operation on the name with index `at`. `made` is whether it succeeded, or `None` if
+/// unknown. It fails if its source does not exist or its target does.
 #[derive(Clone, Debug)]
 pub(crate) enum NameChange {
     Create {
@@ -36,12 +36,12 @@ pub(crate) enum NameChange {
         at: usize,
         made: Option<bool>,
     },
-    /// To the other name.
+    /// Renames the collection to the other name.
     Rename {
         at: usize,
         made: Option<bool>,
     },
-    /// What is there when all is over.
+    /// The final state.
     Found(Pair),
 }
 
@@ -125,7 +125,7 @@ impl NameChange {
         }
     }
 
-    /// How it is counted, the database that it is sent to, and the command.
+    /// Returns the operation's name for the counts, the database to send it to, and the command.
     fn command(&self, pair: u64) -> (&'static str, &'static str, Document) {
         let validator = |mark: i64| doc! { "mark": { "$ne": mark } };
         match *self {
@@ -154,7 +154,7 @@ fn name(pair: u64, at: usize) -> String {
 impl Workload for Names {
     const NAME: &'static str = "names";
     const OPERATIONS: &'static [&'static str] =
-        &["create", "modify", "drop", "rename", "change refused"];
+        &["create", "modify", "drop", "rename", "change rejected"];
     type Event = ChangedName;
 
     async fn work(worker: &mut Worker) -> Vec<ChangedName> {
@@ -211,7 +211,7 @@ async fn make(
     let dropping = matches!(change, NameChange::Drop { .. });
     let making = async move {
         match database.run_command(command).await {
-            // Dropping what is not there succeeds, and names nothing.
+            // Dropping a missing collection succeeds, but the reply has no `ns`.
             Ok(reply) => Ok(!dropping || reply.contains_key("ns")),
             Err(error)
                 if refused_with(&error, NAMESPACE_EXISTS)
@@ -226,7 +226,7 @@ async fn make(
     match outcome {
         WorkloadOutcome::Ok(made) => {
             if !made {
-                worker.saw("change refused");
+                worker.saw("change rejected");
             }
             change.set_made(made);
             Some(ObservedOperation::answered(worker.number, span.called, span.returned, change))
@@ -238,7 +238,7 @@ async fn make(
     }
 }
 
-/// What a collection is known by.
+/// Returns the identifying mark in a collection's validator.
 fn mark_of(listed: &Document) -> Option<i64> {
     let validator = listed.get_document("options").ok()?.get_document("validator").ok()?;
     validator.get_document("mark").ok()?.get_i64("$ne").ok()
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_one_after_another_pass() {
+    fn sequential_catalog_changes_pass() {
         let modify = NameChange::Modify { at: 1, mark: 6, made: Some(true) };
         let drop = |made| NameChange::Drop { at: 0, made: Some(made) };
         let history = [create(0, 5, true), create(0, 7, false), rename(0, true), modify];
@@ -291,21 +291,21 @@ mod tests {
     }
 
     #[test]
-    fn what_no_catalogue_can_do_is_found() {
+    fn non_linearizable_catalog_histories_are_detected() {
         let modify = |made| NameChange::Modify { at: 0, mark: 6, made: Some(made) };
         let drop = |made| NameChange::Drop { at: 0, made: Some(made) };
         for (story, history, there) in [
             ("created twice", vec![create(0, 5, true), create(0, 6, true)], [Some(6), None]),
             ("lost", vec![create(0, 5, true)], [None, None]),
-            ("refused for nothing", vec![create(0, 5, false)], [None, None]),
-            ("left behind", vec![create(0, 5, true), rename(0, true)], [Some(5), Some(5)]),
+            ("rejected without reason", vec![create(0, 5, false)], [None, None]),
+            ("source remains after rename", vec![create(0, 5, true), rename(0, true)], [Some(5), Some(5)]),
             (
                 "renamed over another",
                 vec![create(0, 5, true), create(1, 6, true), rename(0, true)],
                 [None, Some(5)],
             ),
             ("not modified", vec![create(0, 5, true), modify(true)], [Some(5), None]),
-            ("modified though refused", vec![create(0, 5, true), modify(false)], [Some(6), None]),
+            ("modified although rejected", vec![create(0, 5, true), modify(false)], [Some(6), None]),
             ("still there", vec![create(0, 5, true), drop(true)], [Some(5), None]),
             ("not found", vec![create(0, 5, true), drop(false)], [Some(5), None]),
         ] {

@@ -1,36 +1,36 @@
-//! What an error says about the operation: that it did not happen, or nothing.
+//! Classifies operation results as successful, definitely failed, or unknown.
 //!
-//! Owns the contract of outcomes. Only refusals that a server gives before it does anything count as
-//! failures; an error of the network or time that ran out on a write leaves the outcome unknown.
+//! Only rejections that precede any effect count as failures. A network error or timeout leaves the
+//! outcome unknown.
 
 use mongodb::error::{Error, ErrorKind, WriteFailure};
 use std::collections::BTreeMap;
 
 pub(crate) enum WorkloadOutcome<T> {
     Ok(T),
-    /// It did not happen and will not.
+    /// The operation definitely did not take effect.
     Failed(String),
-    /// It may have happened, may still happen, or may never.
+    /// The operation may have taken effect, or may still.
     Unknown(String),
 }
 
-/// What a client knows of a write.
+/// What the client knows about a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClientKnowledge {
     Acknowledged,
-    /// It did not happen and will not.
+    /// The write definitely did not take effect.
     Refused,
-    /// It may have happened, may still happen, or may never.
+    /// The write may have taken effect, or may still.
     Nothing,
 }
 
-/// A node that was not the primary when it was asked.
+/// The error codes of a node that is not primary.
 const NOT_PRIMARY: &[i32] = &[10107, 13435, 13436];
 
-/// Two upserts of one document: one of them inserts it, the other is refused.
+/// Returned to the loser when two upserts insert the same document.
 const DUPLICATE_KEY: i32 = 11000;
 
-/// How an error begins that no fault explains.
+/// The prefix that marks an error which no fault explains.
 const UNEXPECTED: &str = "unexpected: ";
 
 /// Codes that faults explain in any workload: not primary, stepping down, shutting down, interrupted, timed
@@ -47,7 +47,7 @@ const EXPECTED_IN: &[(i32, &[&str])] = &[
     ),
     // SnapshotTooOld: the second read went to a member that restarted after the first.
     (239, &["snapshots"]),
-    // RetryChangeStream and ChangeStreamHistoryLost: the member's state was replaced by a copy.
+    // RetryChangeStream and ChangeStreamHistoryLost: the member's state was replaced by a snapshot.
     (234, &["changes", "copies"]),
     (286, &["changes", "copies"]),
 ];
@@ -88,7 +88,8 @@ impl<T> WorkloadOutcome<T> {
         }
     }
 
-    /// What is known of an operation of several parts, of which a refusal may have stopped the last.
+    /// Returns the status of a multi-statement write. Any error makes it unknown, since earlier
+    /// statements may have been applied.
     pub(crate) fn told_of_many(&self) -> ClientKnowledge {
         if self.is_ok() { ClientKnowledge::Acknowledged } else { ClientKnowledge::Nothing }
     }
@@ -101,7 +102,7 @@ impl<T> WorkloadOutcome<T> {
     }
 }
 
-/// Whether a server has refused it with this code.
+/// Returns whether the server rejected the operation with this code.
 pub(crate) fn refused_with(error: &Error, code: i32) -> bool {
     match error.kind.as_ref() {
         ErrorKind::Command(refusal) => refusal.code == code,
@@ -110,7 +111,7 @@ pub(crate) fn refused_with(error: &Error, code: i32) -> bool {
     }
 }
 
-/// The answer, or `None` where the refusal with this code is an answer too.
+/// Converts a rejection with this code to `Ok(None)`.
 pub(crate) fn unless_refused<T>(
     result: mongodb::error::Result<T>,
     code: i32,
@@ -123,7 +124,7 @@ pub(crate) fn unless_refused<T>(
 
 fn surely_not_done(error: &Error) -> bool {
     match error.kind.as_ref() {
-        // Nobody was found to be asked.
+        // No server was selected, so nothing was sent.
         ErrorKind::ServerSelection { .. } => true,
         ErrorKind::Command(refusal) => NOT_PRIMARY.contains(&refusal.code),
         ErrorKind::Write(WriteFailure::WriteError(refusal)) => refusal.code == DUPLICATE_KEY,
@@ -131,7 +132,7 @@ fn surely_not_done(error: &Error) -> bool {
     }
 }
 
-/// A word or a code, and never what differs between two errors of one sort.
+/// Returns a label for an error, without the details that vary between errors of one kind.
 fn told_by(workload: &str, error: &Error) -> String {
     match error.kind.as_ref() {
         ErrorKind::Command(refusal) => coded(workload, "command", refusal.code, &refusal.message),
@@ -151,14 +152,14 @@ fn told_by(workload: &str, error: &Error) -> String {
             let errors = refusals.write_errors.values().map(|e| (e.code, &e.message));
             coded_first(workload, "bulk", errors.chain(concern), error)
         }
-        ErrorKind::ServerSelection { .. } => "no server to be found".to_owned(),
-        ErrorKind::ConnectionPoolCleared { .. } => "connections given up".to_owned(),
+        ErrorKind::ServerSelection { .. } => "server selection failed".to_owned(),
+        ErrorKind::ConnectionPoolCleared { .. } => "connection pool cleared".to_owned(),
         ErrorKind::Io(io) => format!("network: {:?}", io.kind()),
         _ => format!("{UNEXPECTED}{error}"),
     }
 }
 
-/// The first of several refusals; without one the cause is the error's source.
+/// Labels the first of several write errors, or else the error's source.
 fn coded_first<'e>(
     workload: &str,
     what: &str,
@@ -186,14 +187,14 @@ fn coded(workload: &str, what: &str, code: i32, message: &str) -> String {
     }
 }
 
-/// How often each operation ended how.
+/// Counts of operation outcomes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OutcomeCounts {
-    /// By workload and operation.
+    /// Successes by workload and operation.
     pub(crate) ok: BTreeMap<(&'static str, &'static str), u64>,
     pub(crate) failed: u64,
     pub(crate) unknown: u64,
-    /// What was said when it was not ok.
+    /// Errors by label.
     pub(crate) told: BTreeMap<String, u64>,
 }
 
@@ -222,7 +223,7 @@ impl OutcomeCounts {
     }
 
     fn was_told(&mut self, workload: &str, operation: &str, outcome: &str, told: &str) {
-        // Where an expected error came from says nothing.
+        // Only unexpected errors are counted per workload and operation.
         let told = match told.strip_prefix(UNEXPECTED) {
             Some(rest) => format!("{UNEXPECTED}{workload}, {operation}: {rest}"),
             None => format!("{outcome}: {told}"),
@@ -245,7 +246,7 @@ impl OutcomeCounts {
         self.ok.values().sum()
     }
 
-    /// Errors that no fault explains.
+    /// Returns the errors that no fault explains.
     pub(crate) fn unexpected(&self) -> impl Iterator<Item = String> {
         self.told
             .iter()

@@ -1,9 +1,7 @@
-//! Documents with one value that everybody reads, writes and takes away: the histories whose
-//! linearizability is checked.
+//! Workload: single-value documents used as registers, checked for linearizability.
 //!
-//! Owns the record of operations with their times. There are two of a kind: one finds its documents by
-//! `_id`, the other by a field with a unique index, so that the same race is won in another way. A
-//! document is used for a few seconds and then left alone for good.
+//! One variant finds documents by `_id` and the other through a unique index, which resolves the
+//! same races differently. Each register is used for only a few seconds.
 
 mod operations;
 
@@ -17,7 +15,7 @@ use quire_check::{
 };
 use std::collections::BTreeMap;
 
-/// Registers in use at one time.
+/// Number of registers in use at a time.
 const AT_ONCE: usize = 3;
 
 /// One operation on one register.
@@ -33,7 +31,7 @@ const OPERATIONS: &[&str] = &[
     "replace",
     "swap",
     "insert",
-    "insert refused",
+    "insert rejected",
     "find and update",
     "find and delete",
     "delete",
@@ -82,10 +80,11 @@ impl Workload for UniqueValues {
     }
 }
 
-/// Uses registers until the run stops.
+/// Operates on registers until the run stops.
 async fn use_registers(worker: &mut Worker, place: RegisterPlace) -> Vec<Used> {
     let mut history = Vec::new();
-    // What this worker saw last, and where: what to swap from.
+    // The register and value that this worker saw last, used as the expected value of a
+    // compare-and-swap.
     let mut seen: (String, i64) = (String::new(), 0);
     while !worker.shared.stopping() {
         let register =
@@ -116,7 +115,7 @@ async fn ask(worker: &mut Worker, asked: Asked) -> Option<ObservedOperation<Regi
     match outcome {
         WorkloadOutcome::Ok(action) => {
             if matches!(action, RegisterAction::Insert { inserted: Some(false), .. }) {
-                worker.saw("insert refused");
+                worker.saw("insert rejected");
             }
             Some(ObservedOperation::answered(worker.number, called, returned, action))
         }
@@ -127,7 +126,7 @@ async fn ask(worker: &mut Worker, asked: Asked) -> Option<ObservedOperation<Regi
     }
 }
 
-/// The value that stood in the register when the operation took effect.
+/// Returns the register's value after the operation, if it is known.
 fn value_after(operation: &ObservedOperation<RegisterAction>) -> Option<i64> {
     operation.returned?;
     match operation.action {
@@ -147,13 +146,13 @@ fn findings(history: &[Used], place: RegisterPlace, end: &FinalState) -> Vec<Str
         let register = document.get_str(place.key).unwrap_or_default();
         let value = document.get_i64("value").unwrap_or_default();
         if values.insert(register, value).is_some() {
-            findings.push(format!("{register} is there twice"));
+            findings.push(format!("{register} exists twice"));
         }
     }
     let operations = history.iter().map(|used| (used.register.as_str(), used.operation.clone()));
     let mut undecided = 0;
     for (register, mut history) in by_key(operations) {
-        // What stands there in the end is one more read: a write that was lost shows at the latest now.
+        // Treat the final value as one more read, so that a lost write is detected.
         let last = RegisterAction::Read(values.get(register).copied());
         let after =
             history.iter().map(|operation| operation.called.max(operation.returned.unwrap_or(0)));
@@ -175,7 +174,7 @@ fn findings(history: &[Used], place: RegisterPlace, end: &FinalState) -> Vec<Str
     findings
 }
 
-/// The operations around the one that nothing explains.
+/// Formats the operations around the one that could not be linearized.
 pub(super) fn story<A: std::fmt::Debug>(history: &[ObservedOperation<A>], stuck: usize) -> String {
     const AROUND: usize = 12;
     let from = stuck.saturating_sub(AROUND);
@@ -209,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_in_the_end_is_the_last_read() {
+    fn final_value_counts_as_read() {
         let there = |value: i64| vec![doc! { "_id": 1, "key": "r", "value": value }];
         let taken = RegisterAction::Exchange { to: None, found: Some(Some(5)) };
         assert_eq!(findings_of(&[RegisterAction::Write(5)], there(5)), [""; 0]);
@@ -225,10 +224,10 @@ mod tests {
     }
 
     #[test]
-    fn two_documents_with_one_unique_value_are_found() {
+    fn duplicate_unique_value_is_detected() {
         let one = doc! { "_id": 1, "key": "r", "value": 5_i64 };
         let other = doc! { "_id": 2, "key": "r", "value": 5_i64 };
         let found = findings_of(&[RegisterAction::Write(5)], vec![one, other]);
-        assert_eq!(found, ["r is there twice"]);
+        assert_eq!(found, ["r exists twice"]);
     }
 }

@@ -1,7 +1,8 @@
-//! Cursors over many batches, in every order, while documents come and go around those that stay.
+//! Workload: multi-batch cursors in natural, `_id` and index order, while other documents are
+//! inserted and deleted.
 //!
-//! Owns the record of what each scan gave. A scan that comes to its end has given every standing document
-//! once, no document twice, and a sorted one has kept its order.
+//! A completed scan must return every permanent document, no document twice, and keep its sort
+//! order.
 
 use super::{DATABASE, FinalState, Worker, Workload};
 use mongodb::bson::{Document, doc};
@@ -11,13 +12,13 @@ use std::collections::BTreeSet;
 
 pub(crate) struct Scans;
 
-/// Documents that are there all the time.
+/// Number of documents that exist throughout the run.
 const STANDING: i64 = 120;
 
-/// Room between two of them for those that come and go.
+/// The `_id` distance between permanent documents, which leaves space for transient ones.
 const GAP: i64 = 1 << 40;
 
-/// Those that come and go are there for so many inserts.
+/// A transient document is deleted after this many further inserts.
 const PASSING: usize = 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +31,7 @@ enum Order {
 #[derive(Clone, Debug)]
 pub(crate) struct Scanned {
     order: Order,
-    /// The `_id`s, as they came.
+    /// The `_id`s in the order returned.
     ids: Vec<i64>,
 }
 
@@ -40,7 +41,7 @@ impl Workload for Scans {
         &["insert", "delete", "scan naturally", "scan by _id", "scan by an index"];
     type Event = Scanned;
 
-    /// They are inserted in another order than that of their `_id`s.
+    /// Inserts the permanent documents, in a different order than by `_id`.
     async fn prepare(database: Database) -> mongodb::error::Result<()> {
         let collection = database.collection::<Document>(Self::NAME);
         let place = IndexOptions::builder().name("place".to_owned()).build();
@@ -67,7 +68,7 @@ impl Workload for Scans {
     }
 }
 
-/// Another order than that of the `_id`s.
+/// Returns the indexed value for an `_id`, which sorts in a different order.
 fn place_of(id: i64) -> i64 {
     id % GAP + (id / GAP * 49 % STANDING) * GAP
 }
@@ -82,9 +83,9 @@ impl Scanned {
             Order::PlaceBackwards => self.ids.iter().rev().is_sorted_by_key(|id| place_of(*id)),
         };
         let what = if let Some(missing) = missing {
-            format!("has missed {missing}")
+            format!("missed {missing}")
         } else if distinct.len() < self.ids.len() {
-            "has given a document twice".to_owned()
+            "returned a document twice".to_owned()
         } else if !is_sorted {
             "is out of order".to_owned()
         } else {
@@ -94,7 +95,7 @@ impl Scanned {
     }
 }
 
-/// Inserts documents between the standing ones, and deletes them after a while.
+/// Inserts transient documents between the permanent ones and deletes them again.
 async fn come_and_go(worker: &mut Worker) {
     let mut there = std::collections::VecDeque::new();
     while !worker.shared.stopping() {
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_scans_pass() {
+    fn complete_scans_pass() {
         let mut ids = standing();
         ids.insert(4, 3 * GAP + 17);
         assert_eq!(finding(Order::Id, ids.clone()), None);
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_doubles_and_disorder_are_found() {
+    fn gaps_duplicates_and_misordering_are_detected() {
         let mut ids = standing();
         ids.swap(3, 4);
         for order in [Order::Id, Order::PlaceBackwards] {

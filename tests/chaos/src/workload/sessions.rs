@@ -1,8 +1,7 @@
-//! Causally consistent sessions that write to the primary and read from secondaries.
+//! Workload: causally consistent sessions that write to the primary and read from secondaries.
 //!
-//! Owns the record of each client's own document, whose value only grows. Whoever reads in a session
-//! sees what was written and read in it before, whichever member is asked; so does the next session,
-//! which is told the times of the one before it.
+//! Each client owns a document whose value only increases. Reads must be monotonic and see the
+//! session's own writes on any member, also in a later session that inherits its times.
 
 use super::{ClientKnowledge, FinalState, Worker, Workload, WorkloadOutcome};
 use mongodb::ClientSession;
@@ -12,10 +11,10 @@ use std::collections::BTreeMap;
 
 pub(crate) struct SessionsWorkload;
 
-/// How much is done in one session.
+/// Number of operations per session.
 const STEPS: usize = 25;
 
-/// One step of the client that alone uses the document.
+/// One operation of the client that owns `document`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SessionStep {
     document: i64,
@@ -66,7 +65,7 @@ impl Workload for SessionsWorkload {
 
     fn findings(history: &[SessionStep], end: &FinalState) -> Vec<String> {
         let mut findings = Vec::new();
-        // Of each document the least value that must be seen, and the largest that can be.
+        // For each document, the lowest and highest value that a read may return.
         let mut bounds: BTreeMap<i64, (i64, i64)> = BTreeMap::new();
         for SessionStep { document, action } in history {
             let (least, most) = bounds.entry(*document).or_default();
@@ -79,7 +78,7 @@ impl Workload for SessionsWorkload {
                 }
                 Action::Read(found) => {
                     if !(*least..=*most).contains(&found) {
-                        let what = format!("{document}: read {found}, between {least} and {most}");
+                        let what = format!("{document}: read {found}, expected a value between {least} and {most}");
                         findings.push(what);
                     } else {
                         *least = found;
@@ -92,16 +91,17 @@ impl Workload for SessionsWorkload {
             let found = value_in(Some(document));
             let (least, most) = bounds.remove(&id).unwrap_or_default();
             if !(least..=most).contains(&found) {
-                findings.push(format!("{id}: {found} is left, between {least} and {most}"));
+                findings.push(format!("{id}: the final value is {found}, expected a value between {least} and {most}"));
             }
         }
         let lost = bounds.iter().filter(|(_, (least, _))| *least > 0);
-        findings.extend(lost.map(|(document, _)| format!("{document}: is not there")));
+        findings.extend(lost.map(|(document, _)| format!("{document}: the document is missing")));
         findings
     }
 }
 
-/// Tells a session the times of the one before it, so that it sees all that this has seen and written.
+/// Passes a session's cluster time and operation time to the next one, preserving causal
+/// consistency.
 pub(super) fn hand_on(before: &ClientSession, session: &mut ClientSession) {
     before.cluster_time().into_iter().for_each(|time| session.advance_cluster_time(time));
     before.operation_time().into_iter().for_each(|time| session.advance_operation_time(time));
@@ -112,7 +112,7 @@ async fn write(worker: &mut Worker, document: i64, session: &mut ClientSession) 
     let collection =
         session.client().database(super::DATABASE).collection::<Document>(SessionsWorkload::NAME);
     let writing = async {
-        // A write without an answer may come late, and must not take anything back.
+        // Use `$max`, so that a late write with an unknown outcome cannot lower the value.
         let update = doc! { "$max": { "value": value } };
         let updating = collection.update_one(doc! { "_id": document }, update).upsert(true);
         updating.session(session).await
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn who_sees_what_was_there_before_passes() {
+    fn causally_consistent_reads_pass() {
         let written = Write(1, ClientKnowledge::Acknowledged);
         let uncertain = Write(2, ClientKnowledge::Nothing);
         assert_eq!(findings(&[Read(0), written, Read(1)], Some(1)), [""; 0]);
@@ -161,16 +161,16 @@ mod tests {
     }
 
     #[test]
-    fn reads_behind_the_session_are_found() {
+    fn stale_session_reads_are_detected() {
         let (one, two) =
             (Write(1, ClientKnowledge::Acknowledged), Write(2, ClientKnowledge::Acknowledged));
         let uncertain = Write(2, ClientKnowledge::Nothing);
         for (story, actions, left) in [
-            ("not its own write", vec![one, two, Read(1)], Some(2)),
-            ("back in time", vec![one, uncertain, Read(2), Read(1)], Some(2)),
-            ("from nowhere", vec![one, Read(7)], Some(1)),
-            ("lost in the end", vec![one, two], Some(1)),
-            ("gone in the end", vec![one], None),
+            ("own write not visible", vec![one, two, Read(1)], Some(2)),
+            ("non-monotonic read", vec![one, uncertain, Read(2), Read(1)], Some(2)),
+            ("value never written", vec![one, Read(7)], Some(1)),
+            ("final write lost", vec![one, two], Some(1)),
+            ("document lost", vec![one], None),
         ] {
             assert_eq!(findings(&actions, left).len(), 1, "{story}");
         }

@@ -1,8 +1,7 @@
-//! Reads of one moment over several documents and several batches, by whichever member.
+//! Workload: snapshot reads over several documents and batches, on any member.
 //!
-//! Owns the record of what was seen. One client brings the documents forward one behind the other, and
-//! begins anew when the last has come; so at every moment the first are ahead, by one at the most. Two
-//! reads of one snapshot see the same.
+//! One writer advances the documents' generation in `_id` order, so in any snapshot the earlier
+//! documents lead by at most one. Two reads in one snapshot session must agree.
 
 use super::{DATABASE, FinalState, Worker, Workload};
 use mongodb::bson::{Document, doc};
@@ -11,21 +10,21 @@ use mongodb::{ClientSession, Database};
 
 pub(crate) struct Snapshots;
 
-/// How many documents there are: more than one batch of a read.
+/// Number of documents; more than one batch.
 const SIZE: i32 = 7;
 const BATCH: u32 = 3;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Seen {
-    /// This generation has come to all documents.
+    /// This generation was written to all documents.
     Completed(i64),
-    /// Two reads of one snapshot.
+    /// The results of two reads in one snapshot session.
     Read([Vec<i64>; 2]),
 }
 
 impl Workload for Snapshots {
     const NAME: &'static str = "snapshots";
-    const OPERATIONS: &'static [&'static str] = &["bring forward", "read a snapshot"];
+    const OPERATIONS: &'static [&'static str] = &["advance generation", "read a snapshot"];
     type Event = Seen;
 
     async fn prepare(database: Database) -> mongodb::error::Result<()> {
@@ -54,15 +53,15 @@ impl Workload for Snapshots {
             Seen::Read(_) => None,
         });
         if left.iter().min().copied().unwrap_or_default() < completed.max().unwrap_or_default() {
-            findings.push(format!("generations are lost: {left:?}"));
+            findings.push(format!("acknowledged generations are lost: {left:?}"));
         }
         for seen in history {
             let Seen::Read(reads @ [one, other]) = seen else { continue };
             if one != other {
-                findings.push(format!("one snapshot is {one:?} and {other:?}"));
+                findings.push(format!("two reads of one snapshot differ: {one:?} and {other:?}"));
             }
             let torn = reads.iter().find(|read| !is_of_one_moment(read));
-            findings.extend(torn.map(|read| format!("no moment was like {read:?}")));
+            findings.extend(torn.map(|read| format!("inconsistent snapshot: {read:?}")));
         }
         findings
     }
@@ -79,7 +78,7 @@ async fn bring_forward(worker: &mut Worker) -> Vec<Seen> {
     let mut history = Vec::new();
     for generation in 1_i64.. {
         for id in 0..SIZE {
-            // The next one waits for this; to come twice does no harm.
+            // Retry until acknowledged before moving on. `$max` makes the update idempotent.
             loop {
                 if worker.shared.stopping() {
                     return history;
@@ -88,7 +87,7 @@ async fn bring_forward(worker: &mut Worker) -> Vec<Seen> {
                 let forward = doc! { "$max": { "generation": generation } };
                 let updating =
                     async move { collection.update_one(doc! { "_id": id }, forward).await };
-                let outcome = worker.write_outcome("bring forward", updating).await;
+                let outcome = worker.write_outcome("advance generation", updating).await;
                 worker.rest(!outcome.is_ok()).await;
                 if outcome.is_ok() {
                     break;
@@ -143,23 +142,23 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_passes() {
+    fn consistent_snapshots_pass() {
         assert_eq!(findings([&[3; 7], &[3; 7]]), [""; 0]);
         assert_eq!(findings([&[3, 3, 2, 2, 2, 2, 2]; 2]), [""; 0]);
     }
 
     #[test]
-    fn what_is_torn_or_lost_is_found() {
+    fn torn_reads_and_lost_writes_are_detected() {
         for (reads, wanted) in [
-            ([&[3, 3, 2, 2, 2, 2, 2][..], &[3; 7]], "one snapshot is"),
-            ([&[2, 3, 3, 3, 3, 3, 3]; 2], "no moment was like"),
-            ([&[4, 4, 4, 4, 4, 4, 2]; 2], "no moment was like"),
-            ([&[3; 6]; 2], "no moment was like"),
+            ([&[3, 3, 2, 2, 2, 2, 2][..], &[3; 7]], "two reads of one snapshot differ"),
+            ([&[2, 3, 3, 3, 3, 3, 3]; 2], "inconsistent snapshot"),
+            ([&[4, 4, 4, 4, 4, 4, 2]; 2], "inconsistent snapshot"),
+            ([&[3; 6]; 2], "inconsistent snapshot"),
         ] {
             let found = findings(reads);
             assert!(found.len() == 1 && found[0].starts_with(wanted), "{wanted}: {found:?}");
         }
         let lost = Snapshots::findings(&[Seen::Completed(1)], &FinalState::default());
-        assert_eq!(lost, ["generations are lost: []"]);
+        assert_eq!(lost, ["acknowledged generations are lost: []"]);
     }
 }

@@ -1,7 +1,7 @@
-//! Following a change stream over whatever breaks it.
+//! A change stream reader that resumes across faults and members.
 //!
-//! Owns the place in the stream. It is opened before anything is written; whoever is asked next goes on behind what
-//! was told last; and it ends with the last write, so that what was not told by then never will be.
+//! It is opened before the first write and reads until the final write, so any event that it has
+//! not reported by then is lost.
 
 use super::{DATABASE, Worker, WorkloadOutcome};
 use mongodb::bson::{Document, doc};
@@ -11,27 +11,27 @@ use mongodb::options::{ReadPreference, SelectionCriteria};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// Events of a batch, so that batches end within an entry of the log.
+/// A small batch size, so that batches end in the middle of a log entry.
 const BATCH: u32 = 3;
 
-/// Events that are read before the stream is opened anew.
+/// Number of events to read before reopening the stream.
 const EVENTS: usize = 50;
 
-/// How long a stream waits for an event.
+/// The stream's `maxAwaitTimeMS`.
 const WAIT: Duration = Duration::from_millis(200);
 
-/// How long it may take to write for the last time, and to hear of it, when nothing disturbs any more.
+/// Timeout for making the final write and for receiving its event, after all faults are healed.
 pub(super) const LATEST: Duration = Duration::from_secs(30);
 
-/// Whose changes are followed.
+/// The scope of a change stream.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum WatchedScope {
     Collection(&'static str),
-    /// The whole deployment, of which only this collection matters.
+    /// The whole deployment, filtered to this collection.
     Deployment(&'static str),
 }
 
-/// What the last write of all appends or inserts, once it is over; `None` where nobody took it.
+/// The value of the run's final write, set when it completes. `None` if it was not acknowledged.
 pub(super) type LastValue = OnceLock<Option<i64>>;
 
 type Event = ChangeStreamEvent<Document>;
@@ -43,7 +43,7 @@ pub(super) struct FollowedStream {
 }
 
 impl FollowedStream {
-    /// Opens it; `None` when the run stops first.
+    /// Opens the stream. Returns `None` if the run stops first.
     pub(super) async fn open(worker: &mut Worker, scope: WatchedScope) -> Option<FollowedStream> {
         while !worker.shared.stopping() {
             let stream = watch(worker, scope, None, ReadPreference::Primary).await.answer();
@@ -55,7 +55,7 @@ impl FollowedStream {
         None
     }
 
-    /// Hears of everything up to the last write, and gives what each event tells.
+    /// Reads until the final write, and returns the value extracted from each event.
     pub(super) async fn follow(
         mut self,
         worker: &mut Worker,
@@ -65,7 +65,7 @@ impl FollowedStream {
         let mut latest = None;
         loop {
             let last = last.get().copied();
-            // Others may lag behind what was acknowledged.
+            // Finish on the primary, since secondaries may lag.
             let whom = match last {
                 Some(_) => ReadPreference::Primary,
                 None => ReadPreference::Nearest { options: None },
@@ -82,7 +82,7 @@ impl FollowedStream {
         }
     }
 
-    /// Opens the stream behind what was told, and reads some of it. True when it had nothing more.
+    /// Resumes the stream and reads some events. Returns `true` if it reached the current end.
     async fn read_some(
         &mut self,
         worker: &mut Worker,

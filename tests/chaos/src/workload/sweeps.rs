@@ -1,9 +1,8 @@
-//! Statements over many documents at once: `insertMany`, `updateMany` and `deleteMany`, which meet each
-//! other on the same rows.
+//! Workload: concurrent `insertMany`, `updateMany` and `deleteMany` on the same documents.
 //!
-//! Owns the record of rounds. A round inserts a group, and then changes all of it, has two statements
-//! claim the same part, and deletes the rest, all at the same time. Such a statement is no unit: without
-//! an answer it may have reached some documents. One that was answered has reached each exactly once.
+//! Each round inserts a group. It then concurrently updates all of it, has two updates compete to
+//! claim one part, and deletes the rest. These statements are not atomic: without a reply they may
+//! have reached only some documents, but an acknowledged one reached each exactly once.
 
 use super::{ClientKnowledge, FinalState, Worker, Workload};
 use mongodb::bson::{Document, doc};
@@ -12,23 +11,23 @@ use std::collections::BTreeMap;
 
 pub(crate) struct Sweeps;
 
-/// Documents of a round.
+/// Number of documents per round.
 const SIZE: u64 = 8;
 
-/// The first one that is deleted; those before it are claimed.
+/// Documents from this position on are deleted; earlier ones are claimed.
 const CUT: u64 = 5;
 
 #[derive(Clone, Debug)]
 pub(crate) struct SweepRound {
     round: i64,
     inserted: ClientKnowledge,
-    /// Each with its token.
+    /// The token and result of each claiming update.
     claims: Vec<(i64, Changed)>,
     push: (i64, Changed),
     deleted: Changed,
 }
 
-/// How many documents a statement says that it has changed; `None` when nobody knows.
+/// The number of documents that a statement reported changing, or `None` if its outcome is unknown.
 type Changed = Option<u64>;
 
 impl Workload for Sweeps {
@@ -65,7 +64,7 @@ impl Workload for Sweeps {
             round.check_push(&documents, &mut finding);
             round.check_claims(&documents, &mut finding);
         }
-        findings.extend(there.keys().map(|round| format!("round {round} never was")));
+        findings.extend(there.keys().map(|round| format!("round {round} exists but was never written")));
         findings
     }
 }
@@ -101,7 +100,7 @@ async fn one_round(worker: &mut Worker) -> SweepRound {
     done
 }
 
-/// Takes the documents that nobody else has taken.
+/// Sets the owner of all documents that have none.
 async fn claim(worker: &mut Worker, round: i64, token: i64) -> Changed {
     let collection = worker.collection(Sweeps::NAME);
     let free = doc! { "round": round, "place": { "$lt": place(CUT) }, "owner": null };
@@ -132,18 +131,18 @@ fn place(number: u64) -> i64 {
 }
 
 impl SweepRound {
-    /// The group goes in as a whole, and only what was deleted may be missing.
+    /// Checks that the insert was atomic and that only deleted documents are missing.
     fn check_group(&self, documents: &[&Document], finding: &mut dyn FnMut(String)) {
         let count = u64::try_from(documents.len()).unwrap_or(u64::MAX);
         if self.inserted != ClientKnowledge::Acknowledged {
             if count != 0 && count != SIZE {
-                finding(format!("{count} of {SIZE} documents of one insert are there"));
+                finding(format!("only {count} of {SIZE} documents of one insert exist"));
             }
             return;
         }
         let kept = documents.iter().filter(|document| place_of(document) < place(CUT)).count();
         if u64::try_from(kept).unwrap_or(u64::MAX) != CUT {
-            finding(format!("{kept} documents are there of {CUT} that nobody deleted"));
+            finding(format!("{kept} of {CUT} undeleted documents exist"));
         }
         match self.deleted {
             Some(deleted) if count != CUT => {
@@ -165,7 +164,7 @@ impl SweepRound {
             let is_right = if changed.is_some() { times == 1 } else { times <= 1 };
             if !is_right || tokens.len() != times || counted != i64::from(times == 1) {
                 finding(format!(
-                    "pushed once with the answer {changed:?}, and there is {document}"
+                    "one $push, with result {changed:?}, left {document}"
                 ));
             }
         }
@@ -174,7 +173,8 @@ impl SweepRound {
         }
     }
 
-    /// Of two claims each document belongs to one, as they were told.
+    /// Checks that each claim owns as many documents as it reported, and that none is left
+    /// unclaimed.
     fn check_claims(&self, documents: &[&Document], finding: &mut dyn FnMut(String)) {
         let claimed = documents.iter().filter(|document| place_of(document) < place(CUT));
         let owners: Vec<Option<i64>> =
@@ -183,12 +183,12 @@ impl SweepRound {
             let own = owners.iter().filter(|owner| **owner == Some(*token)).count();
             let own = u64::try_from(own).unwrap_or(u64::MAX);
             if changed.is_some_and(|changed| changed != own) {
-                finding(format!("a claim of {changed:?} documents has {own}: {owners:?}"));
+                finding(format!("a claim reported {changed:?} documents but owns {own}: {owners:?}"));
             }
         }
         let somebody_was_answered = self.claims.iter().any(|(_, changed)| changed.is_some());
         if somebody_was_answered && owners.contains(&None) {
-            finding(format!("a claim has left something free: {owners:?}"));
+            finding(format!("an acknowledged claim left documents without an owner: {owners:?}"));
         }
     }
 }
@@ -220,9 +220,9 @@ mod tests {
     }
 
     #[test]
-    fn rounds_that_went_well_pass() {
+    fn correct_rounds_pass() {
         assert_eq!(findings(&round(), there(5)), [""; 0]);
-        // Without an answer some documents may be changed, or deleted.
+        // With an unknown outcome, only some documents may be changed or deleted.
         let uncertain = SweepRound { push: (10, None), deleted: None, ..round() };
         let mut some = there(7);
         some[3].insert("n", 0_i64);
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_broken_sweep_leaves_is_found() {
+    fn multi_document_violations_are_detected() {
         let with = |place: usize, key: &str, value: mongodb::bson::Bson| {
             let mut there = there(5);
             there[place].insert(key, value);
@@ -243,15 +243,15 @@ mod tests {
         let uncertain = SweepRound { inserted: ClientKnowledge::Nothing, ..round() };
         for (round, there, wanted) in [
             (uncertain, there(3), "3 of 8 documents of one insert"),
-            (round(), there(4), "4 documents are there of 5 that nobody deleted"),
+            (round(), there(4), "4 of 5 undeleted documents exist"),
             (round(), there(6), "6 documents are left after 3 were deleted"),
             (SweepRound { deleted: Some(2), ..round() }, there(5), "2 were deleted, not 3"),
-            (round(), with(1, "tokens", vec![10_i64, 10].into()), "pushed once"),
-            (round(), with(1, "tokens", Vec::<i64>::new().into()), "pushed once"),
-            (round(), with(1, "n", 0_i64.into()), "pushed once"),
+            (round(), with(1, "tokens", vec![10_i64, 10].into()), "one $push"),
+            (round(), with(1, "tokens", Vec::<i64>::new().into()), "one $push"),
+            (round(), with(1, "n", 0_i64.into()), "one $push"),
             (SweepRound { push: (10, Some(4)), ..round() }, there(5), "an update changed Some(4)"),
-            (round(), with(1, "owner", 12_i64.into()), "a claim of Some(2) documents has 1"),
-            (round(), with(1, "owner", mongodb::bson::Bson::Null), "left something free"),
+            (round(), with(1, "owner", 12_i64.into()), "a claim reported Some(2) documents but owns 1"),
+            (round(), with(1, "owner", mongodb::bson::Bson::Null), "left documents without an owner"),
         ] {
             let found = findings(&round, there);
             assert!(found.iter().any(|what| what.contains(wanted)), "{wanted}: {found:?}");

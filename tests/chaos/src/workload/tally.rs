@@ -1,7 +1,7 @@
-//! Counters with a list of who counted: each acknowledged step is there exactly once, in its order.
+//! Workload: counters with a list of tokens. Each acknowledged update must be applied exactly once
+//! and in order.
 //!
-//! Owns the record of steps. A step adds one to `n` and its own token to `tokens` in one update, so the
-//! two tell on each other when half an update is applied, or one twice.
+//! One update increments `n` and pushes a token, so a partial or repeated update is visible.
 
 use super::{ClientKnowledge, FinalState, Worker, Workload};
 use mongodb::bson::{Bson, Document, doc};
@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 pub(crate) struct TallyWorkload;
 
-/// Steps of one worker before it goes on to the next document: arrays shall stay short.
+/// Updates per worker before moving to the next document, to keep the arrays short.
 const STEPS_PER_DOCUMENT: usize = 100;
 
-/// One step of one worker. Tokens grow, so a worker's steps lie in their order.
+/// One update by one worker. Tokens increase, so they give the order of a worker's updates.
 #[derive(Clone, Debug)]
 pub(crate) struct TallyStep {
     document: String,
@@ -32,7 +32,7 @@ impl Workload for TallyWorkload {
             if worker.shared.stopping() {
                 break;
             }
-            // All workers go through the same documents, at about the same time.
+            // All workers use the same documents at about the same time.
             let document = format!("tally-{}", step / STEPS_PER_DOCUMENT);
             let token = worker.shared.new_value();
             let collection = worker.collection(Self::NAME);
@@ -89,25 +89,25 @@ fn findings_in(
     let mut last_of: BTreeMap<u32, i64> = BTreeMap::new();
     for (place, token) in tokens.iter().enumerate() {
         if places.insert(*token, place).is_some() {
-            finding(format!("token {token} is there twice"));
+            finding(format!("token {token} appears twice"));
         }
         match steps.get(token) {
             None => finding(format!("token {token} was never pushed")),
             Some(TallyStep { told: ClientKnowledge::Refused, .. }) => {
-                finding(format!("token {token} is there though it was refused"));
+                finding(format!("token {token} exists although its update was rejected"));
             }
-            // What nobody answered may be late.
+            // An update with an unknown outcome may be applied late.
             Some(TallyStep { told: ClientKnowledge::Nothing, .. }) => {}
             Some(TallyStep { worker, told: ClientKnowledge::Acknowledged, .. }) => {
                 if last_of.insert(*worker, *token).is_some_and(|last| last > *token) {
-                    finding(format!("token {token} came before an earlier one"));
+                    finding(format!("token {token} is stored after a later token"));
                 }
             }
         }
     }
     for (token, step) in steps {
         if step.told == ClientKnowledge::Acknowledged && !places.contains_key(token) {
-            finding(format!("token {token} was acknowledged and is lost"));
+            finding(format!("token {token} was acknowledged but is lost"));
         }
     }
 }
@@ -133,20 +133,20 @@ mod tests {
     }
 
     #[test]
-    fn a_step_without_an_answer_may_be_missing_or_late() {
+    fn unknown_outcome_may_be_missing_or_late() {
         assert_eq!(findings(there(2, &[1, 3])), [""; 0]);
         assert_eq!(findings(there(3, &[1, 2, 3])), [""; 0]);
         assert_eq!(findings(there(3, &[1, 3, 2])), [""; 0]);
     }
 
     #[test]
-    fn losses_doubles_and_disorder_are_found() {
+    fn lost_duplicate_and_reordered_updates_are_detected() {
         for (n, tokens, wanted) in [
-            (1, &[1][..], "t: token 3 was acknowledged and is lost"),
-            (3, &[1, 3, 3], "t: token 3 is there twice"),
+            (1, &[1][..], "t: token 3 was acknowledged but is lost"),
+            (3, &[1, 3, 3], "t: token 3 appears twice"),
             (3, &[1, 3], "t: n is 3 with 2 tokens"),
-            (2, &[3, 1], "t: token 1 came before an earlier one"),
-            (3, &[1, 3, 4], "t: token 4 is there though it was refused"),
+            (2, &[3, 1], "t: token 1 is stored after a later token"),
+            (3, &[1, 3, 4], "t: token 4 exists although its update was rejected"),
             (3, &[1, 3, 9], "t: token 9 was never pushed"),
         ] {
             assert!(findings(there(n, tokens)).contains(&wanted.to_owned()), "{wanted}");

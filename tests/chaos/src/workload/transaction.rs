@@ -1,17 +1,16 @@
-//! What all have in common who use transactions.
-//!
-//! Owns the two errors by which a client knows what to do next: to begin again, or to ask for the commit again.
+//! Error handling shared by the transactional workloads, based on the `TransientTransactionError`
+//! and `UnknownTransactionCommitResult` labels.
 
 use super::ClientKnowledge;
 use super::outcome::is_expected_in_transaction;
 use mongodb::ClientSession;
 use mongodb::error::{Result, TRANSIENT_TRANSACTION_ERROR, UNKNOWN_TRANSACTION_COMMIT_RESULT};
 
-/// How often a commit is sent that nobody answers.
+/// Maximum number of commit attempts while the result is unknown.
 const COMMITS_MAX: u32 = 4;
 
-/// The answer, or `None` where the transaction is over and has left nothing behind: somebody was quicker, or the
-/// primary changed.
+/// Converts an expected transient transaction error, such as a write conflict or a failover, to
+/// `Ok(None)`. The transaction then has no effect.
 pub(super) fn unless_transient<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if !is_expected_in_transaction(&error) => Err(error),
@@ -20,7 +19,7 @@ pub(super) fn unless_transient<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// Commits, and asks again for as long as nobody says what became of it.
+/// Commits, retrying while the result is unknown.
 pub(super) async fn commit(session: &mut ClientSession) -> Result<ClientKnowledge> {
     for _ in 0..COMMITS_MAX {
         match session.commit_transaction().await {

@@ -1,7 +1,7 @@
-//! Transactions that move money between accounts, and others that look at all accounts.
+//! Workload: bank transfers in transactions, with read transactions that sum all accounts.
 //!
-//! Owns the record of transfers. Each puts its token into both accounts, so that half a transfer, one that came
-//! twice and one that was written over are told apart. All accounts together have nothing, at every moment.
+//! The sum must always be zero. Each transfer pushes a token to both accounts, which reveals
+//! partial, duplicate and overwritten transfers.
 
 use super::transaction::{commit, unless_transient};
 use super::{ClientKnowledge, DATABASE, FinalState, Worker, Workload};
@@ -12,20 +12,20 @@ use std::collections::BTreeMap;
 
 pub(crate) struct Transfers;
 
-/// How many accounts are in use at a time.
+/// Number of accounts in use at a time.
 const ACCOUNTS: usize = 4;
 
 #[derive(Clone, Debug)]
 pub(crate) enum TransferEvent {
-    /// One from the first account to the second, under a token.
+    /// A transfer of one unit from the first account to the second.
     Moved { accounts: [String; 2], token: i64, told: ClientKnowledge },
-    /// What all accounts had together in one transaction.
+    /// The sum of all accounts, read in one transaction.
     Sum(i64),
 }
 
 impl Workload for Transfers {
     const NAME: &'static str = "transfers";
-    const OPERATIONS: &'static [&'static str] = &["transfer", "look at all"];
+    const OPERATIONS: &'static [&'static str] = &["transfer", "sum accounts"];
     type Event = TransferEvent;
 
     async fn work(worker: &mut Worker) -> Vec<TransferEvent> {
@@ -57,7 +57,7 @@ impl Workload for Transfers {
             let (accounts, token, told) = match event {
                 TransferEvent::Sum(0) => continue,
                 TransferEvent::Sum(sum) => {
-                    findings.push(format!("somebody saw {sum} in all accounts together"));
+                    findings.push(format!("a transaction read a total of {sum}, expected 0"));
                     continue;
                 }
                 TransferEvent::Moved { accounts, token, told } => (accounts, token, told),
@@ -72,7 +72,7 @@ impl Workload for Transfers {
                 ClientKnowledge::Nothing => places.is_empty() || places == wanted,
             };
             if !is_right {
-                findings.push(format!("{token} was told {told:?} and is in {places:?}"));
+                findings.push(format!("{token} has status {told:?} but is in {places:?}"));
             }
             if !places.is_empty() {
                 for (account, amount) in accounts.iter().zip([-1, 1]) {
@@ -80,9 +80,9 @@ impl Workload for Transfers {
                 }
             }
         }
-        findings.extend(tokens.keys().map(|token| format!("{token} was never moved")));
+        findings.extend(tokens.keys().map(|token| format!("{token} was never transferred")));
         let wrong = money.into_iter().filter(|(_, left)| *left != 0);
-        findings.extend(wrong.map(|(account, left)| format!("{account} has {left} too much")));
+        findings.extend(wrong.map(|(account, left)| format!("the balance of {account} is off by {left}")));
         findings
     }
 }
@@ -108,7 +108,7 @@ async fn transfer(worker: &mut Worker) -> TransferEvent {
     if told == Some(ClientKnowledge::Acknowledged) {
         worker.saw("transfer");
     }
-    // Without an answer in time it may have got as far as its commit.
+    // After a timeout, the commit may have been sent.
     TransferEvent::Moved { accounts, token, told: told.unwrap_or(ClientKnowledge::Nothing) }
 }
 
@@ -132,7 +132,7 @@ async fn write(
     Ok(())
 }
 
-/// Adds up the accounts of now, a few at a time.
+/// Sums the current accounts in one transaction, over several batches.
 async fn look_at_all(worker: &mut Worker) -> Option<i64> {
     let turn = i64::try_from(worker.shared.turn()).unwrap_or_default();
     let client = worker.client();
@@ -150,9 +150,9 @@ async fn look_at_all(worker: &mut Worker) -> Option<i64> {
         mongodb::error::Result::Ok(sum)
     };
     let looking = async move { unless_transient(looking.await) };
-    let sum = worker.outcome("try to look", looking).await.answer().flatten();
+    let sum = worker.outcome("try to sum accounts", looking).await.answer().flatten();
     if sum.is_some() {
-        worker.saw("look at all");
+        worker.saw("sum accounts");
     }
     sum
 }
@@ -178,20 +178,20 @@ mod tests {
     }
 
     #[test]
-    fn whole_transfers_pass() {
+    fn atomic_transfers_pass() {
         assert_eq!(findings([("a", -1, &[1]), ("b", 1, &[1])], 0), [""; 0]);
         assert_eq!(findings([("a", -2, &[1, 3]), ("b", 2, &[3, 1])], 0), [""; 0]);
     }
 
     #[test]
-    fn what_is_lost_torn_doubled_or_written_over_is_found() {
+    fn transfer_violations_are_detected() {
         for (there, sum, wanted) in [
-            ([("a", 0, &[][..]), ("b", 0, &[])], 0, "1 was told Acknowledged and is in []"),
-            ([("a", -1, &[1]), ("b", 1, &[1])], 5, "somebody saw 5"),
-            ([("a", -2, &[1, 2]), ("b", 2, &[1, 2])], 0, "2 was told Refused"),
-            ([("a", -2, &[1, 3]), ("b", 1, &[1])], 0, "3 was told Nothing and is in"),
-            ([("a", -1, &[1]), ("b", 1, &[1, 9])], 0, "9 was never moved"),
-            ([("a", -1, &[1]), ("b", 3, &[1])], 0, "b has 2 too much"),
+            ([("a", 0, &[][..]), ("b", 0, &[])], 0, "1 has status Acknowledged but is in []"),
+            ([("a", -1, &[1]), ("b", 1, &[1])], 5, "a transaction read a total of 5"),
+            ([("a", -2, &[1, 2]), ("b", 2, &[1, 2])], 0, "2 has status Rejected"),
+            ([("a", -2, &[1, 3]), ("b", 1, &[1])], 0, "3 has status Unknown but is in"),
+            ([("a", -1, &[1]), ("b", 1, &[1, 9])], 0, "9 was never transferred"),
+            ([("a", -1, &[1]), ("b", 3, &[1])], 0, "the balance of b is off by 2"),
         ] {
             let found = findings(there, sum);
             assert!(found.iter().any(|one| one.starts_with(wanted)), "{wanted}: {found:?}");

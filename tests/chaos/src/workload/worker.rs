@@ -1,6 +1,5 @@
-//! One client that works, and what all of them share.
-//!
-//! Owns the run's clock, its values that no two writes have in common, and the patience of a client.
+//! A workload's worker, and the state that all workers share: the run's clock, unique values and
+//! outage tracking.
 
 use super::{OutcomeCounts, WorkloadOutcome};
 use mongodb::bson::Document;
@@ -12,25 +11,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The database of all workers.
+/// The database that all workers use.
 pub(crate) const DATABASE: &str = "chaos";
 
-/// How long a client waits for one operation before it calls the outcome unknown.
+/// Timeout after which an operation's outcome is recorded as unknown.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long a document is in common use, where one is: histories that are short are cheap to check,
-/// and operations of unknown outcome add up.
+/// How long a set of shared documents is used. Short histories, with few unknown outcomes, are
+/// cheap to check.
 const NANOSECONDS_OF_USE: u64 = 4_000_000_000;
 
-/// What all workers share.
+/// The state shared by all workers of a run.
 #[derive(Clone)]
 pub(crate) struct CrewShared {
     begun: Instant,
     stopping: Arc<AtomicBool>,
     next_value: Arc<AtomicI64>,
-    /// When the last write was acknowledged, in nanoseconds since the beginning.
+    /// When the last write was acknowledged, in nanoseconds since the start.
     last_acknowledged: Arc<AtomicU64>,
-    /// The longest time without one.
+    /// The longest time without an acknowledged write, in nanoseconds.
     longest_outage: Arc<AtomicU64>,
     /// When a wiped member last finished its initial sync; `u64::MAX` while one is in progress.
     resynced: Arc<AtomicU64>,
@@ -65,17 +64,17 @@ impl CrewShared {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// Nanoseconds since the beginning.
+    /// Returns the nanoseconds since the start of the run.
     pub(crate) fn now(&self) -> u64 {
         u64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Which documents are in common use now.
+    /// Returns the current period, which selects the shared documents in use.
     pub(super) fn turn(&self) -> u64 {
         self.now() / NANOSECONDS_OF_USE
     }
 
-    /// Larger than every value before it.
+    /// Returns a value larger than all earlier ones.
     pub(super) fn new_value(&self) -> i64 {
         self.next_value.fetch_add(1, Ordering::Relaxed)
     }
@@ -95,22 +94,22 @@ impl CrewShared {
     }
 }
 
-/// From a call to its answer, on the clock of [`CrewShared`].
+/// The invocation and completion times of an operation, on the run's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) called: u64,
     pub(crate) returned: u64,
 }
 
-/// What one worker has at hand.
+/// One client of a workload.
 pub(crate) struct Worker {
     pub(crate) workload: &'static str,
-    /// Differs among the workers of one workload.
+    /// The worker's index within its workload.
     pub(crate) number: u32,
     pub(crate) shared: CrewShared,
     pub(crate) random: Random,
     pub(crate) counts: OutcomeCounts,
-    /// By which clients it reaches the set; it changes between them at random.
+    /// The driver clients, from which the worker picks at random.
     pub(crate) clients: Vec<Client>,
 }
 
@@ -127,7 +126,7 @@ impl Worker {
         self.database().collection(name)
     }
 
-    /// Another pair of hands, for what is done at the same time. Its counts have to be brought back.
+    /// Returns a second worker for concurrent operations. The caller must merge its counts back.
     pub(super) fn helper(&mut self) -> Worker {
         Worker {
             shared: self.shared.clone(),
@@ -138,7 +137,7 @@ impl Worker {
         }
     }
 
-    /// Waits for the outcome, but not for ever; counts it.
+    /// Runs an operation with a timeout, and counts its outcome.
     pub(super) async fn outcome<T>(
         &mut self,
         operation: &'static str,
@@ -153,13 +152,13 @@ impl Worker {
                 WorkloadOutcome::Unknown("login to a member in initial sync".to_owned())
             }
             Ok(result) => WorkloadOutcome::of(self.workload, result),
-            Err(_) => WorkloadOutcome::Unknown("no answer in time".to_owned()),
+            Err(_) => WorkloadOutcome::Unknown("timed out".to_owned()),
         };
         self.counts.count(self.workload, operation, &outcome);
         outcome
     }
 
-    /// A write's outcome, which also tells how long the set was out of order.
+    /// Runs a write with a timeout, counts its outcome and updates the outage tracking.
     pub(super) async fn write_outcome<T>(
         &mut self,
         operation: &'static str,
@@ -172,7 +171,7 @@ impl Worker {
         outcome
     }
 
-    /// The same with its time.
+    /// Runs a write and also returns its invocation and completion times.
     pub(super) async fn timed_write<T>(
         &mut self,
         operation: &'static str,
@@ -183,12 +182,12 @@ impl Worker {
         (Span { called, returned: self.shared.now() }, outcome)
     }
 
-    /// Counts something that a run has to have seen.
+    /// Counts an observation that the coverage check requires.
     pub(super) fn saw(&mut self, what: &'static str) {
         self.counts.saw(self.workload, what);
     }
 
-    /// Leaves the machine to others for a while, for longer after a failure.
+    /// Pauses briefly, and for longer after a failure.
     pub(super) async fn rest(&mut self, failed: bool) {
         let (least, most) = if failed { (10, 40) } else { (3, 15) };
         self.rest_between(least, most).await;

@@ -1,48 +1,46 @@
-//! What can be wrong, and how it is told to people.
-//!
-//! Owns the names and the words.
+//! The kinds of isolation anomaly, and their formatting for reports.
 
 use super::history::{CommitOutcome, ListAction, ObservedTransaction};
 use std::fmt;
 
-/// Kinds of what is wrong; in brackets what Adya and Elle call it.
+/// The kinds of anomaly. The names in parentheses are those of Adya and Elle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AnomalyKind {
-    /// Two transactions each wrote over the other (G0).
+    /// Two transactions overwrote each other's writes (G0).
     DirtyWrite,
-    /// Somebody saw what was never committed (G1a).
+    /// A transaction read a write that was never committed (G1a).
     AbortedRead,
-    /// Somebody saw what a transaction wrote over itself (G1b).
+    /// A transaction read an intermediate version of another transaction (G1b).
     IntermediateRead,
     /// Transactions saw each other's writes (G1c).
     CircularFlow,
-    /// Somebody wrote over what he had not seen (G-single, of one list).
+    /// A transaction overwrote a version that it had not seen (G-single, on one list).
     LostUpdate,
-    /// Somebody saw half of a transaction (G-single, of two transactions).
+    /// A transaction saw only part of another's writes (G-single, between two transactions).
     FracturedRead,
-    /// Somebody saw something and not what came before it (G-single).
+    /// A transaction saw a write but not an earlier one that it depends on (G-single).
     ReadSkew,
-    /// Two saw the same writes in another order (G-nonadjacent).
+    /// Two transactions saw the same writes in different orders (G-nonadjacent).
     LongFork,
-    /// A session did not see what it had seen or written before.
+    /// A session did not see something that it had read or written before.
     StaleRead,
-    /// Somebody did not see what was acknowledged before he began, and had to.
+    /// A transaction missed a write that was acknowledged before it began and that it had to see.
     StaleSnapshot,
     /// A transaction did not see its own write.
     UnseenOwnWrite,
-    /// A transaction saw two states.
+    /// Two reads in one transaction saw different states.
     UnrepeatableRead,
-    /// Somebody saw a list that was never there.
+    /// A transaction read a list that never existed.
     UnknownVersion,
     LostWrite,
-    /// What was aborted took effect.
+    /// An aborted transaction took effect.
     AbortedWrite,
-    /// A part of a transaction took effect.
+    /// Only part of a transaction took effect.
     HalfCommit,
     DoubledWrite,
-    /// A value is there that nobody wrote there.
+    /// A list contains a value that no transaction appended to it.
     ForeignValue,
-    /// A change stream did not tell of each committed write once, in the order of commits.
+    /// A change stream did not report every committed write exactly once in commit order.
     WrongStream,
 }
 
@@ -64,30 +62,30 @@ impl fmt::Display for AnomalyKind {
             AnomalyKind::UnknownVersion => "unknown version",
             AnomalyKind::LostWrite => "lost write",
             AnomalyKind::AbortedWrite => "aborted write",
-            AnomalyKind::HalfCommit => "half a commit",
-            AnomalyKind::DoubledWrite => "doubled write",
+            AnomalyKind::HalfCommit => "partial commit",
+            AnomalyKind::DoubledWrite => "duplicate write",
             AnomalyKind::ForeignValue => "foreign value",
-            AnomalyKind::WrongStream => "wrong change stream",
+            AnomalyKind::WrongStream => "incorrect change stream",
         })
     }
 }
 
-/// Something that cannot be under snapshot isolation.
+/// A violation of snapshot isolation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
     pub kind: AnomalyKind,
-    /// In words. `T7` is the transaction at place 7 of the history.
+    /// A description. `T7` denotes the transaction at index 7 of the history.
     pub what: String,
-    /// Places of the transactions that it is about.
+    /// The indexes of the transactions involved.
     pub transactions: Vec<usize>,
 }
 
-/// So many transactions and values are worth reading.
+/// Maximum number of transactions to print for one anomaly.
 const TRANSACTIONS_SHOWN: usize = 20;
 const VALUES_SHOWN: usize = 8;
 
 impl Anomaly {
-    /// What is wrong, and the transactions that it is about, in the order in which they began.
+    /// Formats the anomaly and the transactions involved, in order of their start time.
     pub fn story(&self, history: &[ObservedTransaction], clock: impl Fn(u64) -> String) -> String {
         let mut places = self.transactions.clone();
         places.sort_unstable_by_key(|place| (history.get(*place).map(|one| one.begun), *place));
@@ -115,7 +113,7 @@ fn shown(action: &ListAction) -> String {
     }
 }
 
-/// The end of a list, where its last writers are.
+/// Formats the end of a list, which holds its most recent writes.
 pub(super) fn shown_list(list: &[i64]) -> String {
     let left_out = list.len().saturating_sub(VALUES_SHOWN);
     let values: Vec<String> = list.iter().skip(left_out).map(i64::to_string).collect();

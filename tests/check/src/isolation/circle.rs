@@ -1,12 +1,10 @@
-//! Circles of transactions: what they are called, and how they are told.
-//!
-//! Owns the names: which anomaly it is follows from the reasons of a circle alone.
+//! Classifies and describes a dependency cycle. The kinds of its edges determine the anomaly.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::digraph::LabelledEdge;
 use super::order::Reason;
 
-/// The anomaly that a circle of transactions is.
+/// Returns the anomaly that a cycle of transactions represents.
 pub(super) fn anomaly_of(circle: &[LabelledEdge<Reason>]) -> Anomaly {
     let sentences: Vec<String> = circle.iter().map(sentence).collect();
     Anomaly {
@@ -53,10 +51,10 @@ fn sentence((first, reason, second): &LabelledEdge<Reason>) -> String {
     match reason {
         Reason::Own => format!("T{first} committed"),
         Reason::Overwrote(key) => format!("T{first} wrote to {key} before T{second}"),
-        Reason::Saw(key) => format!("T{second} saw what T{first} wrote to {key}"),
+        Reason::Saw(key) => format!("T{second} saw T{first}'s write to {key}"),
         Reason::Missed(key) => format!("T{first} did not see what T{second} wrote to {key}"),
-        Reason::Session => format!("T{second} came behind T{first} in its session"),
+        Reason::Session => format!("T{second} followed T{first} in its session"),
         Reason::Acknowledged => format!("T{first} was acknowledged before T{second} began"),
-        Reason::Streamed => format!("a change stream told of T{first} before T{second}"),
+        Reason::Streamed => format!("a change stream reported T{first} before T{second}"),
     }
 }

@@ -1,24 +1,22 @@
-//! Circles in a directed graph.
-//!
-//! Owns the search. It takes time and memory in proportion to the graph to say that there is none.
+//! Cycle detection in a directed graph. An acyclic graph takes linear time and memory.
 
 use std::collections::{HashMap, VecDeque};
 
-/// Nodes are numbers; edges have labels.
+/// A directed graph with numbered nodes and labelled edges.
 pub(super) struct Digraph<L> {
     edges: Vec<Vec<(L, usize)>>,
 }
 
-/// From a node to another.
+/// An edge as (from, label, to).
 pub(super) type LabelledEdge<L> = (usize, L, usize);
 
-/// From so many nodes of a circle a shorter one is looked for.
+/// Number of nodes of a cycle from which to search for a shorter one.
 const TRIES: usize = 50;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Visit {
     No,
-    /// It is on the path that is followed.
+    /// The node is on the current depth-first path.
     Open,
     Done,
 }
@@ -32,8 +30,8 @@ impl<L: Copy> Digraph<L> {
         self.edges[from].push((label, to));
     }
 
-    /// A circle of edges that are allowed, if there is one: a short one, though not always the shortest. Each edge
-    /// begins where the one before ends, and the first where the last does.
+    /// Returns the edges of a cycle that uses only allowed labels, in order. The cycle is short,
+    /// but not always the shortest.
     pub(super) fn circle(&self, is_allowed: impl Fn(L) -> bool) -> Option<Vec<LabelledEdge<L>>> {
         let nodes = self.any_circle(&is_allowed)?;
         let starts = nodes.iter().step_by(nodes.len().div_ceil(TRIES));
@@ -45,7 +43,7 @@ impl<L: Copy> Digraph<L> {
         shortest
     }
 
-    /// The nodes of the first circle that is met.
+    /// Returns the nodes of the first cycle that a depth-first search finds.
     fn any_circle(&self, is_allowed: &impl Fn(L) -> bool) -> Option<Vec<usize>> {
         let mut visits = vec![Visit::No; self.edges.len()];
         for start in 0..self.edges.len() {
@@ -53,7 +51,7 @@ impl<L: Copy> Digraph<L> {
                 continue;
             }
             visits[start] = Visit::Open;
-            // Each node with the number of its edges that were followed.
+            // Each node on the path, with the number of its edges already followed.
             let mut path = vec![(start, 0_usize)];
             while let Some((node, followed)) = path.last_mut() {
                 let Some((label, next)) = self.edges[*node].get(*followed) else {
@@ -81,14 +79,15 @@ impl<L: Copy> Digraph<L> {
         None
     }
 
-    /// The shortest circle through a node, if it has so many edges at the most.
+    /// Returns the shortest cycle through `start` with at most `length_max` edges, by breadth-first
+    /// search.
     fn circle_through(
         &self,
         start: usize,
         length_max: usize,
         is_allowed: &impl Fn(L) -> bool,
     ) -> Option<Vec<LabelledEdge<L>>> {
-        // By which edge each node was reached first.
+        // The edge by which each node was first reached.
         let mut reached: HashMap<usize, (usize, L)> = HashMap::new();
         let mut open = VecDeque::from([(start, 0)]);
         while let Some((node, length)) = open.pop_front() {
@@ -127,14 +126,14 @@ mod tests {
     }
 
     #[test]
-    fn a_graph_without_a_circle_has_none() {
+    fn acyclic_graph_has_no_cycle() {
         let ways_that_meet_again = [(0, 1), (0, 2), (1, 3), (2, 3), (3, 4), (0, 4)];
         assert_eq!(graph(5, &ways_that_meet_again).circle(|()| true), None);
         assert_eq!(graph(0, &[]).circle(|()| true), None);
     }
 
     #[test]
-    fn of_a_long_circle_the_short_one_within_it_is_found() {
+    fn short_cycle_is_preferred() {
         let long: Vec<(usize, usize)> = (0..1000).map(|node| (node, (node + 1) % 1000)).collect();
         let mut graph = graph(1000, &long);
         assert_eq!(graph.circle(|()| true).map(|circle| circle.len()), Some(1000));
@@ -143,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn edges_that_are_not_allowed_make_no_circle() {
+    fn disallowed_edges_form_no_cycle() {
         let mut graph = Digraph::new(2);
         graph.add(0, 'a', 1);
         graph.add(1, 'b', 0);

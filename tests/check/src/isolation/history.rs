@@ -1,45 +1,45 @@
-//! What clients did to lists by transactions, and what they were told.
+//! The history format of the snapshot isolation checker.
 //!
-//! Owns the record of one transaction. An operation outside of all transactions is one of its own. Times are
-//! whole numbers of any one clock that all clients share.
+//! An operation outside a transaction is recorded as its own transaction. Times are integers from
+//! any clock that all clients share.
 
-/// One transaction of one client.
+/// One transaction, as observed by its client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedTransaction {
-    /// Who did it; only for people who read a report.
+    /// The client's number, used only in reports.
     pub client: u32,
     pub recency: Recency,
     pub begun: u64,
-    /// When its client knew the outcome, or gave up.
+    /// When the client learned the outcome or gave up.
     pub ended: u64,
     pub outcome: CommitOutcome,
-    /// What was asked and answered, in its order; and writes that were asked and not answered.
+    /// The completed actions in order, including writes that were sent but not answered.
     pub actions: Vec<ListAction>,
 }
 
-/// How new the state has to be that a transaction sees. One that writes and takes effect has to see all that was
-/// acknowledged before it began, whatever stands here.
+/// How recent a transaction's snapshot must be. A transaction whose writes take effect must always
+/// see everything acknowledged before it began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recency {
-    /// All that was acknowledged to anybody before it began.
+    /// Must see every write that was acknowledged before it began.
     Newest,
-    /// All that was seen and written before in this causally consistent session.
+    /// Must see everything previously read or written in this causally consistent session.
     Session(u32),
-    /// Any state that ever was.
+    /// May see any past state.
     Any,
 }
 
-/// What a client knows of a commit.
+/// The outcome of a transaction, as known to its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitOutcome {
     Committed,
-    /// It did not take effect and will not.
+    /// The transaction definitely did not take effect.
     Aborted,
-    /// It may have taken effect, may still do so, or may never.
+    /// The transaction may have taken effect, or may still.
     Unknown,
 }
 
-/// What is done to the list under a key. No two appends of a history have the same value.
+/// An operation on the list with a given key. Appended values are unique within a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ListAction {
     Append { key: i64, value: i64 },
@@ -47,7 +47,7 @@ pub enum ListAction {
 }
 
 impl ObservedTransaction {
-    /// Keys and values that it appended, in their order.
+    /// Returns the appended keys and values, in order.
     pub(super) fn appended(&self) -> impl Iterator<Item = (i64, i64)> {
         self.actions.iter().filter_map(|action| match action {
             ListAction::Append { key, value } => Some((*key, *value)),

@@ -1,7 +1,6 @@
-//! Which moments came before which.
+//! The dependency graph over the snapshot and commit events of all transactions.
 //!
-//! Owns the two moments of a transaction, its snapshot and its commit, and what tells of their order: what
-//! clients saw, what stands in the lists, sessions, clocks and change streams.
+//! Edges come from reads, the final lists, sessions, real time and change streams.
 
 use super::digraph::{Digraph, LabelledEdge};
 use super::history::{CommitOutcome, ObservedTransaction, Recency};
@@ -9,27 +8,28 @@ use super::reads::SeenVersion;
 use super::versions::Versions;
 use std::collections::BTreeMap;
 
-/// Why one moment came before another.
+/// The kind of an edge: why one event precedes another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// They are snapshot and commit of one transaction.
+    /// A transaction's snapshot precedes its own commit.
     Own,
-    /// Of this list the second wrote the next version.
+    /// Write-write dependency: the second transaction wrote the next version of this list.
     Overwrote(i64),
-    /// In this list the second saw what the first had committed.
+    /// Write-read dependency: the second transaction saw the first one's write to this list.
     Saw(i64),
-    /// In this list the first did not see what the second committed.
+    /// Anti-dependency: the first transaction did not see the second one's write to this list.
     Missed(i64),
-    /// The second followed in a causally consistent session.
+    /// The second transaction followed the first in a causally consistent session.
     Session,
-    /// The first was acknowledged before the second began.
+    /// The first transaction was acknowledged before the second began.
     Acknowledged,
-    /// A change stream told of the first before it told of the second.
+    /// A change stream reported the first transaction before the second.
     Streamed,
 }
 
 impl Reason {
-    /// Circles of what is certain are looked for first: they are the easiest to understand.
+    /// Returns the search priority. Cycles of low-level edges are reported first, because they are
+    /// the easiest to understand.
     fn level(self) -> usize {
         match self {
             Reason::Own | Reason::Overwrote(_) => 0,
@@ -52,7 +52,7 @@ fn commit(transaction: usize) -> usize {
     transaction * 2 + 1
 }
 
-/// The order of all moments of a history.
+/// The dependency graph of a history's snapshot and commit events.
 pub(super) struct MomentOrder<'h> {
     history: &'h [ObservedTransaction],
     moments: Digraph<Reason>,
@@ -79,12 +79,12 @@ impl<'h> MomentOrder<'h> {
         order
     }
 
-    /// The second sees whatever the first has committed.
+    /// Adds an edge from the commit of `first` to the snapshot of `second`.
     fn add_seen(&mut self, first: usize, reason: Reason, second: usize) {
         self.moments.add(commit(first), reason, snapshot(second));
     }
 
-    /// Who writes the next version has seen the one before: of two that write at once, one fails.
+    /// Adds write-write edges. The first committer wins, so each writer saw the previous version.
     fn add_writes(&mut self, versions: &Versions<'_>) {
         for (key, list) in versions.lists() {
             for place in 1..list.len() {
@@ -114,15 +114,15 @@ impl<'h> MomentOrder<'h> {
             if let Some(latest) = latest.get(&session) {
                 self.add_seen(*latest, Reason::Session, *transaction);
             }
-            // Of what was not answered a session knows nothing.
+            // A session does not depend on a transaction that was not acknowledged.
             if self.history[*transaction].outcome == CommitOutcome::Committed {
                 latest.insert(session, *transaction);
             }
         }
     }
 
-    /// Whoever writes or has to see the newest state sees all that was acknowledged before it began. It is enough
-    /// to say so of the latest: these have seen the others.
+    /// Adds real-time edges to writers and to readers that must see the newest state. Edges from
+    /// the latest acknowledged transactions suffice, by transitivity.
     fn add_clock(&mut self, versions: &Versions<'_>) {
         let history = self.history;
         let has_to_see = |transaction: &ObservedTransaction| {
@@ -130,7 +130,7 @@ impl<'h> MomentOrder<'h> {
         };
         let mut events: Vec<(u64, bool, usize)> = Vec::new();
         for (place, transaction) in history.iter().enumerate() {
-            // At the same moment beginnings come first: then the two overlap, which is the milder reading.
+            // On a tie, starts sort before ends, so the transactions count as concurrent.
             events.extend(has_to_see(transaction).then_some((transaction.begun, false, place)));
             let is_acknowledged = transaction.outcome == CommitOutcome::Committed;
             events.extend(is_acknowledged.then_some((transaction.ended, true, place)));
@@ -151,7 +151,7 @@ impl<'h> MomentOrder<'h> {
         }
     }
 
-    /// A change stream tells of commits in their order.
+    /// Adds edges for the commit order that a change stream reported.
     pub(super) fn add_stream(&mut self, told: &[usize]) {
         for pair in told.windows(2) {
             if let [first, second] = pair {
@@ -160,7 +160,7 @@ impl<'h> MomentOrder<'h> {
         }
     }
 
-    /// A circle of transactions that no order of their moments explains, of the most certain reasons.
+    /// Returns a cycle of transactions, preferring the lowest edge levels.
     pub(super) fn circle(&self) -> Option<Vec<LabelledEdge<Reason>>> {
         let circle =
             (0..LEVELS).find_map(|level| self.moments.circle(|reason| reason.level() <= level))?;

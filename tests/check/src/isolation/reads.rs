@@ -1,14 +1,15 @@
-//! Which version of each list a transaction saw.
+//! Determines which version of each list a transaction read.
 //!
-//! Owns telling its own writes, which it sees before anybody else, from the state under them, which is one and
-//! the same for all its reads.
+//! A transaction's own appends are stripped from its reads. The remainder is its snapshot, which
+//! must be the same for all reads.
 
 use super::anomaly::{Anomaly, AnomalyKind, shown_list};
 use super::history::{ListAction, ObservedTransaction};
 use super::versions::Versions;
 use std::collections::BTreeMap;
 
-/// A version is a list's beginning, so its length names it.
+/// The version that a transaction read. A version is a prefix of the final list, so its length
+/// identifies it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SeenVersion {
     pub(super) reader: usize,
@@ -16,17 +17,18 @@ pub(super) struct SeenVersion {
     pub(super) length: usize,
 }
 
-/// What a transaction knows of a list.
+/// One transaction's view of one list.
 #[derive(Default)]
 struct KnownList<'h> {
-    /// What it has appended until now.
+    /// The values that the transaction has appended so far.
     own: Vec<i64>,
-    /// What it saw below that.
+    /// The snapshot that it read, without its own appends.
     below: Option<&'h [i64]>,
 }
 
 impl<'h> KnownList<'h> {
-    /// The state under its own writes, when it is the first time that it sees it.
+    /// Records a read. Returns the snapshot part on the first read, and an error if reads are
+    /// inconsistent.
     fn see(&mut self, found: &'h [i64]) -> Result<Option<&'h [i64]>, AnomalyKind> {
         let below = found.strip_suffix(self.own.as_slice()).ok_or(AnomalyKind::UnseenOwnWrite)?;
         match self.below.replace(below) {
@@ -37,7 +39,7 @@ impl<'h> KnownList<'h> {
     }
 }
 
-/// The versions that all transactions saw, and what is wrong with the others.
+/// Returns the versions that transactions read, and the anomalies of reads that match no version.
 pub(super) fn seen_versions(
     history: &[ObservedTransaction],
     versions: &Versions<'_>,
@@ -69,7 +71,7 @@ pub(super) fn seen_versions(
     (seen, anomalies)
 }
 
-/// A read that saw what is no beginning of the list.
+/// Returns the anomaly for a read that is not a prefix of the final list.
 fn never_there(reader: usize, key: i64, below: &[i64], versions: &Versions<'_>) -> Anomaly {
     let uncommitted = below.iter().find_map(|value| {
         let known = versions.value(*value).filter(|known| known.place.is_none())?;
@@ -79,13 +81,13 @@ fn never_there(reader: usize, key: i64, below: &[i64], versions: &Versions<'_>) 
         Some((value, writer)) => Anomaly {
             kind: AnomalyKind::AbortedRead,
             what: format!(
-                "T{reader} saw {value} of T{writer} in {key}, which is not there in the end"
+                "T{reader} saw {value} of T{writer} in {key}, which is not in the final list"
             ),
             transactions: vec![reader, writer],
         },
         None => Anomaly {
             kind: AnomalyKind::UnknownVersion,
-            what: format!("T{reader} saw {} in {key}, which was never there", shown_list(below)),
+            what: format!("T{reader} saw {} in {key}, a version that never existed", shown_list(below)),
             transactions: vec![reader],
         },
     }

@@ -1,24 +1,24 @@
-//! What change streams have to tell: every committed write once, in the order of commits, and those of one
-//! transaction together.
+//! Checks change streams: every committed write must be reported once, in commit order, with a
+//! transaction's writes together.
 //!
-//! Owns comparing what one stream told with the lists that are there in the end. Whether its order of
-//! transactions is the one in which they took effect is seen with that of everything else.
+//! This module compares a stream with the final lists. The order between transactions is checked in
+//! the dependency graph.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::history::{CommitOutcome, ObservedTransaction};
 use super::versions::Versions;
 use std::collections::BTreeMap;
 
-/// The values of which a change stream told that was opened before all of the history, and that went on until the
-/// last write that was acknowledged.
+/// The values reported by a change stream that was open from before the history until the last
+/// acknowledged write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedStream {
-    /// Only for people who read a report.
+    /// The stream's name, used only in reports.
     pub name: &'static str,
     pub told: Vec<i64>,
 }
 
-/// The transactions of which a stream told, up to the first thing that is wrong with it.
+/// Returns the transactions that a stream reported, up to its first anomaly.
 pub(super) fn told_transactions(
     stream: &ObservedStream,
     history: &[ObservedTransaction],
@@ -35,15 +35,15 @@ pub(super) fn told_transactions(
             }
             wrong => {
                 let behind = stream.told.len() - left.len();
-                let what = wrong.and_then(Result::err).unwrap_or("that nobody wrote");
+                let what = wrong.and_then(Result::err).unwrap_or("which no transaction wrote");
                 let what =
-                    format!("{} told of {value}, {what}, behind {behind} others", stream.name);
+                    format!("{} reported {value}, {what}, after {behind} other values", stream.name);
                 return (transactions, Some(anomaly(what, writer)));
             }
         }
     }
     let missing = missing(history, versions, &heard).map(|(value, writer)| {
-        anomaly(format!("{} did not tell of {value} of T{writer}", stream.name), Some(writer))
+        anomaly(format!("{} missed {value} of T{writer}", stream.name), Some(writer))
     });
     (transactions, missing)
 }
@@ -52,8 +52,8 @@ fn anomaly(what: String, writer: Option<usize>) -> Anomaly {
     Anomaly { kind: AnomalyKind::WrongStream, what, transactions: writer.into_iter().collect() }
 }
 
-/// How many values of a stream are those of a transaction, or what is wrong with them. `heard` has how much was
-/// told of each list.
+/// Checks that the stream continues with all of a transaction's values, and returns their number.
+/// The map tracks how much of each list has been reported.
 fn told_whole(
     left: &[i64],
     transaction: &ObservedTransaction,
@@ -64,13 +64,13 @@ fn told_whole(
     let mut count = 0;
     for (key, value) in transaction.appended() {
         if told.next() != Some(&value) {
-            return Err("apart from what was committed with it");
+            return Err("without the rest of its transaction");
         }
         let next = heard.entry(key).or_default();
         match versions.value(value).and_then(|known| known.place) {
             Some(place) if place == *next => *next += 1,
             Some(place) if place < *next => return Err("for the second time"),
-            Some(_) => return Err("and not of what came before it"),
+            Some(_) => return Err("skipping an earlier value"),
             None => return Err("which was never committed"),
         }
         count += 1;
@@ -78,7 +78,7 @@ fn told_whole(
     Ok(count)
 }
 
-/// The first acknowledged value of which a stream did not tell, and its writer.
+/// Returns the first acknowledged value that a stream missed, and its writer.
 fn missing(
     history: &[ObservedTransaction],
     versions: &Versions<'_>,

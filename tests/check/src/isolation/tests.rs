@@ -14,7 +14,7 @@ fn see(key: i64, found: &[i64]) -> ListAction {
     ListAction::Read { key, found: found.to_vec() }
 }
 
-/// A committed transaction that overlaps with all others of its kind.
+/// Returns a committed transaction that is concurrent with all others built this way.
 fn transaction(actions: &[ListAction]) -> ObservedTransaction {
     ObservedTransaction {
         client: 0,

@@ -1,18 +1,18 @@
-//! The versions of each list, in their order.
+//! Version order of each list in a list-append history.
 //!
-//! Owns what follows from the lists that are there in the end: since nothing is ever taken out of one, its
-//! beginnings are all its versions, and the last value of each says whose it is.
+//! Lists are append-only, so the prefixes of a final list are all of its versions, and the last
+//! value of a prefix identifies the writer of that version.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::history::{CommitOutcome, ListAction, ObservedTransaction};
 use std::collections::{BTreeMap, HashMap};
 
-/// One value that somebody appended.
+/// A value appended to a list by a transaction.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AppendedValue {
     pub(super) writer: usize,
     key: i64,
-    /// Where it stands in the end, if it does.
+    /// Position in the final list, or `None` if the value is absent from it.
     pub(super) place: Option<usize>,
 }
 
@@ -56,7 +56,7 @@ impl<'e> Versions<'e> {
         self.values.get(&value).copied()
     }
 
-    /// Who wrote the value at a place of a list.
+    /// Returns the transaction that wrote the value at the given position of a list.
     pub(super) fn writer_at(&self, key: i64, place: usize) -> Option<usize> {
         self.list(key).get(place).and_then(|value| self.value(*value)).map(|known| known.writer)
     }
@@ -65,12 +65,13 @@ impl<'e> Versions<'e> {
         self.value(value).is_some_and(|known| known.place.is_some())
     }
 
-    /// Whether a transaction has written something that took effect.
+    /// Returns whether any value appended by the transaction is in a final list.
     pub(super) fn has_taken_effect(&self, transaction: &ObservedTransaction) -> bool {
         transaction.appended().any(|(_, value)| self.is_there(value))
     }
 
-    /// What is wrong with the lists themselves.
+    /// Returns the anomalies visible in the final lists: duplicate, unknown, lost, partial and
+    /// aborted writes.
     pub(super) fn anomalies(&self, history: &[ObservedTransaction]) -> Vec<Anomaly> {
         let mut found = Vec::new();
         for (key, list) in self.lists() {
@@ -86,8 +87,8 @@ impl<'e> Versions<'e> {
         let known = self.value(value);
         let (kind, what) = match known.filter(|known| known.key == key) {
             Some(known) if known.place == Some(place) => return None,
-            Some(_) => (AnomalyKind::DoubledWrite, format!("{value} took effect twice in {key}")),
-            None => (AnomalyKind::ForeignValue, format!("nobody appended {value} to {key}")),
+            Some(_) => (AnomalyKind::DoubledWrite, format!("{value} was appended twice to list {key}")),
+            None => (AnomalyKind::ForeignValue, format!("no transaction appended {value} to list {key}")),
         };
         Some(Anomaly {
             kind,
@@ -96,21 +97,21 @@ impl<'e> Versions<'e> {
         })
     }
 
-    /// What is wrong with what is left of a transaction.
+    /// Detects a partial commit, a lost write or a surviving aborted write of one transaction.
     fn broken(&self, writer: usize, transaction: &ObservedTransaction) -> Option<Anomaly> {
         let (there, missing): (Vec<_>, Vec<_>) =
             transaction.appended().partition(|(_, value)| self.is_there(*value));
         let (kind, what) = match (there.first(), missing.first(), transaction.outcome) {
             (Some((_, there)), Some((_, missing)), _) => {
-                let what = format!("of T{writer} {there} took effect and {missing} did not");
+                let what = format!("T{writer} committed partially: {there} took effect but {missing} did not");
                 (AnomalyKind::HalfCommit, what)
             }
             (None, Some((key, value)), CommitOutcome::Committed) => {
-                let what = format!("T{writer} was acknowledged, and its {value} in {key} is lost");
+                let what = format!("T{writer} was acknowledged, but its append of {value} to list {key} was lost");
                 (AnomalyKind::LostWrite, what)
             }
             (Some((key, value)), None, CommitOutcome::Aborted) => {
-                let what = format!("T{writer} was aborted, and its {value} is in {key}");
+                let what = format!("T{writer} was aborted, but its value {value} is in list {key}");
                 (AnomalyKind::AbortedWrite, what)
             }
             _ => return None,
@@ -119,7 +120,8 @@ impl<'e> Versions<'e> {
         Some(Anomaly { kind, what, transactions: [writer].into_iter().chain(instead).collect() })
     }
 
-    /// Who wrote what stands where a transaction saw the end of a list: he may have written over it.
+    /// Returns the writer of the value that follows the list prefix read by `transaction`. That
+    /// writer may have overwritten the transaction's append.
     fn written_instead(&self, key: i64, transaction: &ObservedTransaction) -> Option<usize> {
         let seen = transaction.actions.iter().find_map(|action| match action {
             ListAction::Read { key: read, found } if *read == key => Some(found.len()),

@@ -1,35 +1,33 @@
-//! What clients did and saw, and how it is cut into independent parts.
+//! Operation histories and their partitioning by key.
 //!
-//! Owns the record of one operation. Times are whole numbers of any one clock that all clients share.
+//! Times are integers from a single clock shared by all clients.
 
 use std::collections::BTreeMap;
 
-/// One operation of one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedOperation<A> {
-    /// Who did it; only for people who read a report.
+    /// The issuing client. Used only in reports.
     pub client: u32,
     pub called: u64,
-    /// When the answer came; `None` when the outcome is unknown.
+    /// Response time, or `None` if the outcome is unknown.
     pub returned: Option<u64>,
-    /// What was asked, with what was answered.
+    /// The request and its observed result.
     pub action: A,
 }
 
 impl<A> ObservedOperation<A> {
-    /// An operation that was answered.
     pub fn answered(client: u32, called: u64, returned: u64, action: A) -> ObservedOperation<A> {
         ObservedOperation { client, called, returned: Some(returned.max(called)), action }
     }
 
-    /// An operation that may take effect at any time after its call, or never.
+    /// Creates an operation that may take effect at any time after its call, or never.
     pub fn unknown(client: u32, called: u64, action: A) -> ObservedOperation<A> {
         ObservedOperation { client, called, returned: None, action }
     }
 }
 
-/// Cuts a history by key. A history of independent keys is linearizable exactly when each key's own
-/// part is, and the parts are checked in a fraction of the time.
+/// Partitions a history by key. A history of independent keys is linearizable if and only if each
+/// partition is, and partitions are much faster to check.
 pub fn by_key<K: Ord, A>(
     operations: impl IntoIterator<Item = (K, ObservedOperation<A>)>,
 ) -> BTreeMap<K, Vec<ObservedOperation<A>>> {

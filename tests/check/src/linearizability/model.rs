@@ -1,57 +1,54 @@
-//! How the data behaves when operations come one after another.
-//!
-//! Owns the models. A model never guesses: an action that cannot have had its answer in a state has
-//! no step from it.
+//! Sequential specifications (models) for the linearizability checker.
 
 use std::hash::Hash;
 
-/// One copy of the data.
+/// The sequential behaviour of a data object.
 pub trait Model {
     type State: Clone + Eq + Hash;
     type Action;
 
     fn initial(&self) -> Self::State;
 
-    /// The state after the action, or `None` when it cannot have been answered so in this state.
+    /// Returns the state after `action`, or `None` if its observed result is impossible in `state`.
     fn step(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State>;
 
-    /// Whether the action never changes a state. Such an action can be put at the first moment at
-    /// which its answer is right, without looking at other moments.
+    /// Returns whether `action` never changes the state. The search linearizes such an action at
+    /// the first point where its result is valid, without trying alternatives.
     fn only_reads(&self, action: &Self::Action) -> bool;
 }
 
-/// One document with one value, which is absent in the beginning.
+/// A single-value register, initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
 
-/// What is done to a [`Register`], with what was answered.
+/// An operation on a [`Register`], with its observed result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterAction {
-    /// A read and what it found.
+    /// A read and the value that it returned.
     Read(Option<i64>),
     Write(i64),
-    /// Write `to` if the value is `from`.
+    /// Compare-and-swap: writes `to` if the value is `from`.
     Swap {
         from: i64,
         to: i64,
-        /// Whether the value was `from`; `None` when nobody knows.
+        /// Whether the swap succeeded; `None` if unknown.
         swapped: Option<bool>,
     },
-    /// Write a value if there is none.
+    /// Writes a value if the register is empty.
     Insert {
         value: i64,
-        /// Whether there was none; `None` when nobody knows.
+        /// Whether the insert succeeded; `None` if unknown.
         inserted: Option<bool>,
     },
-    /// Put something else, or nothing, in the place of what is there, and tell what that was.
+    /// Replaces or clears the value and returns the previous one.
     Exchange {
         to: Option<i64>,
-        /// What was there; `None` when nobody knows.
+        /// The previous value; the outer `None` means unknown.
         found: Option<Option<i64>>,
     },
-    /// Take the value away.
+    /// Clears the register.
     Remove {
-        /// Whether there was one; `None` when nobody knows.
+        /// Whether a value was removed; `None` if unknown.
         removed: Option<bool>,
     },
 }
@@ -72,8 +69,8 @@ impl Model for Register {
                 match (*state == Some(*from), swapped) {
                     (true, Some(true) | None) => Some(Some(*to)),
                     (false, Some(false)) => Some(*state),
-                    // A swap of unknown outcome that finds another value does nothing, and need not
-                    // be placed at all.
+                    // A swap of unknown outcome that would fail is a no-op and need not be
+                    // linearized.
                     (true, Some(false)) | (false, Some(true) | None) => None,
                 }
             }

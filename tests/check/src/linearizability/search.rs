@@ -1,18 +1,18 @@
-//! The search for an order that explains a history (Wing and Gong's, with Lowe's memory).
+//! Linearizability search: the Wing and Gong algorithm with Lowe's memoisation.
 //!
-//! Owns the list of calls and answers, in the order of time. The search takes a call that lies before
-//! the first answer in the list, removes it and its answer, and goes on from the state behind it; at an
-//! answer whose call was not taken yet it goes back. What was reached once (these operations taken, this
-//! state) is never searched again.
+//! Calls and responses form a linked list in time order. The search picks a call that precedes the
+//! first response, unlinks it and its response, and continues from the resulting state. It
+//! backtracks on reaching a response whose call is not yet linearized. Each configuration
+//! (linearized set, state) is visited at most once.
 
 use super::history::ObservedOperation;
 use super::model::Model;
 use std::collections::HashSet;
 
-/// Bounds of a search: histories exist for which it takes exponential time.
+/// Limits for the search, which takes exponential time in the worst case.
 #[derive(Clone, Copy, Debug)]
 pub struct SearchLimits {
-    /// How many different situations are visited.
+    /// Maximum number of distinct configurations to visit.
     pub situations: usize,
 }
 
@@ -22,25 +22,24 @@ impl Default for SearchLimits {
     }
 }
 
-/// What the search found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SearchVerdict {
     Linearizable,
     Violation(Witness),
-    /// The limits did not suffice to tell.
+    /// The search reached its limit without a result.
     Undecided,
 }
 
-/// How far an explanation could be brought.
+/// Evidence of a linearizability violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
-    /// The longest order that explains a part of the history, as positions in it.
+    /// The longest valid partial linearization, as indexes into the history.
     pub explained: Vec<usize>,
-    /// The operation that had to be explained next and could not be.
+    /// The operation that could not be linearized next.
     pub stuck: usize,
 }
 
-/// Whether a history of one key is linearizable.
+/// Checks whether a single-key history is linearizable.
 pub fn check<M: Model>(
     model: &M,
     history: &[ObservedOperation<M::Action>],
@@ -49,12 +48,12 @@ pub fn check<M: Model>(
     Search::new(model, history).run(limits)
 }
 
-/// The list's end in both directions.
+/// Index of the sentinel node of the circular list.
 const END: usize = 0;
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
-    /// The sentinel before the first and behind the last event.
+    /// The sentinel before the first and after the last event.
     End,
     Call(usize),
     Return(usize),
@@ -66,12 +65,12 @@ struct Node {
     next: usize,
 }
 
-/// One operation taken.
+/// A linearized operation on the backtracking stack.
 struct Taken<S> {
     call: usize,
-    /// The state before it.
+    /// The model state before the operation.
     before: S,
-    /// No other choice at its place could have helped.
+    /// Whether backtracking can skip the alternatives to this choice.
     forced: bool,
 }
 
@@ -79,12 +78,12 @@ struct Search<'h, M: Model> {
     model: &'h M,
     history: &'h [ObservedOperation<M::Action>],
     nodes: Vec<Node>,
-    /// Of each operation the node of its answer.
+    /// The response node of each operation.
     returns: Vec<Option<usize>>,
     taken: Vec<Taken<M::State>>,
     placed: Placed,
     state: M::State,
-    /// Answered operations that are not taken yet.
+    /// Number of completed operations that are not yet linearized.
     unexplained: usize,
     longest: Option<Witness>,
 }
@@ -93,7 +92,8 @@ impl<'h, M: Model> Search<'h, M> {
     fn new(model: &'h M, history: &'h [ObservedOperation<M::Action>]) -> Search<'h, M> {
         let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(history.len() * 2);
         for (position, operation) in history.iter().enumerate() {
-            // At the same moment calls come first: then the two overlap, which is the milder reading.
+            // On equal times calls sort first, so the operations overlap (the more lenient
+            // interpretation).
             events.push((operation.called, false, position));
             events.extend(operation.returned.map(|returned| (returned, true, position)));
         }
@@ -160,7 +160,8 @@ impl<'h, M: Model> Search<'h, M> {
         self.model.only_reads(&self.history[position].action)
     }
 
-    /// Where to look first: at a read that is right in this state, otherwise at the first event.
+    /// Returns the node to try first: a read that is valid in the current state, or else the first
+    /// event.
     fn first(&self) -> usize {
         let mut at = self.nodes[END].next;
         while let Event::Call(position) = self.nodes[at].event {
@@ -184,7 +185,7 @@ impl<'h, M: Model> Search<'h, M> {
         self.taken.push(Taken { call, before, forced });
     }
 
-    /// Undoes the last choice that had an alternative, and returns where to look for it.
+    /// Undoes choices up to the last unforced one and returns the next node to try.
     fn go_back(&mut self) -> Option<usize> {
         loop {
             let Taken { call, before, forced } = self.taken.pop()?;
@@ -208,8 +209,8 @@ impl<'h, M: Model> Search<'h, M> {
         self.nodes[next].previous = previous;
     }
 
-    /// Puts a node back between the neighbours it had; nodes come back in the reverse of the order
-    /// in which they went.
+    /// Relinks a node between its former neighbours. Nodes must be relinked in reverse order of
+    /// removal.
     fn link(&mut self, node: usize) {
         let (previous, next) = (self.nodes[node].previous, self.nodes[node].next);
         self.nodes[previous].next = node;
@@ -230,12 +231,12 @@ impl<'h, M: Model> Search<'h, M> {
     }
 
     fn violation(self) -> SearchVerdict {
-        // Going back only ever begins at an answer, so there is a witness.
+        // Backtracking always starts at a response, so a witness exists.
         self.longest.map_or(SearchVerdict::Undecided, SearchVerdict::Violation)
     }
 }
 
-/// Which operations are taken, a bit each.
+/// Bit set of the linearized operations.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Placed(Vec<u64>);
 

@@ -6,7 +6,7 @@ async function main(client) {
   const things = client.db('anywhere').collection('things');
   await things.insertOne({ _id: 'first' });
   const stream = things.watch();
-  // Opens it: what comes before is not told.
+  // Open the stream; earlier changes are not reported.
   await stream.tryNext();
   await client.withSession(session =>
     session.withTransaction(() => things.insertOne({ _id: 'second' }, { session })),

@@ -1,4 +1,4 @@
-// For mongosh, which waits for each of these by itself.
+// mongosh awaits each call implicitly.
 const things = db.getSiblingDB('anywhere').things;
 things.insertOne({ _id: 'first' });
 const stream = things.watch();

@@ -1,4 +1,4 @@
-"""Django's commands for this project."""
+"""Django's management entry point."""
 
 import os
 import sys

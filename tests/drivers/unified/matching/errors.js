@@ -1,4 +1,4 @@
-// Whether a failure is the one that a test file expects.
+// Matches an error against `expectError`.
 'use strict';
 
 const {
@@ -10,7 +10,7 @@ const {
 const { clientBulkResult, plainResult } = require('../operations/results.js');
 const { Mismatch, match } = require('./values.js');
 
-/** What a bulk write failed with: its own error wraps another, and hides of what class that was. */
+/** Unwraps the underlying error of a bulk write error. */
 function originOf(error) {
   const { errorResponse } = error;
   return error instanceof MongoBulkWriteError && errorResponse instanceof Error
@@ -18,7 +18,7 @@ function originOf(error) {
     : error;
 }
 
-/** Whether the server said no; anything else is the driver's own, a broken connection included. */
+/** Returns whether the error is a server reply. Network errors count as client errors. */
 function isFromServer(error) {
   const origin = originOf(error);
   if (!(origin instanceof MongoServerError)) return false;
@@ -41,7 +41,7 @@ function partialResultOf(error) {
   return clientBulkResult(error.partialResult);
 }
 
-/** The reply behind a failure, be it in the error of a bulk write or in the one that this wraps. */
+/** Returns the server reply of an error, looking through bulk write wrappers. */
 const responseOf = error => error.cause?.errorResponse ?? originOf(error).errorResponse;
 
 const hasLabel = (error, label) =>
@@ -94,7 +94,7 @@ const CHECKS = {
     const found = plainResult(error.writeErrors);
     const [wanted, there] = [expected, found].map(errors => Object.keys(errors ?? {}).join());
     ensure(there === wanted, `of the operations ${wanted} (not ${there})`, error);
-    // Each may tell more than is asked for.
+    // Each write error may have extra fields.
     for (const [index, one] of Object.entries(expected)) match(one, found[index], context);
   },
   writeConcernErrors(expected, error, context) {

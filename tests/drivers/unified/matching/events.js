@@ -1,12 +1,12 @@
-// Whether the events that a client told of are those that a test file expects.
+// Matches observed events against `expectEvents`.
 'use strict';
 
 const { Mismatch, matchField, shown } = require('./values.js');
 
-/** Bounds the end of a transaction by as much also where no case asks for it. */
+/** The wtimeout that the driver adds to commit and abort on its own. */
 const DRIVERS_LIMIT_MS = 10_000;
 
-/** A command without the time that the driver alone has put into its write concern. */
+/** Returns the command without a wtimeout that the driver added on its own. */
 function withoutOwnLimit(command, expected) {
   const ends = command.commitTransaction ?? command.abortTransaction;
   const { w, wtimeout } = expected.writeConcern ?? {};
@@ -15,7 +15,7 @@ function withoutOwnLimit(command, expected) {
   return { ...command, writeConcern: { ...command.writeConcern, wtimeout: undefined } };
 }
 
-/** What an event may be asked for: name of the field -> what stands there in the driver's event. */
+/** Expected field name -> accessor on the driver's event. */
 const READERS = {
   command: (event, expected) => withoutOwnLimit(event.command, expected),
   reply: event => event.reply,
@@ -58,7 +58,7 @@ const summary = observed =>
     .map(({ name, event }) => `${name}(${event.commandName ?? event.address ?? ''})`)
     .join(' ');
 
-/** Holds one client's events to one element of `expectEvents`. */
+/** Matches one client's events against one element of `expectEvents`. */
 function matchEvents({ events: expected, ignoreExtraEvents }, observed, context) {
   const enough = ignoreExtraEvents
     ? observed.length >= expected.length

@@ -1,4 +1,4 @@
-// Whether a client logged what a test file expects.
+// Matches a client's log messages against `expectLogMessages`.
 'use strict';
 
 const { Mismatch, match, shown } = require('./values.js');
@@ -27,7 +27,7 @@ function isMessage(expected, logged, context) {
   }
 }
 
-/** Holds one client's messages to one element of `expectLogMessages`. */
+/** Matches one client's messages against one element of `expectLogMessages`. */
 function matchMessages({ messages, ignoreMessages = [], ignoreExtraMessages }, logged, context) {
   const kept = logged.filter(
     one => !ignoreMessages.some(pattern => isMessage(pattern, one, context)),

@@ -1,5 +1,5 @@
-// The names that the format has for the type of a value. The driver turns numbers of every width
-// into JavaScript's one kind where nothing is lost, so a number can answer to several.
+// BSON type names for `$$type`. The driver converts all numeric widths to JavaScript numbers when
+// lossless, so a number can match several names.
 'use strict';
 
 const OF_BSON = {
@@ -45,7 +45,7 @@ function plainNamesOf(value) {
   return [name ?? 'object'];
 }
 
-/** Every name that the value's type answers to; none when there is no value. */
+/** Returns all type names that the value matches; none for undefined. */
 function typeNamesOf(value) {
   const names = plainNamesOf(value);
   return names.some(name => NUMBERS.includes(name)) ? [...names, 'number'] : names;

@@ -1,12 +1,11 @@
-// Whether a value is what a test file expects: the rules of the unified test format. Knows nothing
-// of events or errors, and asks its context only for named entities.
+// Value matching rules of the unified test format.
 'use strict';
 
 const { isDeepStrictEqual } = require('node:util');
 const { BSON } = require('mongodb');
 const { typeNamesOf } = require('./types.js');
 
-/** What was expected at some place, and what was there. */
+/** Thrown when an actual value differs from the expected one. */
 class Mismatch extends Error {
   get name() {
     return 'Mismatch';
@@ -38,7 +37,10 @@ const isDocument = value =>
   !ArrayBuffer.isView(value) &&
   value._bsontype === undefined;
 
-/** The fields of a document; the driver keeps some (sorts, for one) as maps, or undefined. */
+/**
+ * Returns a document's defined fields. The driver represents some documents, such as sorts, as
+ * Maps.
+ */
 function fieldsOf(document) {
   const pairs = document instanceof Map ? [...document] : Object.entries(document);
   return new Map(pairs.filter(([, value]) => value !== undefined));
@@ -73,7 +75,7 @@ function sameScalar(expected, actual) {
 const hexOf = bytes =>
   Buffer.from(bytes.buffer ?? bytes, bytes.byteOffset, bytes.byteLength).toString('hex');
 
-/** Special operators: name -> check of what stands there. `$$exists` is with the fields. */
+/** Special operator name -> check. `$$exists` is handled in checkField. */
 const OPERATORS = {
   $$unsetOrMatches(operand, actual, context, at) {
     if (actual !== undefined) checkField(operand, actual, context, at);
@@ -133,7 +135,7 @@ function checkArray(expected, actual, context, at) {
   );
 }
 
-/** What stands in a field, which may be nothing. */
+/** Checks a field's value, which may be absent. */
 function checkField(expected, actual, context, at) {
   if (isDocument(expected) && '$$exists' in expected) {
     if ((actual !== undefined) !== expected.$$exists) refuse(at.path, expected, actual);
@@ -169,19 +171,19 @@ function check(expected, actual, context, at) {
 }
 
 /**
- * Throws a Mismatch unless `actual` is what is expected. A document at the root, or in an array at
- * the root, may hold more than was expected; one further down may not.
+ * Throws a Mismatch unless `actual` matches. Only root documents, including those in a root array,
+ * may have extra fields.
  */
 function match(expected, actual, context) {
   check(expected, actual, context, { root: true, path: [] });
 }
 
-/** As `match`, for something that has a name, and that may be expected to be or not to be there. */
+/** Matches a named field that may be absent, as for `$$exists`. */
 function matchField(name, expected, actual, context) {
   checkField(expected, actual, context, { root: true, path: [name] });
 }
 
-/** As `match`, but nothing may hold more than was expected. */
+/** Matches exactly: no document may have extra fields. */
 function matchWhole(expected, actual, context) {
   check(expected, actual, context, { root: false, path: [] });
 }

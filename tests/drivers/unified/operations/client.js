@@ -4,7 +4,7 @@
 const { operationOptions } = require('./options.js');
 const { clientBulkResult } = require('./results.js');
 
-/** `{insertOne: {...}}` as the driver wants it: `{name: 'insertOne', ...}`. */
+/** Converts `{insertOne: {...}}` to the driver's `{name: 'insertOne', ...}`. */
 function modelOf(model) {
   const [[name, fields]] = Object.entries(model);
   return { name, ...fields };

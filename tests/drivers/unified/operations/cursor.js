@@ -4,7 +4,7 @@
 module.exports = {
   async iterateUntilDocumentOrError(cursor) {
     for (;;) {
-      // A cursor that is not tailable says null at its end.
+      // A non-tailable cursor returns null when exhausted.
       const document = await cursor.next();
       if (document !== null || cursor.closed) return document;
     }

@@ -3,11 +3,13 @@
 
 const { operationOptions } = require('./options.js');
 
-/** A cursor over a command of the caller's; `maxTimeMS` and such are those of its getMores. */
+/**
+ * Creates a command cursor. `batchSize`, `maxTimeMS` and `comment` apply to its getMore commands.
+ */
 function commandCursor(database, args, context) {
   const { command, commandName: _name, batchSize, maxTimeMS, comment, cursorType, ...rest } = args;
   const options = operationOptions(rest, context);
-  // The driver spells the kind of cursor as the format does only here.
+  // Translate cursorType into the driver's options.
   if (cursorType) Object.assign(options, operationOptions({ cursorType }, context));
   const cursor = database.runCursorCommand(command, options);
   if (batchSize !== undefined) cursor.setBatchSize(batchSize);

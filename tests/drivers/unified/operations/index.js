@@ -1,4 +1,4 @@
-// Finds the operation that a case names, by what it is to be done to.
+// Dispatches a test operation by the class of its target entity.
 'use strict';
 
 const {
@@ -25,7 +25,7 @@ const FAMILIES = [
   [ChangeStream, require('./cursor.js')],
 ];
 
-/** Does what the operation says, and returns or throws what the driver does. */
+/** Executes an operation and returns or throws the driver's result. */
 async function execute({ name, object, arguments: args = {} }, context) {
   if (object === 'testRunner') {
     if (!(name in testRunner)) throw new Error(`this runner has no operation ${name}`);

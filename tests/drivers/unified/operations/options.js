@@ -1,15 +1,15 @@
-// Arguments of the format as options of the driver.
+// Translates unified-format arguments into driver options.
 'use strict';
 
 const { ReadConcern, ReadPreference, WriteConcern } = require('mongodb');
 const { Malformed } = require('./required.js');
 
-/** Name of an argument -> options that say the same to the driver. */
+/** Argument name -> equivalent driver options. */
 const TRANSLATIONS = {
   readConcern: value => ({ readConcern: ReadConcern.fromOptions({ readConcern: value }) }),
   writeConcern: value => ({ writeConcern: WriteConcern.fromOptions({ writeConcern: value }) }),
   readPreference: ({ mode, tagSets, ...rest }) => ({
-    // Some files write modes as type names: Secondary.
+    // Some files capitalise the mode, as in "Secondary".
     readPreference: new ReadPreference(mode[0].toLowerCase() + mode.slice(1), tagSets, rest),
   }),
   cursorType: value => ({
@@ -31,7 +31,7 @@ function driverOptions(options = {}) {
   return translated;
 }
 
-/** Arguments of an operation with its session, which test files give by name. */
+/** Translates an operation's arguments and resolves its session by name. */
 function operationOptions({ session, ...options }, context) {
   const translated = driverOptions(options);
   if (session !== undefined) translated.session = context.entities.get(session);

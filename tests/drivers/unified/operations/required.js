@@ -1,8 +1,8 @@
-// The arguments without which an operation cannot be meant: a file that leaves one out is
-// malformed, and must not pass because the driver made something of it.
+// Required arguments of each operation. A file that omits one is malformed and must fail even if
+// the driver accepts the call.
 'use strict';
 
-/** A test file says what the format does not allow; never a failure that a case may expect. */
+/** Thrown for an invalid test file. Never counts as an expected error. */
 class Malformed extends Error {
   get name() {
     return 'Malformed';

@@ -1,7 +1,7 @@
-// What the driver returned, as the plain documents in which test files speak of results.
+// Converts driver results to the plain documents that test files expect.
 'use strict';
 
-/** Maps become documents, classes their visible fields; a missing value is missing, not null. */
+/** Recursively converts Maps and class instances to plain objects. */
 function plainResult(result) {
   if (result === null || typeof result !== 'object' || result._bsontype) return result;
   if (result instanceof Date || result instanceof RegExp || ArrayBuffer.isView(result))
@@ -11,14 +11,17 @@ function plainResult(result) {
   return Object.fromEntries(pairs.map(([name, value]) => [String(name), plainResult(value)]));
 }
 
-/** The result of an update: the driver says null where nothing was upserted. */
+/**
+ * Converts an update result, dropping the null upsertedId that the driver reports without an
+ * upsert.
+ */
 function updateResult(result) {
   const plain = plainResult(result);
   if (plain.upsertedId === null) delete plain.upsertedId;
   return plain;
 }
 
-/** The result of a client's bulk write: that of an update also says what its upsertedId says. */
+/** Converts a client bulk write result, dropping the redundant didUpsert field. */
 function clientBulkResult(result) {
   const plain = plainResult(result);
   for (const update of Object.values(plain?.updateResults ?? {})) delete update.didUpsert;

@@ -15,7 +15,7 @@ module.exports = {
   },
   async withTransaction(session, { callback, ...rest }, context) {
     const transact = async () => {
-      // What fails inside is checked and then thrown on: the driver decides on it whether to retry.
+      // Check and rethrow errors, so that the driver can decide whether to retry.
       for (const operation of callback) await context.perform(operation, { throwOn: true });
     };
     await session.withTransaction(transact, operationOptions(rest, context));

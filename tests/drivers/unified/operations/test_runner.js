@@ -11,7 +11,7 @@ function ensure(condition, what) {
   if (!condition) throw new Mismatch(what);
 }
 
-/** The last two commands that a client told of having sent. */
+/** Returns the session ids of a client's last two commands. */
 function lastTwoSessionIds(context, client) {
   const started = context.entities
     .client(client)

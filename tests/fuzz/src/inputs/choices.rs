@@ -1,6 +1,6 @@
-//! Choices out of bytes.
+//! A source of random choices backed by fuzzer input.
 
-/// Takes one byte for each choice, and zeros when there are no more.
+/// Consumes one byte per choice and yields zeros once the input is exhausted.
 pub struct Choices<'a> {
     rest: &'a [u8],
 }
@@ -14,7 +14,6 @@ impl<'a> Choices<'a> {
         self.rest.is_empty()
     }
 
-    /// The bytes that are left.
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -25,19 +24,20 @@ impl<'a> Choices<'a> {
         byte
     }
 
-    /// A number below another, zero among them.
+    /// Returns a number in `0..bound`.
     pub fn below(&mut self, bound: usize) -> usize {
         let wide = if bound > 256 { usize::from(self.byte()) << 8 } else { 0 };
         (wide + usize::from(self.byte())) % bound.max(1)
     }
 
-    /// True once in so many times, and never when the input is used up.
+    /// Returns true with probability `1 / times`, and false once the input is exhausted.
     pub fn one_in(&mut self, times: usize) -> bool {
         self.below(times) + 1 == times
     }
 
     /// # Panics
-    /// For an empty list.
+    ///
+    /// Panics if `list` is empty.
     pub fn pick<T: Copy>(&mut self, list: &[T]) -> T {
         list[self.below(list.len())]
     }
@@ -46,7 +46,7 @@ impl<'a> Choices<'a> {
         u64::from_be_bytes(std::array::from_fn(|_| self.byte()))
     }
 
-    /// What `make` gives, fewer than `bound` times.
+    /// Collects fewer than `bound` results of `make`.
     pub fn some<T>(&mut self, bound: usize, mut make: impl FnMut(&mut Self) -> T) -> Vec<T> {
         (0..self.below(bound)).map(|_| make(self)).collect()
     }

@@ -1,4 +1,4 @@
-//! Effects of entries, on few collections, rows and indexes, so that they meet.
+//! Generator of log effects. Uses few collections, rows and indexes, so that effects collide.
 
 use super::{Choices, stored, text};
 use crate::state::COLLECTION;
@@ -89,7 +89,8 @@ fn catalog_effect(choices: &mut Choices<'_>, collection: CollectionId) -> Effect
 fn session_effect(choices: &mut Choices<'_>, revision: Timestamp) -> Effect {
     let session = SessionKey { id: [choices.byte() % 2; 16], user: [0; 32] };
     if choices.one_in(4) {
-        // By what was chosen already, so that inputs that were kept stay what they are.
+        // Reuse an earlier choice instead of consuming a byte, so that corpus inputs keep their
+        // meaning.
         return match revision.increment() % 4 {
             0 => Effect::StagePart(part(session, revision)),
             1 => Effect::PublishParts { parts: 1 + u32::from(session.id[0]) },
@@ -118,7 +119,7 @@ fn session_effect(choices: &mut Choices<'_>, revision: Timestamp) -> Effect {
     }
 }
 
-/// The first part of its transaction, or another one.
+/// Builds the first or a later part of a split transaction.
 fn part(session: SessionKey, commit: Timestamp) -> TransactionPart {
     let before = u64::from(session.id[0]);
     TransactionPart {
@@ -167,7 +168,7 @@ fn before(choices: &mut Choices<'_>) -> Option<PriorRow> {
     lies.then(|| PriorRow { bytes: choices.pick(&[10, 0, usize::MAX]), arrival: revision(choices) })
 }
 
-/// Of two documents, or not even a difference.
+/// Generates a diff of two documents, or occasionally a malformed diff.
 fn difference(choices: &mut Choices<'_>) -> DocBuf {
     let (one, other) = (document(choices), document(choices));
     if choices.one_in(4) { one } else { difference::between(one.as_raw(), other.as_raw()) }

@@ -1,4 +1,4 @@
-//! Expressions.
+//! Generator of aggregation expressions.
 
 use super::{Choices, scalar, value};
 use quire_bson::{Bson, Document, doc};
@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 static OPERATORS: LazyLock<Vec<&str>> =
     LazyLock::new(|| quire_query::expression::operator_names().collect());
 
-/// Operators whose arguments have names. All others are given a list, or one value.
+/// Operators with named arguments. All others take an array or a single value.
 pub const NAMED_ARGUMENTS: &[(&str, &[&str])] = &[
     ("$convert", &["input", "to", "onError", "onNull", "format", "base", "byteOrder"]),
     ("$dateAdd", &["startDate", "unit", "amount", "timezone"]),
@@ -91,7 +91,7 @@ fn call(choices: &mut Choices<'_>, depth: usize) -> Document {
         Some((_, names)) => {
             let mut given = Document::new();
             for name in *names {
-                // Mostly all of them.
+                // Occasionally omit an argument.
                 if !choices.one_in(8) {
                     given.insert(*name, argument(name, choices, depth));
                 }
@@ -106,7 +106,7 @@ fn call(choices: &mut Choices<'_>, depth: usize) -> Document {
     doc! { operator: operands }
 }
 
-/// What may stand under a name; mostly any expression.
+/// Generates a value for a named argument.
 fn argument(name: &str, choices: &mut Choices<'_>, depth: usize) -> Bson {
     if choices.one_in(16) {
         return scalar(choices);

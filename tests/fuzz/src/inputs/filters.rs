@@ -1,4 +1,4 @@
-//! Filters.
+//! Generator of query filters.
 
 use super::{Choices, expression, scalar, text, value};
 use quire_bson::{Bson, Document, doc};
@@ -39,7 +39,7 @@ fn tree_operand(operator: &str, choices: &mut Choices<'_>, depth: usize) -> Bson
     }
 }
 
-/// What is asked of a field: a value, or operators.
+/// Generates a field predicate: a literal value or an operator document.
 fn condition(choices: &mut Choices<'_>, depth: usize) -> Bson {
     match choices.below(4) {
         0 => value(choices, depth.min(2)),

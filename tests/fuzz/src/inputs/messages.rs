@@ -1,4 +1,4 @@
-//! What other members say: some of it could be true, most of it is not.
+//! Generator of peer messages, some plausible and most invalid.
 
 use super::Choices;
 use crate::state::entry;
@@ -21,7 +21,8 @@ const KINDS: &[ConsensusKind] = &[
     ConsensusKind::TimeoutNow,
 ];
 
-/// A message of `from` to a member that is in this term and whose log ends there.
+/// Generates a message for a member whose current term is `term` and whose last log index is
+/// `last`.
 pub fn message(
     choices: &mut Choices<'_>,
     from: u64,
@@ -88,7 +89,7 @@ fn consensus(
     }
 }
 
-/// A number at another one, or one that nobody can mean.
+/// Returns a number near `about`, or an extreme value.
 fn number(choices: &mut Choices<'_>, about: u64) -> u64 {
     match choices.below(12) {
         0..6 => about,

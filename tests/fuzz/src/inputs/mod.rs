@@ -1,8 +1,8 @@
-//! Structured inputs: what clients, members and files say, made of an input's bytes.
+//! Structure-aware generators that build requests, peer messages and effects from fuzzer bytes.
 //!
-//! Owns the making. A byte is a choice, so that a changed byte changes one thing, and an input that ends
-//! early goes on with the first choice, which is always a small one. Operators come out of the server's
-//! own tables: a new one is tried as soon as it is there.
+//! Each byte is one choice, so mutating a byte changes one thing. Exhausted input selects the first
+//! alternative, which is always small. Operators come from the server's own tables, so new ones are
+//! fuzzed automatically.
 
 mod choices;
 mod effects;

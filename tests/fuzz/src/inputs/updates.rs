@@ -1,4 +1,4 @@
-//! Updates.
+//! Generator of update specifications.
 
 use super::{Choices, document, filter, scalar, sort, stages, value};
 use quire_bson::{Bson, Document, doc};
@@ -9,7 +9,7 @@ static OPERATORS: LazyLock<Vec<&str>> =
 
 const PARTS: &[&str] = &["a", "b", "c", "0", "1", "$", "$[]", "$[x]", "_id", "", "3000000"];
 
-/// Mostly operators; else a document in the place of the other, or a pipeline.
+/// Generates an update: usually operators, otherwise a replacement document or a pipeline.
 pub fn update(choices: &mut Choices<'_>) -> Bson {
     match choices.below(8) {
         6 => document(choices, 2).into(),
@@ -28,7 +28,7 @@ pub fn update(choices: &mut Choices<'_>) -> Bson {
     }
 }
 
-/// The filters that `$[x]` names.
+/// Generates `arrayFilters` for `$[x]`.
 pub fn array_filters(choices: &mut Choices<'_>) -> Document {
     let condition = match choices.one_in(2) {
         true => doc! { "x": value(choices, 1) },

@@ -1,7 +1,7 @@
-//! Values and documents.
+//! Generator of BSON values and documents.
 //!
-//! Few names and small numbers, so that filters match and paths lead somewhere; and beside them what
-//! stands at the edge of each type.
+//! Uses few field names and small numbers, so that filters match and paths resolve, plus the
+//! boundary values of each type.
 
 use super::Choices;
 use quire_bson::{
@@ -11,7 +11,7 @@ use quire_bson::{
 
 const NAMES: &[&str] = &["a", "b", "c", "_id", "0", "1", "a b", "", "é"];
 
-/// What means something somewhere: units, formats, zones, names of types, patterns, locales.
+/// Strings that some operator interprets: units, formats, time zones, type names and patterns.
 const TEXTS: &[&str] = &[
     "a",
     "b",
@@ -172,12 +172,12 @@ pub fn scalar(choices: &mut Choices<'_>) -> Bson {
     }
 }
 
-/// Names and patterns end with a NUL on the wire.
+/// Field names and regex patterns are NUL-terminated in BSON.
 fn without_nul(choices: &mut Choices<'_>) -> String {
     text(choices).replace('\0', "")
 }
 
-/// A value that nests no deeper than that.
+/// Generates a value nested at most `depth` levels deep.
 pub fn value(choices: &mut Choices<'_>, depth: usize) -> Bson {
     match choices.below(8) {
         6 if depth > 0 => Bson::Array(choices.some(5, |choices| value(choices, depth - 1))),
@@ -197,7 +197,7 @@ pub fn document(choices: &mut Choices<'_>, depth: usize) -> Document {
     fields.into_iter().collect()
 }
 
-/// A document as a collection holds it.
+/// Generates a document with the given `_id`.
 pub fn stored(choices: &mut Choices<'_>, id: i32) -> Document {
     let mut stored = doc! { "_id": id };
     stored.extend(document(choices, 3).into_iter().filter(|(name, _)| name != "_id"));

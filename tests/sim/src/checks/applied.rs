@@ -1,5 +1,5 @@
-//! All members apply the same entries, in order, and come to the same state, in which no entry took
-//! effect by half.
+//! State machine safety: all members apply the same entries in order and reach the same state, with
+//! no entry partially applied.
 
 use super::RuleVerdict;
 use crate::lists::{all_money, find_half};
@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 pub struct AppliedAlike {
     entries: BTreeMap<LogIndex, u64>,
     states: BTreeMap<(LogIndex, Term), [u8; 16]>,
-    /// What is applied under a forced configuration.
+    /// Digests of the entries applied under a forced configuration.
     forced: BTreeMap<LogIndex, u64>,
 }
 
 impl AppliedAlike {
-    /// A member goes on with what it has applied and with its log behind that.
+    /// Starts the forced history from the survivor's applied entries and its log tail.
     pub fn forced(&mut self, applied: LogIndex, tail: impl Iterator<Item = (LogIndex, u64)>) {
         let mut kept: BTreeMap<LogIndex, u64> = BTreeMap::new();
         for known in [&self.entries, &self.forced] {
@@ -28,37 +28,37 @@ impl AppliedAlike {
 
     pub fn entry(&mut self, node: u64, index: LogIndex, digest: u64, forced: bool) -> RuleVerdict {
         if self.forced.get(&index) == Some(&digest) {
-            // The log of whoever was left holds entries of earlier terms too, which the others need
-            // never have heard of.
+            // The survivor's log also holds entries of earlier terms that the other members may
+            // never have received.
             return Ok(());
         }
         let entries = if forced { &mut self.forced } else { &mut self.entries };
         if *entries.entry(index).or_insert(digest) == digest {
             return Ok(());
         }
-        Err(format!("{node} applies another entry {index} than somebody before it"))
+        Err(format!("{node} applied another entry at index {index} than its peers did"))
     }
 
     pub fn state(&mut self, node: u64, documents: &Documents) -> RuleVerdict {
         let AppliedPosition { index, term, .. } = documents.applied();
-        // A disk that fails to read says nothing about the state.
+        // A read error says nothing about the state.
         let Ok(hash) = documents.state_hash() else { return Ok(()) };
         let known = *self.states.entry((index, term)).or_insert(hash);
         if known == hash {
             check_indexes(node, documents)?;
             if let Some(id) = find_half(documents) {
-                return Err(format!("{node} has only half of operation {id:#x} at {index}"));
+                return Err(format!("{node} applied only half of operation {id:#x} at index {index}"));
             }
             return match all_money(&documents.view()) {
                 Ok(0) | Err(_) => Ok(()),
-                Ok(sum) => Err(format!("{node} has {sum} of money too much at {index}")),
+                Ok(sum) => Err(format!("money is not conserved on {node}: balances sum to {sum} at index {index}")),
             };
         }
-        Err(format!("the state of {node} at {index} is not that of the others"))
+        Err(format!("the state of {node} at index {index} differs from that of other members"))
     }
 }
 
-/// Rows, indexes and counts agree.
+/// Checks that rows, indexes and counts are consistent.
 fn check_indexes(node: u64, documents: &Documents) -> RuleVerdict {
     let view = documents.view();
     for collection in view.catalog().collections() {

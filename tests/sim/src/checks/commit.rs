@@ -1,5 +1,5 @@
-//! What is committed is on the disks of a majority, in its leader's own term, and every later
-//! leader has it.
+//! Raft commit rule and leader completeness: an entry is committed only when a majority has synced
+//! it in the leader's own term, and every later leader has it.
 
 use super::durable::Durable;
 use super::{RuleVerdict, Sight};
@@ -9,22 +9,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub struct CommitRule {
-    /// The last entry that a leader has committed; under a forced configuration the second one.
+    /// The last committed entry: `[0]` in the original history, `[1]` under a forced configuration.
     last: [(LogIndex, Term); 2],
     known: BTreeMap<u64, LogIndex>,
     leaders: BTreeSet<Term>,
-    /// There are two histories.
+    /// Whether a forced configuration has split the history.
     parted: bool,
 }
 
 impl CommitRule {
-    /// One member goes on with what it knows to be committed.
+    /// Starts the forced history at the survivor's commit index.
     pub fn forced(&mut self, commit: LogIndex, term: Term) {
         self.last[1] = (commit, term);
         self.parted = true;
     }
 
-    /// A new leader has everything that was ever committed.
+    /// Checks that a new leader has every committed entry.
     pub fn leads(&mut self, node: u64, term: Term, durable: &Durable, forced: bool) -> RuleVerdict {
         let (index, of) = self.last[usize::from(forced)];
         if term < of || !self.leaders.insert(term) || durable.holds(node, index, of) {
@@ -41,9 +41,10 @@ impl CommitRule {
             return Ok(());
         }
         let Some(term) = led else {
-            return Err(format!("{node} takes {commit} for committed, leaders only {last}"));
+            return Err(format!("{node} takes {commit} as its commit index, but leaders have only committed up to \
+                 {last}"));
         };
-        // Who has gone over to the other history said before that it held this.
+        // A voter that has switched to the forced history may have acknowledged this entry earlier.
         let holds = |voter: &u64| match self.parted && !forced {
             true => durable.held(*voter, commit, term),
             false => durable.vouches(*voter, commit, term),
@@ -56,8 +57,8 @@ impl CommitRule {
         });
         if !counted {
             return Err(format!(
-                "{node} leads term {term} and commits entry {commit}, which no majority has synced \
-                 as one of that term"
+                "{node}, leader of term {term}, commits entry {commit}, which no majority has \
+                 synced in that term"
             ));
         }
         self.last[usize::from(forced)] = (commit, term);

@@ -1,6 +1,4 @@
-//! What was synced is there after a crash.
-//!
-//! Owns what each disk was made to promise: the entries and the term.
+//! Durability invariant: synced entries and terms survive a crash.
 
 use super::RuleVerdict;
 use quire_log::{Entry, HardState, LogIndex, Term};
@@ -8,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 struct Promise {
-    /// Everything up to here is held as state, if not as entries.
+    /// Entries up to this index are covered by the state, even if the log no longer has them.
     base: LogIndex,
     entries: BTreeMap<LogIndex, Term>,
     term: Term,
@@ -17,9 +15,9 @@ struct Promise {
 #[derive(Default)]
 pub struct Durable {
     promises: BTreeMap<u64, Promise>,
-    /// What members held and gave up for another history: who, which entry, of which term.
+    /// Entries that were overwritten or discarded, as (node, index, term).
     given_up: BTreeSet<(u64, LogIndex, Term)>,
-    /// What their disks took from them. They had acknowledged it, and still vote as if they had it.
+    /// Acknowledged entries lost to disk damage. The member still votes as if it had them.
     taken: BTreeSet<(u64, LogIndex, Term)>,
 }
 
@@ -29,14 +27,14 @@ impl Durable {
         self.promises.insert(node, Promise { base: before, entries, term: hard.term });
     }
 
-    /// Nothing is left of what this member promised to keep.
+    /// Marks all of the member's synced entries as lost to disk damage.
     pub fn damaged(&mut self, node: u64) {
         let Some(promise) = self.promises.get_mut(&node) else { return };
         let taken = std::mem::take(&mut promise.entries);
         self.taken.extend(taken.into_iter().map(|(index, term)| (node, index, term)));
     }
 
-    /// Not even the term is.
+    /// Drops everything recorded for the member, including its term.
     pub fn forget(&mut self, node: u64) {
         self.promises.remove(&node);
     }
@@ -51,7 +49,7 @@ impl Durable {
         promise.term = hard.term;
     }
 
-    /// Nothing is promised of entries from here on.
+    /// Stops expecting the entries at and after `from` to be durable.
     pub fn unsure(&mut self, node: u64, from: Option<LogIndex>) {
         if let (Some(promise), Some(from)) = (self.promises.get_mut(&node), from) {
             promise.entries.split_off(&from);
@@ -65,7 +63,7 @@ impl Durable {
         self.given_up.extend(replaced.into_iter().map(|(index, term)| (node, index, term)));
     }
 
-    /// The log that is found must keep every promise.
+    /// Checks that a reopened log contains everything that was synced.
     pub fn started(
         &self,
         node: u64,
@@ -81,25 +79,25 @@ impl Durable {
                 return Err(format!("{node} synced entry {index} of term {term} and lost it"));
             }
         }
-        // What becomes of a vote is seen where it is given.
+        // Lost votes are detected by the one-vote-per-term check.
         if hard.term < promise.term {
             return Err(format!("{node} synced term {} and lost it", promise.term));
         }
         Ok(())
     }
 
-    /// Whether a member holds the entry for good.
+    /// Returns whether the member holds the entry durably.
     pub fn holds(&self, node: u64, index: LogIndex, term: Term) -> bool {
         let Some(promise) = self.promises.get(&node) else { return false };
         index <= promise.base || promise.entries.get(&index) == Some(&term)
     }
 
-    /// Whether a member acknowledged the entry, though its disk may have lost it since.
+    /// Returns whether the member acknowledged the entry, even if its disk has since lost it.
     pub fn vouches(&self, node: u64, index: LogIndex, term: Term) -> bool {
         self.holds(node, index, term) || self.taken.contains(&(node, index, term))
     }
 
-    /// Whether it ever held the entry, which a forced configuration may have taken from it.
+    /// Returns whether the member ever held the entry, even if it has since been discarded.
     pub fn held(&self, node: u64, index: LogIndex, term: Term) -> bool {
         self.vouches(node, index, term) || self.given_up.contains(&(node, index, term))
     }

@@ -1,13 +1,13 @@
-//! What clients saw: acknowledged writes stay and take effect once, reads are linearizable.
+//! Client history check: acknowledged writes take effect exactly once, and reads are linearizable.
 //!
-//! Every key holds the list of the operations that were appended to it. The check that histories of real
-//! processes go through takes these too; what a forced configuration gives up was never promised.
+//! Each key holds a list of appended operation ids, verified by the same list-append checker as the
+//! histories of real processes. Writes lost through a forced reconfiguration are exempt.
 
 use super::RuleVerdict;
 use quire_check::{CommitOutcome, ListAction, ObservedTransaction, Recency, anomalies};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Session and number within it.
+/// A session number and a sequence number within that session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OperationId(pub u32, pub u32);
 
@@ -27,16 +27,16 @@ pub enum ClientOperationKind {
     Read,
 }
 
-/// Keys and contents of lists.
+/// The lists that a transaction read, by key.
 pub type SeenLists = Vec<(i32, Vec<i64>)>;
 
 struct Append {
     key: i32,
     begun: u64,
     acknowledged: Option<u64>,
-    /// By a leader under a forced configuration.
+    /// Whether it was acknowledged under a forced configuration.
     forced: bool,
-    /// What its transaction saw before, where it was one.
+    /// The lists read by its transaction, if it was part of one.
     seen: SeenLists,
 }
 
@@ -50,7 +50,7 @@ struct Read {
 
 #[derive(Default)]
 pub struct ClientHistory {
-    /// What a forced configuration has kept, if there is one.
+    /// The operations that survived the forced reconfiguration, if there was one.
     kept: Option<BTreeSet<i64>>,
     moment: u64,
     appends: BTreeMap<i64, Append>,
@@ -63,7 +63,7 @@ impl ClientHistory {
         self.moment
     }
 
-    /// Something begins; gives its moment.
+    /// Records the start of an operation and returns its logical time.
     pub fn begun(&mut self, kind: ClientOperationKind, id: OperationId, key: i32) -> u64 {
         let begun = self.now();
         if kind == ClientOperationKind::Append {
@@ -74,8 +74,8 @@ impl ClientHistory {
         begun
     }
 
-    /// Everything else that was acknowledged is given up, and what will be by those who have not
-    /// heard of it.
+    /// Records the operations that survive a forced reconfiguration. Any other write acknowledged
+    /// by the old configuration may be lost.
     pub fn forced(&mut self, kept: BTreeSet<i64>) {
         self.kept = Some(kept);
     }
@@ -109,7 +109,7 @@ impl ClientHistory {
         self.reads.len()
     }
 
-    /// Holds everything against the lists that are there in the end.
+    /// Checks the history against the final lists.
     pub fn check(&self, lists: &BTreeMap<i32, Vec<i64>>) -> RuleVerdict {
         let appends = self.appends.iter().map(|(id, append)| self.observed_append(*id, append));
         let reads = self.reads.iter().filter(|read| self.is_explained(read.forced));
@@ -122,8 +122,8 @@ impl ClientHistory {
         }
     }
 
-    /// Whether what was seen can be told from what is left. A forced configuration has left nothing of what
-    /// others saw.
+    /// Returns whether a read can be checked against the final lists. After a forced
+    /// reconfiguration, only reads under the new configuration can.
     fn is_explained(&self, forced: bool) -> bool {
         forced || self.kept.is_none()
     }

@@ -1,4 +1,4 @@
-//! A term has at most one leader.
+//! Election safety: a term has at most one leader.
 
 use super::RuleVerdict;
 use quire_log::Term;

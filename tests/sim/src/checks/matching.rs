@@ -1,7 +1,7 @@
-//! Two logs that hold an entry of the same index and term are the same up to it.
+//! Log matching: two logs with an entry of the same index and term are identical up to that entry.
 //!
-//! Every entry that any log ever held is known here by its index and term, with the term of the one
-//! before it. If both are the same in all logs, so is everything before, one step at a time.
+//! Every entry is recorded by index and term, with its digest and its predecessor's term. If these
+//! agree across logs, the prefixes agree by induction.
 
 use super::RuleVerdict;
 use super::sight::digest_of;
@@ -20,8 +20,8 @@ impl LogMatching {
             if known != seen {
                 let (index, term) = (entry.index, entry.term);
                 return Err(format!(
-                    "entry {index} of term {term} is another one in the log of {node}, \
-                     behind an entry of term {before} (elsewhere {})",
+                    "entry {index} of term {term} differs in the log of {node}, where it follows \
+                     an entry of term {before} (elsewhere {})",
                     known.1
                 ));
             }

@@ -1,4 +1,5 @@
-//! Terms never go back, not even over a restart; what is known to be committed only over one.
+//! Monotonicity: a member's term never decreases, and its commit index decreases only across a
+//! restart.
 
 use super::RuleVerdict;
 use quire_log::{LogIndex, Term};
@@ -11,7 +12,7 @@ pub struct Monotonic {
 }
 
 impl Monotonic {
-    /// Said to others, so it must not be forgotten.
+    /// Records a term that the member has sent to a peer and must therefore retain.
     pub fn promised(&mut self, node: u64, term: Term) {
         let known = self.terms.entry(node).or_default();
         *known = term.max(*known);
@@ -28,16 +29,16 @@ impl Monotonic {
     pub fn term(&mut self, node: u64, term: Term) -> RuleVerdict {
         let known = self.terms.get(&node).copied().unwrap_or_default();
         if term < known {
-            return Err(format!("{node} is in term {term} and was in term {known} before"));
+            return Err(format!("the term of {node} regressed to {term} from {known}"));
         }
-        // What was not told to anybody may be forgotten.
+        // A term that was never sent to a peer may be lost.
         Ok(())
     }
 
     pub fn commit(&mut self, node: u64, commit: LogIndex) -> RuleVerdict {
         let known = self.commits.insert(node, commit).unwrap_or_default();
         if commit < known {
-            return Err(format!("{node} knew {known} to be committed and now only {commit}"));
+            return Err(format!("the commit index of {node} regressed from {known} to {commit}"));
         }
         Ok(())
     }

@@ -1,25 +1,25 @@
-//! What the rules look at, and what they say.
+//! Input and result types of the invariant checks.
 
 use crate::digest::digest;
 use quire_consensus::{Membership, Role};
 use quire_log::{Entry, EntryKind, LogIndex, Term};
 
-/// What a rule says: nothing, or what is wrong.
+/// The result of an invariant check; the error describes the violation.
 pub type RuleVerdict = Result<(), String>;
 
-/// A member as it is after a turn.
+/// A member's state after one step.
 pub struct Sight<'a> {
     pub node: u64,
     pub role: Role,
     pub term: Term,
-    /// The term that it led at the turn's beginning or end.
+    /// The term in which it was leader at the start or end of the step.
     pub led: Option<Term>,
     pub commit: LogIndex,
-    /// The membership before the turn and after it.
+    /// The membership before and after the step.
     pub memberships: [&'a Membership; 2],
 }
 
-/// Tells entries apart, for rules that compare many.
+/// Returns a digest for comparing entries cheaply.
 pub(super) fn digest_of(entry: &Entry) -> u64 {
     let kind = match entry.kind {
         EntryKind::TermStart => 0_u8,

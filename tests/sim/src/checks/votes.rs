@@ -1,4 +1,4 @@
-//! A member votes once in a term.
+//! Invariant: a member votes at most once per term.
 
 use super::RuleVerdict;
 use quire_log::Term;

@@ -1,11 +1,11 @@
-//! Files that say that they are synced.
+//! Planted bug: log files that report a sync without performing it.
 
 use parking_lot::Mutex;
 use quire_log::{FileInterceptor, InterceptedFiles, MemorySegments, SegmentFile};
 use std::io;
 use std::sync::Arc;
 
-/// Files of the log that hold the last write back until the next one, and say that it is synced.
+/// Log files that hold back the last write until the next operation while reporting it as synced.
 #[derive(Default)]
 pub struct ForgetfulFiles {
     held: Mutex<Option<Held>>,

@@ -1,18 +1,18 @@
-//! Logs that forget, keep or hide what they must not.
+//! Planted bugs in the log: lost votes, lost terms and untruncated tails.
 
 use super::Planted;
 use quire_log::{Entry, Gap, HardState, LogError, LogIndex, LogStats, LogStore, Term, Timestamp};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// Breaks one rule, and keeps the others.
+/// A log wrapper with one planted bug.
 pub(super) struct BadLog {
     pub(super) inner: Arc<dyn LogStore>,
     pub(super) rule: Planted,
 }
 
 impl BadLog {
-    /// The entries from the first on that the log does not hold yet, whatever it holds.
+    /// Returns only the entries past the end of the log, ignoring conflicts with existing entries.
     fn only_new(&self, entries: &[Entry]) -> Vec<Entry> {
         let last = self.inner.last_index();
         let mut term = self.inner.term(last).ok().flatten().unwrap_or_default();

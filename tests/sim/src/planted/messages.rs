@@ -1,4 +1,4 @@
-//! What members would say that count, vote or promise as they must not.
+//! Planted bugs in voting, acknowledgement and commit, emulated by rewriting messages.
 
 use super::Planted;
 use parking_lot::Mutex;
@@ -6,7 +6,7 @@ use quire_consensus::{Consensus, ConsensusKind, Message};
 use quire_log::{LogIndex, LogStore, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What members say, and would say if they broke a rule.
+/// Observes incoming messages and rewrites outgoing ones to emulate a planted bug.
 #[derive(Default)]
 pub struct Spoken {
     votes: Votes,
@@ -15,7 +15,7 @@ pub struct Spoken {
 }
 
 impl Spoken {
-    /// A member of this term is about to hear a message.
+    /// Observes a message about to be delivered to a member in `term`.
     pub fn hears(&mut self, rule: Planted, message: &Message, term: Term, log: &dyn LogStore) {
         match rule {
             Planted::CountOldTerms => self.old_terms.hears(message),
@@ -25,7 +25,7 @@ impl Spoken {
         }
     }
 
-    /// A member of a set with so many voters says something.
+    /// Rewrites a message sent by a member of a replica set with `voters` voters.
     pub fn says(&mut self, rule: Planted, message: &mut Message, voters: usize, last: LogIndex) {
         match rule {
             Planted::CountOldTerms => self.old_terms.rewrite(message, voters, last),
@@ -44,7 +44,7 @@ impl Spoken {
     }
 }
 
-/// Votes for candidates that are refused because their logs end too early.
+/// Grants votes that were rejected because the candidate's log is behind.
 #[derive(Default)]
 struct LesserVotes {
     asked: BTreeSet<(u64, u64, Term)>,
@@ -67,7 +67,7 @@ impl LesserVotes {
         let Message::Consensus(message) = message else { return };
         let asked = |term| self.asked.contains(&(message.from, message.to, term));
         match message.kind {
-            // A member that refuses to say whether it would vote answers in its own term.
+            // A pre-vote rejection carries the responder's own term.
             ConsensusKind::PreVoteResponse if message.reject && asked(Term(message.term.0 + 1)) => {
                 (message.reject, message.term) = (false, Term(message.term.0 + 1));
             }
@@ -81,12 +81,12 @@ impl LesserVotes {
     }
 }
 
-/// What members would say that do not look whether they have voted.
+/// Grants votes that were rejected because the member had already voted.
 #[derive(Default)]
 struct Votes(BTreeSet<(u64, u64, Term)>);
 
 impl Votes {
-    /// A candidate asks a member, which is refused its vote by nothing but the vote it gave before.
+    /// Records a vote request that only an earlier vote could cause to be rejected.
     fn asked(&mut self, message: &Message, term: Term, log: &dyn LogStore) {
         let Message::Consensus(message) = message else { return };
         let last = log.last_index();
@@ -107,12 +107,12 @@ impl Votes {
     }
 }
 
-/// What a leader would say to others that counted copies whatever their term.
+/// Emulates a leader that commits by counting replicas regardless of the entry's term.
 #[derive(Default)]
 struct OldTerms(Mutex<BTreeMap<(u64, Term), BTreeMap<u64, LogIndex>>>);
 
 impl OldTerms {
-    /// A member tells a leader how far it got.
+    /// Records a follower's acknowledged index.
     fn hears(&self, message: &Message) {
         let Message::Consensus(message) = message else { return };
         let Consensus { kind, from, to, term, index, reject, .. } = *message;
@@ -123,13 +123,13 @@ impl OldTerms {
         }
     }
 
-    /// Lets an append say more than its leader would.
+    /// Raises an append's commit index beyond what the leader would send.
     fn rewrite(&self, message: &mut Message, voters: usize, last: LogIndex) {
         let Message::Consensus(message) = message else { return };
         if message.kind != ConsensusKind::Append {
             return;
         }
-        // As a leader that sends what is old first, and counts it.
+        // Send the entries of earlier terms alone first, so that they are counted.
         if message.entries.first().is_some_and(|first| first.term < message.term) {
             message.entries.retain(|entry| entry.term < message.term);
         }

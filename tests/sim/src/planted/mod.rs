@@ -1,7 +1,7 @@
-//! Rules broken on purpose, to see that the checks find them.
+//! Deliberately planted bugs, which verify that the invariant checks detect them.
 //!
-//! Nothing of the server has a switch for this: what stands around a member, or around the core that puts
-//! writes in order, does what would follow if that broke the rule.
+//! The server has no switches for these. Wrappers around a member or the write-ordering core
+//! emulate each bug.
 
 mod files;
 mod log;
@@ -16,62 +16,62 @@ use quire_log::{LogStore, StateMachine};
 use state::BadState;
 use std::sync::Arc;
 
-/// A rule that everybody breaks, or one node where that shows better.
+/// A bug planted in all members, or in one where that makes it easier to detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Planted {
-    /// A member votes for whoever asks, whomever it voted for before.
+    /// A member votes more than once in a term.
     VoteTwice,
-    /// A member votes for one whose log ends before its own.
+    /// A member votes for a candidate whose log is less up to date than its own.
     VoteForLess,
-    /// The log answers before it has synced.
+    /// The log acknowledges a write before syncing it.
     UnsyncedIsEnough,
-    /// A member says that it has an entry more than it has.
+    /// A member acknowledges one more entry than it has.
     ClaimMore,
-    /// A vote is forgotten with its process.
+    /// A restart loses the vote.
     ForgetVote,
-    /// So is a term.
+    /// A restart loses the term.
     ForgetTerm,
-    /// Copies of entries of earlier terms are counted.
+    /// The leader commits entries of earlier terms by counting replicas.
     CountOldTerms,
-    /// Two entries of one step are applied in the wrong order.
+    /// Two entries of one batch are applied in the wrong order.
     ApplyOutOfOrder,
-    /// Now and then the effects of an entry are left out.
+    /// The effects of some entries are skipped.
     SkipEntry,
-    /// An entry that comes again takes effect again.
+    /// A redelivered entry is applied again.
     ApplyTwice,
-    /// What is written depends on the clock of the node.
+    /// Applied data depends on the node's clock.
     OwnClock,
-    /// Fields are written in an order of the node's own, as out of a hash map.
+    /// Field order differs between nodes, as if taken from a hash map.
     OwnOrder,
-    /// A copy of the state lacks a piece.
+    /// A snapshot is missing a chunk.
     CopyLosesPiece,
-    /// A copy of the state has no records of sessions.
+    /// A snapshot omits the session records.
     CopyForgetsSessions,
-    /// An append does not remove what contradicts it.
+    /// An append does not truncate conflicting entries.
     KeepTail,
-    /// What a session did is forgotten while its client may ask for it again.
+    /// A session record expires while its client may still retry.
     ForgetTooEarly,
-    /// Nobody looks whether a statement was carried out before.
+    /// A retried statement is executed again.
     RepeatStatements,
-    /// Plans do not know of what is on its way.
+    /// Evaluation ignores pending writes.
     PlanWithoutPending,
-    /// Plans go on over what was lost.
+    /// Evaluation still sees pending writes that were lost.
     KeepLost,
-    /// Nobody looks whether a row is still the one that was evaluated.
+    /// The sequencer does not check whether a row changed since evaluation.
     WriteOverOthers,
-    /// A batch over two collections is two entries.
+    /// A batch over two collections is split into two entries.
     SplitBatch,
-    /// A transaction is two entries.
+    /// A transaction is split into two independent entries.
     SplitTransaction,
-    /// Of a transaction that takes several entries only the first one takes effect.
+    /// Only the first part of a multi-entry transaction takes effect.
     PublishFirst,
-    /// Nobody looks whether a row was written since a transaction began that writes it.
+    /// A transaction does not check for writes committed after its snapshot.
     ForgetSnapshot,
-    /// A transaction sees what others commit while it is open.
+    /// A transaction sees writes committed while it is open.
     SeeNewest,
-    /// A client hears of success before a majority has its write.
+    /// A write is acknowledged before a majority has it.
     AnswerEarly,
-    /// Whoever is asked reads, and asks nobody whether it is behind.
+    /// Any member serves reads, without a read barrier.
     ReadAtOnce,
 }
 

@@ -1,4 +1,4 @@
-//! States that are built in another way than others, or say that they are durable.
+//! Planted bugs in the state machine: nondeterministic apply and incomplete snapshots.
 
 use super::Planted;
 use crate::lists::session_key;
@@ -11,18 +11,18 @@ use quire_log::{
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Breaks one rule, and keeps the others.
+/// A state machine wrapper with one planted bug.
 pub(super) struct BadState {
     inner: Arc<dyn StateMachine>,
     rule: Planted,
-    /// A copy has arrived, and nothing was applied to it yet.
+    /// Whether a snapshot was installed and nothing has been applied since.
     is_copy: AtomicBool,
 }
 
-/// Every so manieth entry is struck, where some are.
+/// Interval between corrupted entries, for bugs that affect only some.
 const STRUCK_EVERY: u64 = 50;
 
-/// More sessions than a run has.
+/// Upper bound on the number of sessions in a run.
 const SESSIONS: u32 = 1000;
 
 impl BadState {
@@ -40,7 +40,7 @@ impl BadState {
         }
     }
 
-    /// Changes the effects of some entries.
+    /// Applies `change` to the effects of each entry whose index is a multiple of `every`.
     fn change_some(entries: &mut [Entry], every: u64, change: impl Fn(&mut Effects)) {
         for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::Effects) {
             if entry.index.0.is_multiple_of(every)
@@ -163,7 +163,7 @@ impl StateMachine for BadState {
     }
 }
 
-/// A copy without its third piece.
+/// A snapshot export that drops its third chunk.
 struct WithoutOne {
     inner: Box<dyn SnapshotExport>,
     given: u32,

@@ -1,8 +1,9 @@
-//! Transactions: each appends to a list and notes it, as every operation does, and moves money between two
-//! accounts. It looks at that list and at those beside it when it begins, and at these again before its commit.
+//! Simulated transactions. Each appends to a list, writes a note and transfers money between two
+//! accounts. It reads the list and its siblings at the start, and the siblings again before
+//! committing.
 //!
-//! Owns no rule either: what a transaction sees, claims and commits is the affair of the core. As in the server
-//! it is over when anything of it fails, when its time is up, and when writes are lost.
+//! Isolation and locking come from the server's concurrency control core. As in the server, a
+//! transaction aborts on any failure, on timeout, and when proposed writes are lost.
 
 use super::{Delay, Primary, edited, left_out_from, millis};
 use crate::checks::{OperationId, SeenLists};
@@ -18,16 +19,16 @@ use quire_execution::concurrency::Transaction;
 use quire_execution::{ChangeVerdict, ProposedPosition};
 use std::sync::Arc;
 
-/// Nobody comes back for a transaction after so many seconds.
+/// Age at which an open transaction is aborted.
 const LIFETIME_SECONDS: u32 = 2;
 
 const ACCOUNTS: u32 = 4;
 
-/// A transaction between two steps of its client.
+/// The state of an open transaction between client steps.
 pub(super) struct OpenTransfer {
     id: OperationId,
     key: i32,
-    /// What the clock showed when it began.
+    /// The node's clock time at the start of the transaction.
     begun: u32,
     into: Written,
     transaction: Transaction,
@@ -35,22 +36,22 @@ pub(super) struct OpenTransfer {
     seen: SeenLists,
 }
 
-/// What comes of a step.
+/// The result of one transaction step.
 pub enum TransferStep {
-    /// There is more to do.
+    /// The transaction has more steps.
     More,
-    /// It is to be committed, with these lists as it saw them.
+    /// The commit was proposed. Includes the lists that the transaction read.
     Committing(Ticket, SeenLists),
-    /// It took effect before.
+    /// The transaction has already committed.
     Done,
-    /// It is over, and has to begin again.
+    /// The transaction aborted and must be retried.
     Ended(Delay),
-    /// It saw what nobody may see.
+    /// The transaction observed an invariant violation.
     Wrong(String),
 }
 
 impl Primary {
-    /// Begins the transaction of an operation, or goes on with it.
+    /// Starts or advances the transaction of an operation.
     pub fn go_on(
         &mut self,
         member: &mut Member,
@@ -69,7 +70,7 @@ impl Primary {
         step.unwrap_or_else(TransferStep::Ended)
     }
 
-    /// Others wait for what a transaction has written, so none stays open for ever.
+    /// Aborts transactions that timed out or belong to an earlier epoch, releasing their row locks.
     pub(super) fn end_forsaken(&mut self, seconds: u32) {
         let epoch = self.control.progress().epoch;
         let is_over = |open: &OpenTransfer| {
@@ -140,12 +141,12 @@ impl Primary {
                 Ok(TransferStep::More)
             }
             Ok(sum) => {
-                Ok(TransferStep::Wrong(format!("a transaction sees {sum} of money too much")))
+                Ok(TransferStep::Wrong(format!("money is not conserved in a transaction's snapshot: balances sum to {sum}")))
             }
         }
     }
 
-    /// Notes how a transaction sees lists. What cannot be read says nothing.
+    /// Records the lists as the transaction sees them. Read errors are ignored.
     fn look(&self, open: &mut OpenTransfer, keys: impl Iterator<Item = i32>) {
         let view = match self.planted {
             Some(Planted::SeeNewest) => Ok(self.documents.view()),
@@ -184,7 +185,7 @@ impl Primary {
         Ok(())
     }
 
-    /// Edits a row as the transaction sees it.
+    /// Edits a row within the transaction and locks it.
     fn edit(
         &mut self,
         open: &mut OpenTransfer,
@@ -223,7 +224,7 @@ impl Primary {
         Ok(TransferStep::Committing(ticket, open.seen))
     }
 
-    /// Lets the transaction begin just now, and gives what it had seen of a row until then.
+    /// Restarts the transaction on a fresh snapshot and returns the row as the old snapshot saw it.
     fn begin_anew(
         &mut self,
         open: &mut OpenTransfer,
@@ -241,7 +242,7 @@ impl Primary {
     }
 }
 
-/// Which accounts get how much by an operation.
+/// Returns the two (account, amount) changes of an operation's transfer.
 fn transfer_of(OperationId(session, number): OperationId) -> [(i32, i64); 2] {
     let from = session % ACCOUNTS;
     let to = (from + 1 + number % (ACCOUNTS - 1)) % ACCOUNTS;

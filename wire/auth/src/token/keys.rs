@@ -1,7 +1,7 @@
-//! The keys with which a provider signs (JWK, RFC 7517), and how it signs.
+//! JSON Web Keys (RFC 7517) and JWT signature verification.
 //!
-//! Owns which ways are taken: those with a public key and nothing weaker than SHA-256. A key is used in the ways of its
-//! kind alone, whatever a token says.
+//! Only public-key algorithms with SHA-256 or stronger are accepted. A key is used only with the
+//! algorithms of its own type, whatever the token's header says.
 
 use super::TokenFault;
 use base64::Engine;
@@ -10,17 +10,17 @@ use ring::signature::{self, EcdsaVerificationAlgorithm, RsaParameters};
 use ring::signature::{RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
-/// Providers have two or three; the first of too many count.
+/// Keys beyond this limit are ignored. Providers usually publish two or three.
 const KEYS_MAX: usize = 100;
 
-/// What stands before the two halves of a point that is written whole.
+/// The prefix byte of an uncompressed elliptic curve point.
 const UNCOMPRESSED: u8 = 4;
 
-/// A way to sign.
+/// A JWT signature algorithm.
 #[derive(Clone, Copy)]
 pub(super) enum TokenAlgorithm {
     Rsa(&'static RsaParameters),
-    /// With the name of its curve.
+    /// ECDSA, with the name of the curve.
     Curve(&'static str, &'static EcdsaVerificationAlgorithm),
 }
 
@@ -47,22 +47,22 @@ enum PublicKey {
     Curve { name: String, point: Vec<u8> },
 }
 
-/// The keys that a provider has published.
+/// An identity provider's JSON Web Key Set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TokenKeys {
-    /// Each with its id, where it has one.
+    /// The keys, each with its optional id.
     keys: Vec<(Option<String>, PublicKey)>,
 }
 
 impl TokenKeys {
-    /// Reads what a provider publishes. Keys of other kinds, and for other uses, are left out.
+    /// Parses a JSON Web Key Set, skipping unsupported key types and keys that are not for signing.
     pub fn read(text: &str) -> Option<TokenKeys> {
         let set: Value = serde_json::from_str(text).ok()?;
         let keys = set.get("keys")?.as_array()?.iter().filter_map(read_key);
         Some(TokenKeys { keys: keys.take(KEYS_MAX).collect() })
     }
 
-    /// What each is, by the names of RFC 7517.
+    /// Returns the RFC 7517 parameters of each key.
     pub fn fields(&self) -> impl Iterator<Item = Vec<(&'static str, String)>> + '_ {
         self.keys.iter().map(|(id, key)| {
             let id = id.iter().map(|id| ("kid", id.clone()));
@@ -70,18 +70,18 @@ impl TokenKeys {
         })
     }
 
-    /// Those that a token may mean by this name; one that names none may mean any.
+    /// Returns the keys with this id, or all keys if `id` is `None`.
     fn named(&self, id: Option<&str>) -> impl Iterator<Item = &PublicKey> {
         let keys = self.keys.iter();
         keys.filter(move |(own, _)| id.is_none() || own.as_deref() == id).map(|(_, key)| key)
     }
 
-    /// Whether there is a key that a token may mean by this name.
+    /// Returns whether a key matches `id`. `None` matches any key.
     pub fn has(&self, id: Option<&str>) -> bool {
         self.named(id).next().is_some()
     }
 
-    /// Whether one of them has signed this.
+    /// Verifies the signature against the keys that match `id`.
     pub(super) fn check(
         &self,
         id: Option<&str>,

@@ -1,8 +1,8 @@
-//! Tokens of a made-up provider, whose keys were made for this alone.
+//! JWT validation tests, using keys generated for these tests only.
 
 use super::{TokenClaims, TokenFault, TokenKeys, TokenOrigin, TokenRules};
 
-/// Of its RSA key.
+/// The modulus of the test RSA key.
 const MODULUS: &str = concat!(
     "tF8rBjEMT9mRuY0glIwWl8DvxEebirKWc7SbSY7V40PAERMJ4YKLNjPlBJMR2DWpPfw39k9KOrqgKRCvOjeHh8",
     "WRuXeczxvUnvX6cYn4Bj54SnvIk1W2A1YVJV85FGtOdasIql3sZTjfYbTCayUJTuPQ3TyTea7RCCOJkqg5yaso",
@@ -13,7 +13,8 @@ const MODULUS: &str = concat!(
 const X: &str = "OQj9xGPKSD3d_54oOLo927sWrLfnH_fTOp9TqhFQvDE";
 const Y: &str = "Rm9E6-gJDeBRS9fnGTa70EEOFl-6bwQvwsMtHkZz7Dw";
 
-/// `{"alg":"RS256","kid":"r"}`; made by `https://id.example` for `db` and `web`, about `ada`.
+/// Header `{"alg":"RS256","kid":"r"}`, issuer `https://id.example`, audiences `db` and `web`,
+/// subject `ada`.
 const BY_RSA: &str = concat!(
     "eyJhbGciOiJSUzI1NiIsImtpZCI6InIifQ.eyJpc3MiOiJodHRwczovL2lkLmV4YW1wbGUiLCJhdWQiOlsiZGI",
     "iLCJ3ZWIiXSwic3ViIjoiYWRhIiwiZ3JvdXBzIjpbImRldiIsIm9wcyJdLCJleHAiOjIwMDAwMDAwMDAsIm5iZ",
@@ -24,7 +25,7 @@ const BY_RSA: &str = concat!(
     "RuxgKzRb-nGhh3suQ",
 );
 
-/// The same by ES256 and the key `e`.
+/// The claims of the RS256 token, signed with ES256 and key `e`.
 const BY_CURVE: &str = concat!(
     "eyJhbGciOiJFUzI1NiIsImtpZCI6ImUifQ.eyJpc3MiOiJodHRwczovL2lkLmV4YW1wbGUiLCJhdWQiOlsiZGI",
     "iLCJ3ZWIiXSwic3ViIjoiYWRhIiwiZ3JvdXBzIjpbImRldiIsIm9wcyJdLCJleHAiOjIwMDAwMDAwMDAsIm5iZ",
@@ -32,7 +33,7 @@ const BY_CURVE: &str = concat!(
     "xPMLGAfp_JjVfFeVHsA",
 );
 
-/// The same by PS256 and a key `r2`, which is the first one.
+/// The claims of the RS256 token, signed with PS256 and the same RSA key under the id `r2`.
 const BY_PSS: &str = concat!(
     "eyJhbGciOiJQUzI1NiIsImtpZCI6InIyIn0.eyJpc3MiOiJodHRwczovL2lkLmV4YW1wbGUiLCJhdWQiOlsiZG",
     "IiLCJ3ZWIiXSwic3ViIjoiYWRhIiwiZ3JvdXBzIjpbImRldiIsIm9wcyJdLCJleHAiOjIwMDAwMDAwMDAsIm5i",
@@ -46,7 +47,7 @@ const BY_PSS: &str = concat!(
 const RULES: TokenRules<'_> =
     TokenRules { issuer: "https://id.example", audience: "db", now: 1_500_000_000 };
 
-/// What the provider publishes, with a key of a kind that vouches for nobody.
+/// Returns the test key set, which includes an unsupported symmetric key.
 fn published(id_of_rsa: &str) -> TokenKeys {
     let text = format!(
         r#"{{"keys":[
@@ -59,7 +60,7 @@ fn published(id_of_rsa: &str) -> TokenKeys {
 }
 
 #[test]
-fn a_token_that_one_of_the_keys_has_signed_is_believed() {
+fn validly_signed_token_is_accepted() {
     for (token, id) in [(BY_RSA, "r"), (BY_CURVE, "r"), (BY_PSS, "r2")] {
         let claims = TokenClaims::read(token, &published(id), &RULES).unwrap();
         assert_eq!(claims.text("sub"), Some("ada"));
@@ -71,7 +72,7 @@ fn a_token_that_one_of_the_keys_has_signed_is_believed() {
 }
 
 #[test]
-fn a_token_says_who_could_tell_whether_it_is_one() {
+fn origin_is_parsed_without_verification() {
     let origin = TokenOrigin::read(BY_RSA).unwrap();
     let key = Some("r".to_owned());
     let audience = vec!["db".to_owned(), "web".to_owned()];
@@ -85,7 +86,7 @@ fn a_token_says_who_could_tell_whether_it_is_one() {
 }
 
 #[test]
-fn any_other_token_is_not() {
+fn invalid_tokens_are_rejected() {
     let read = |token: &str, rules: TokenRules<'_>| {
         TokenClaims::read(token, &published("r"), &rules).unwrap_err()
     };
@@ -118,7 +119,7 @@ fn any_other_token_is_not() {
 }
 
 #[test]
-fn keys_are_shown_as_they_were_published() {
+fn key_parameters_round_trip() {
     let shown: Vec<_> = published("r").fields().collect();
     let owned = |fields: &[(&'static str, &str)]| -> Vec<(&'static str, String)> {
         fields.iter().map(|(name, value)| (*name, (*value).to_owned())).collect()

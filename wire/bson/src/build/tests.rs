@@ -2,7 +2,7 @@ use super::*;
 use crate::{DocumentLimits, doc, validate};
 
 #[test]
-fn what_is_written_in_several_calls_is_as_if_it_were_written_in_one() {
+fn open_and_close_build_nested_documents() {
     let (mut nested, around_nested) = DocBuilder::new().open("a");
     nested.append_i32("x", 1);
     let (mut list, around_list) = nested.open_array("l");
@@ -18,7 +18,7 @@ fn what_is_written_in_several_calls_is_as_if_it_were_written_in_one() {
 }
 
 #[test]
-fn items_of_an_array_are_named_by_their_positions() {
+fn array_keys_are_indexes() {
     let mut builder = DocBuilder::new();
     builder.append_array("a", |items| {
         for n in 0..1_001 {
@@ -35,7 +35,7 @@ fn items_of_an_array_are_named_by_their_positions() {
 }
 
 #[test]
-fn a_document_built_in_place_is_the_one_the_crate_writes() {
+fn output_matches_bson_crate() {
     let expected = doc! { "a": 1, "b": { "c": [1.5, "x", { "d": true }] }, "e": null };
     let mut builder = DocBuilder::new();
     builder.append_i32("a", 1);
@@ -57,7 +57,7 @@ fn a_document_built_in_place_is_the_one_the_crate_writes() {
 }
 
 #[test]
-fn a_builder_adds_to_what_a_buffer_already_holds() {
+fn builder_appends_to_existing_buffer() {
     let mut builder = DocBuilder::in_buffer(b"header".to_vec());
     assert!(builder.is_empty());
     builder.append_str("a", "b");
@@ -69,7 +69,7 @@ fn a_builder_adds_to_what_a_buffer_already_holds() {
 }
 
 #[test]
-fn a_key_is_cut_at_a_nul_so_the_document_stays_well_formed() {
+fn key_is_truncated_at_nul() {
     let mut builder = DocBuilder::new();
     builder.append_i32("a\0b", 1);
     let doc = builder.finish();
@@ -78,7 +78,7 @@ fn a_key_is_cut_at_a_nul_so_the_document_stays_well_formed() {
 }
 
 #[test]
-fn bytes_that_are_not_one_document_become_an_empty_one() {
+fn broken_framing_yields_empty_document() {
     assert_eq!(DocBuf::from_validated(vec![1, 2, 3]), DocBuf::new());
     assert_eq!(DocBuf::from_validated(vec![6, 0, 0, 0, 0]), DocBuf::new());
 }

@@ -22,7 +22,7 @@ fn with_scope(code: &str, scope: Document) -> Bson {
     Bson::JavaScriptCodeWithScope(bson::JavaScriptCodeWithScope { code: code.into(), scope })
 }
 
-/// Groups of equal values, the groups in ascending order.
+/// Returns groups of equal values, in ascending order.
 fn ladder() -> Vec<Vec<Bson>> {
     let id = |n| Bson::ObjectId(ObjectId::from_bytes([n; 12]));
     let ts = |time, increment| Bson::Timestamp(Timestamp { time, increment });
@@ -108,7 +108,7 @@ fn ladder() -> Vec<Vec<Bson>> {
 }
 
 #[test]
-fn every_pair_of_the_ladder_compares_as_its_rungs_do() {
+fn all_value_pairs_compare_in_order() {
     let ladder = ladder();
     for (i, left) in ladder.iter().enumerate() {
         for (j, right) in ladder.iter().enumerate() {
@@ -122,7 +122,7 @@ fn every_pair_of_the_ladder_compares_as_its_rungs_do() {
 }
 
 #[test]
-fn an_elements_type_outweighs_its_name_and_its_name_outweighs_its_value() {
+fn elements_compare_by_type_name_then_value() {
     let order = compare_bson(&doc! { "z": 1 }.into(), &doc! { "a": "x" }.into());
     assert_eq!(order, Ordering::Less);
     let order = compare_bson(&doc! { "a": 9 }.into(), &doc! { "b": 1 }.into());
@@ -130,7 +130,7 @@ fn an_elements_type_outweighs_its_name_and_its_name_outweighs_its_value() {
 }
 
 #[test]
-fn nesting_beyond_the_limit_is_compared_without_recursing_into_it() {
+fn excessive_nesting_does_not_overflow_stack() {
     let mut deep = vec![5u8, 0, 0, 0, 0];
     for _ in 0..5_000 {
         let mut outer = i32::try_from(deep.len() + 8).unwrap().to_le_bytes().to_vec();

@@ -1,7 +1,8 @@
-//! Sum, difference, product, quotient and remainder.
+//! Decimal128 addition, subtraction, multiplication, division and remainder.
 //!
-//! Owns the exact intermediate results; [`super::rounding`] fits them. Results carry the exponent
-//! IEEE 754-2008 prefers (`1.10 + 1.1 = 2.20`, `1.20 * 2 = 2.40`) where 34 digits allow it.
+//! Intermediate results are exact and are rounded by [`super::rounding`]. Results have the
+//! preferred exponent of IEEE 754-2008 (`1.10 + 1.1 = 2.20`, `1.20 * 2 = 2.40`) if 34 digits allow
+//! it.
 
 use super::rounding::fit;
 use super::wide::{WIDE_DIGITS_MAX, Wide};
@@ -10,7 +11,6 @@ use std::cmp::Ordering;
 use std::ops::{Add, Div, Mul, Neg, Rem, Sub};
 
 impl Decimal {
-    /// The value without its sign.
     #[must_use]
     pub fn abs(self) -> Decimal {
         Decimal { negative: false, kind: self.kind }
@@ -55,11 +55,12 @@ impl Add for Decimal {
 /// Sign, coefficient, exponent.
 type Parts = (bool, u128, i32);
 
-/// Adds two finite numbers, the one with the larger exponent first.
+/// Adds two finite numbers. The first must have the larger exponent.
 fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, below): Parts) -> Decimal {
     let shift = exponent.saturating_sub(below).unsigned_abs();
     if high == 0 {
-        // Minus zero only where both are negative, unless the other one is not zero.
+        // The sum has the sign of `low`, except that a zero sum is negative only if both operands
+        // are.
         let negative = low_sign && (low != 0 || high_sign);
         return fit(negative, low.into(), below.into());
     }
@@ -76,7 +77,7 @@ fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, below): Parts)
             i64::from(exponent) - i64::from(room),
         );
     }
-    // So far apart that the lower number only decides ties: one unit in a far digit stands for it.
+    // `low` is so small that it only affects rounding, so replace it with a sticky digit.
     let room = WIDE_DIGITS_MAX - 1 - digits;
     let scaled = Wide::from(high).scaled_up(room);
     let sum = signed_sum(high_sign, scaled, low_sign, 1.into());
@@ -117,7 +118,7 @@ impl Mul for Decimal {
 
 impl Div for Decimal {
     type Output = Decimal;
-    /// Division by zero is infinity, of zero by zero NaN; callers that must refuse it look first.
+    /// Division by zero gives infinity, or NaN for 0 / 0. Callers that reject it must check first.
     fn div(self, other: Decimal) -> Decimal {
         let negative = self.negative != other.negative;
         match (self.kind, other.kind) {
@@ -140,12 +141,12 @@ impl Div for Decimal {
 }
 
 fn divide(negative: bool, a: u128, b: u128, preferred: i64) -> Decimal {
-    // Scaled so that the quotient has 35 digits or more: one beyond what is kept.
+    // Scale the dividend so that the quotient has at least 35 digits: one guard digit for rounding.
     let scale = (DIGITS_MAX + 1 + digit_count(b)).saturating_sub(digit_count(a));
     let (quotient, remainder) = Wide::from(a).scaled_up(scale).divided(b);
     let mut exponent = preferred - i64::from(scale);
     if remainder != 0 {
-        // One unit in a digit below stands for everything that is left.
+        // Append a sticky digit to represent the non-zero remainder.
         return fit(negative, quotient.scaled_up(1).add(1.into()), exponent - 1);
     }
     let mut exact = quotient;
@@ -162,7 +163,7 @@ fn divide(negative: bool, a: u128, b: u128, preferred: i64) -> Decimal {
 
 impl Rem for Decimal {
     type Output = Decimal;
-    /// What is left after dividing to an integer toward zero; it has the sign of the dividend.
+    /// Returns the remainder of truncating division, which has the sign of the dividend.
     fn rem(self, other: Decimal) -> Decimal {
         match (self.kind, other.kind) {
             (DecimalKind::Nan, _) | (_, DecimalKind::Nan) | (DecimalKind::Infinity, _) => {
@@ -181,7 +182,7 @@ impl Rem for Decimal {
     }
 }
 
-/// `a * 10^apart mod b`, or `a mod b * 10^-apart`.
+/// Returns `(a * 10^shift) mod b`, or `a mod (b * 10^-shift)` if `shift` is negative.
 fn remainder(a: u128, b: u128, apart: i32) -> u128 {
     if apart < 0 {
         let scale = apart.unsigned_abs();

@@ -1,4 +1,4 @@
-//! The order of decimals, among themselves and against the other numeric types.
+//! Comparison of Decimal128 values with each other and with doubles.
 
 use super::{DIGITS_MAX, Decimal, DecimalKind, digit_count, exact, pow10};
 use std::cmp::Ordering;
@@ -43,7 +43,7 @@ impl Decimal {
         if own < 0 { magnitudes.reverse() } else { magnitudes }
     }
 
-    /// -1, 0 or 1; for NaN, the sign it carries.
+    /// Returns -1, 0 or 1. For NaN, the result follows the sign bit.
     pub(crate) fn signum(self) -> i32 {
         if self.is_zero() {
             0
@@ -63,7 +63,7 @@ impl Decimal {
         }
     }
 
-    /// The magnitude against that of a positive double.
+    /// Compares the absolute value with a positive double.
     pub(crate) fn compare_magnitude_f64(self, other: f64) -> Ordering {
         let DecimalKind::Finite { coefficient, exponent } = self.kind else {
             return if other.is_infinite() { Ordering::Equal } else { Ordering::Greater };
@@ -71,15 +71,16 @@ impl Decimal {
         if other.is_infinite() {
             return Ordering::Less;
         }
-        // Rounding to nearest is monotonic, so a different nearest double decides.
+        // Rounding to nearest is monotonic, so an exact comparison is needed only if the doubles
+        // are equal.
         match self.to_f64().abs().total_cmp(&other) {
             Ordering::Equal => exact::compare_to_f64(coefficient, exponent, other),
             decided => decided,
         }
     }
 
-    /// A finite magnitude as the exponent of its first digit and its digits filled up to 34, so
-    /// that magnitudes order as these pairs do. Zero has the smallest pair.
+    /// Returns the exponent of the leading digit and the coefficient padded to 34 digits, or `None`
+    /// if not finite. These pairs sort by magnitude, with zero first.
     pub fn scientific(self) -> Option<(i32, u128)> {
         let DecimalKind::Finite { coefficient, exponent } = self.kind else { return None };
         if coefficient == 0 {
@@ -87,7 +88,7 @@ impl Decimal {
         }
         let digits = digit_count(coefficient);
         let filled = coefficient * pow10(DIGITS_MAX - digits);
-        // At most 34 digits: always fits.
+        // The digit count is at most 34, so the cast is lossless.
         Some((exponent + digits as i32 - 1, filled))
     }
 }

@@ -1,10 +1,10 @@
-//! Decimals from and to the other numeric types.
+//! Conversions between Decimal128 and the other numeric types.
 
 use super::{COEFFICIENT_END, Decimal, DecimalKind, Rounding, exact};
 use std::cmp::Ordering;
 use std::io::Write;
 
-/// The significant digits a double keeps when it meets a decimal.
+/// Significant digits kept when a double is converted for decimal arithmetic.
 const DOUBLE_DIGITS: i32 = 15;
 /// Integers below 2^53 are exact doubles.
 const INTEGERS_END: f64 = 9_007_199_254_740_992.0;
@@ -22,13 +22,13 @@ impl From<i32> for Decimal {
 }
 
 impl Decimal {
-    /// A double as MongoDB takes it into decimal arithmetic: 15 significant digits, which is what
-    /// every decimal text of up to 15 digits survives. `0.1` becomes `0.100000000000000`.
+    /// Converts a double as MongoDB does for decimal arithmetic, rounding to 15 significant digits:
+    /// `0.1` becomes `0.100000000000000`.
     pub fn from_f64(x: f64) -> Decimal {
         let wide = Decimal::from_f64_34_digits(x);
         let Some((first, _)) = wide.scientific().filter(|_| !wide.is_zero()) else { return wide };
         let rounded = wide.round(DOUBLE_DIGITS - 1 - first, Rounding::HalfEven);
-        // Carrying into a new first digit leaves one digit too many.
+        // A carry into a new leading digit leaves one digit too many.
         match rounded.scientific() {
             Some((carried, _)) if carried != first => {
                 rounded.round(DOUBLE_DIGITS - 1 - carried, Rounding::HalfEven)
@@ -37,7 +37,7 @@ impl Decimal {
         }
     }
 
-    /// The decimal nearest to a double.
+    /// Returns the decimal nearest to a double.
     pub fn from_f64_34_digits(x: f64) -> Decimal {
         if x.is_nan() {
             return Decimal::NAN;
@@ -57,7 +57,7 @@ impl Decimal {
         exact.without_trailing_zeros()
     }
 
-    /// The same value with the largest exponent up to zero, as short as a number can be written.
+    /// Strips trailing zeros from the fractional part.
     fn without_trailing_zeros(self) -> Decimal {
         let DecimalKind::Finite { mut coefficient, mut exponent } = self.kind else { return self };
         while exponent < 0 && coefficient != 0 && coefficient % 10 == 0 {
@@ -67,26 +67,26 @@ impl Decimal {
         Decimal::finite(self.negative, coefficient, exponent)
     }
 
-    /// The integer part when it is an int64.
+    /// Returns the integer part, if it fits an `i64`.
     pub fn to_i64_truncating(self) -> Option<i64> {
         let (whole, _) = self.integer_part()?;
         let signed = i128::try_from(whole).ok()?;
         i64::try_from(if self.negative { -signed } else { signed }).ok()
     }
 
-    /// The value when it is an integer and an int64.
+    /// Returns the value, if it is an integer that fits an `i64`.
     pub fn to_exact_i64(self) -> Option<i64> {
         let (_, fraction) = self.integer_part()?;
         if fraction { None } else { self.to_i64_truncating() }
     }
 
-    /// The nearest double, ties to even; too large is infinity, too small is zero.
+    /// Returns the nearest double (ties to even). Overflow gives infinity and underflow zero.
     pub fn to_f64(self) -> f64 {
         let magnitude = match self.kind {
             DecimalKind::Nan => return f64::NAN,
             DecimalKind::Infinity => f64::INFINITY,
             DecimalKind::Finite { coefficient: 0, .. } => 0.0,
-            // Exact operands make one correctly rounded operation of the common small numbers.
+            // Fast path: integers below 2^53 convert exactly.
             DecimalKind::Finite { coefficient, exponent: 0 } if coefficient < 1 << 53 => {
                 coefficient as f64
             }
@@ -97,8 +97,8 @@ impl Decimal {
         if self.negative { -magnitude } else { magnitude }
     }
 
-    /// The magnitude rounded toward zero to a finite double, and whether anything was cut off.
-    /// `None` for NaN and infinity.
+    /// Returns the magnitude rounded toward zero to a finite double, and whether the result is
+    /// inexact. Returns `None` for NaN and infinity.
     pub fn magnitude_toward_zero(self) -> Option<(f64, bool)> {
         let DecimalKind::Finite { coefficient, exponent } = self.kind else { return None };
         let nearest = self.to_f64().abs();
@@ -111,13 +111,14 @@ impl Decimal {
         Some(match exact::compare_to_f64(coefficient, exponent, nearest) {
             Ordering::Equal => (nearest, false),
             Ordering::Greater => (nearest, true),
-            // The bits of positive doubles count up with their values.
+            // Positive doubles are ordered like their bit patterns, so this is the next smaller
+            // double.
             Ordering::Less => (f64::from_bits(nearest.to_bits() - 1), true),
         })
     }
 
-    /// The integer part of the magnitude and whether a fraction follows it; `None` when it has
-    /// more digits than a coefficient, and for NaN and infinity.
+    /// Returns the integer part of the magnitude and whether there is a fraction. Returns `None`
+    /// for NaN, infinity and integer parts of more than 34 digits.
     pub fn integer_part(self) -> Option<(u128, bool)> {
         let DecimalKind::Finite { coefficient, exponent } = self.kind else { return None };
         if coefficient == 0 {
@@ -135,9 +136,9 @@ impl Decimal {
     }
 }
 
-/// The standard library parses any decimal text correctly rounded, so text is the way there.
+/// Converts to a double via text, because the standard library's parser rounds correctly.
 fn parse_scientific(coefficient: u128, exponent: i32) -> f64 {
-    // 39 digits of a u128, `e`, and a signed exponent of at most ten digits.
+    // Fits the 39 digits of a `u128`, `e`, and a signed exponent of up to ten digits.
     let mut text = [0u8; 64];
     let mut rest = text.as_mut_slice();
     let written = write!(rest, "{coefficient}e{exponent}");

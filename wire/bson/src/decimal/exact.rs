@@ -1,21 +1,19 @@
 //! Exact comparison of a decimal with a double of nearly the same value.
 //!
-//! Owns the only numbers wider than 256 bits in the crate: fixed stacks of limbs, no allocation.
-//! Both sides are scaled to integers: `c * 10^e` against `m * 2^k` is `c * 5^e * 2^(e-k)` against
-//! `m`, with negative powers moved to the other side.
+//! Uses fixed-size big integers, without allocation. `c * 10^e` is compared with `m * 2^k` by
+//! comparing `c * 5^e * 2^(e-k)` with `m`, moving negative powers to the other side.
 
 use std::cmp::Ordering;
 
-/// Enough for two numbers that round to the same double: a double below 2^1024 or above 2^-1075,
-/// and 34 digits beside it.
+/// Enough limbs for a 34-digit decimal and its nearest double, anywhere between 2^-1075 and 2^1024.
 const LIMBS: usize = 24;
-/// The largest power of five in one limb.
+/// The largest exponent of five whose power fits one limb.
 const FIVES_MAX: u32 = 27;
 
 /// An unsigned integer, least significant limb first.
 struct Limbs {
     limbs: [u64; LIMBS],
-    /// Set when a product or shift did not fit: the number is larger than any that fits.
+    /// Set when a product or shift overflowed. Such a number compares above any that fits.
     overflowed: bool,
 }
 
@@ -39,11 +37,11 @@ pub(super) fn compare_to_f64(coefficient: u128, exponent: i32, double: f64) -> O
     left.compare(&right)
 }
 
-/// A positive finite double as integer mantissa and power of two.
+/// Splits a positive finite double into an integer mantissa and a power of two.
 pub(super) fn decompose(double: f64) -> (u64, i32) {
     let bits = double.to_bits();
     let fraction = bits & ((1 << 52) - 1);
-    // Eleven bits always fit.
+    // The 11-bit exponent always fits an `i32`.
     match ((bits >> 52) & 0x7FF) as i32 {
         0 => (fraction, -1074),
         biased => (fraction | (1 << 52), biased - 1075),

@@ -1,9 +1,8 @@
-//! Roots, powers, logarithms and trigonometry.
+//! Decimal128 roots, powers, logarithms and trigonometric functions.
 //!
-//! Owns the way there and back. MongoDB computes these functions in binary numbers of 113 bits, made
-//! of the decimal that goes in and made a decimal again, and so does this module: the results have the
-//! same last digits. The functions themselves are those of `dashu-float`, correctly rounded. What
-//! would overflow is recognised before, because a number there may have any exponent and take any
+//! Like MongoDB, this module converts to 113-bit binary floating point, computes there and converts
+//! back, so the last digits match. `dashu-float` supplies the correctly rounded functions. Overflow
+//! is detected beforehand, because its numbers have unbounded exponents and could use unbounded
 //! memory.
 
 use super::{DIGITS_MAX, Decimal, DecimalKind, EXPONENT_MAX, EXPONENT_MIN, Rounding, digit_count};
@@ -12,17 +11,17 @@ use dashu_float::{Context, FBig, FpResult, Repr};
 
 type Binary = FBig<HalfEven, 2>;
 
-/// The digits of an IEEE binary128.
+/// The precision of IEEE binary128, in bits.
 const PRECISION: usize = 113;
-/// For what takes several steps, so that only the last one rounds.
+/// Precision for multi-step computations, so that only the last step rounds.
 const WORKING_PRECISION: usize = PRECISION + 67;
-/// More decimal digits than are kept, so that the last step to a decimal is the one that rounds.
+/// Digits of the intermediate text. More than 34, so that only the final conversion rounds.
 const TEXT_DIGITS: usize = 60;
-/// Beyond this the exponential function leaves the range of decimals, up or down.
+/// Beyond this magnitude `exp` overflows or underflows Decimal128.
 const EXPONENTIAL_END: f64 = 15_000.0;
-/// Beyond this the hyperbolic tangent is 1 in all its digits.
+/// Beyond this magnitude `tanh` is ±1 to all 34 digits.
 const TANGENT_END: f64 = 100.0;
-/// What has more decimal places before or behind the point than this is infinite or zero.
+/// A result whose base-10 logarithm exceeds this magnitude overflows or underflows.
 const PLACES_END: f64 = 6_250.0;
 
 impl Decimal {
@@ -37,10 +36,10 @@ impl Decimal {
         Decimal::finite(negative, 0, 0)
     }
 
-    /// The binary number of so many digits that is nearest; `None` for NaN and infinity.
+    /// Returns the nearest binary float with `precision` bits, or `None` for NaN and infinity.
     fn to_binary(self, precision: usize) -> Option<Binary> {
         let DecimalKind::Finite { coefficient, exponent } = self.kind else { return None };
-        // At most 34 digits: fits.
+        // 34 digits always fit an `i128`.
         let magnitude = coefficient as i128;
         let significand = if self.negative { -magnitude } else { magnitude };
         let exact = FBig::<HalfEven, 10>::from_parts(significand.into(), exponent as isize);
@@ -55,7 +54,7 @@ impl Decimal {
         let text = format!("{}e{}", digits.repr().significand(), digits.repr().exponent());
         let result: Decimal = text.parse().unwrap_or(Decimal::NAN);
         match result.kind {
-            // Integers show without an exponent as far as they can.
+            // Give integers the exponent 0 where possible.
             DecimalKind::Finite { exponent: 1.., .. } => {
                 result.quantize(0, Rounding::HalfEven).unwrap_or(result)
             }
@@ -74,7 +73,7 @@ impl Decimal {
         }
     }
 
-    /// [`Decimal::apply`] for a function that leaves zero as it is, with its sign.
+    /// Like [`Decimal::apply`], for odd functions, which preserve a signed zero.
     fn apply_odd(
         self,
         function: impl FnOnce(&Context<HalfEven>, &Repr<2>) -> FpResult<Binary>,
@@ -82,7 +81,8 @@ impl Decimal {
         if self.is_zero() { Decimal::zero(self.negative) } else { self.apply(function) }
     }
 
-    /// The square root, with the exponent IEEE 754-2008 prefers; NaN below zero.
+    /// Returns the square root with the preferred exponent of IEEE 754-2008, or NaN for negative
+    /// input.
     #[must_use]
     pub fn sqrt(self) -> Decimal {
         let (coefficient, exponent) = match self.kind {
@@ -106,16 +106,16 @@ impl Decimal {
         let DecimalKind::Finite { coefficient: digits, exponent: from } = root.kind else {
             return root;
         };
-        // The square of so few digits is exact, and tells whether the root is.
+        // With so few digits the square is computed exactly, so it shows whether the root is exact.
         let exact = 2 * digit_count(digits) <= DIGITS_MAX + 1 && root * root == self;
         let wanted = if exact { preferred } else { EXPONENT_MIN };
-        // Zeros behind the last digit: as many as are preferred, or as there is room for.
+        // Pad with trailing zeros towards the preferred exponent, up to 34 digits.
         let room = (DIGITS_MAX - digit_count(digits)) as i32;
         let exponent = wanted.max(from - room);
         root.quantize(exponent, Rounding::HalfEven).unwrap_or(root)
     }
 
-    /// `e` to this power.
+    /// Returns `e` raised to this value.
     #[must_use]
     pub fn exp(self) -> Decimal {
         match self.to_f64() {
@@ -126,7 +126,7 @@ impl Decimal {
         }
     }
 
-    /// The natural logarithm; of zero minus infinity, NaN below.
+    /// Returns the natural logarithm: negative infinity for zero, NaN for negative input.
     #[must_use]
     pub fn ln(self) -> Decimal {
         if self.is_infinite() && !self.negative {
@@ -148,7 +148,8 @@ impl Decimal {
         })
     }
 
-    /// This number to a power, with all 34 digits: 2 to the third is 8.000000000000000000000000000000000.
+    /// Raises the value to `exponent`, padding the result to 34 digits: 2^3 is
+    /// 8.000000000000000000000000000000000.
     #[must_use]
     pub fn pow(self, exponent: Decimal) -> Decimal {
         self.raised(exponent) + Decimal::SMALLEST_ZERO
@@ -186,12 +187,12 @@ impl Decimal {
         }
     }
 
-    /// The decimal logarithm of the magnitude, roughly; infinite for infinity and zero.
+    /// Returns the approximate base-10 logarithm of the magnitude; infinite for zero and infinity.
     fn places(self) -> f64 {
         match self.scientific() {
             None => f64::INFINITY,
             Some((_, 0)) => f64::NEG_INFINITY,
-            // The digits are filled up to 34: one stands before the point.
+            // The coefficient is padded to 34 digits, 33 of them after the decimal point.
             Some((first, filled)) => f64::from(first) + (filled as f64).log10() - 33.0,
         }
     }
@@ -223,18 +224,18 @@ impl Decimal {
 
     #[must_use]
     pub fn atan(self) -> Decimal {
-        // Infinity is a right angle, as is everything that large.
+        // The largest finite value has the same arctangent as infinity.
         let x = if self.is_infinite() { Decimal::LARGEST.with_sign(self.negative) } else { self };
         x.apply_odd(|context, x| context.atan(x, None))
     }
 
-    /// The angle of the point (`x`, this number) seen from the origin.
+    /// Returns the four-quadrant arctangent of `self / x`.
     #[must_use]
     pub fn atan2(self, x: Decimal) -> Decimal {
         if self.is_nan() || x.is_nan() {
             return Decimal::NAN;
         }
-        // Beside infinity everything finite is as if it were zero.
+        // If either operand is infinite, a finite operand counts as zero.
         let (y, x) = if self.is_infinite() || x.is_infinite() {
             (self.direction(), x.direction())
         } else {
@@ -251,7 +252,7 @@ impl Decimal {
         y.apply(|context, y| context.atan2(y, x.repr(), None))
     }
 
-    /// One with the sign of infinity, zero with that of anything else.
+    /// Returns ±1 for an infinity and ±0 otherwise, keeping the sign.
     fn direction(self) -> Decimal {
         let length = if self.is_infinite() { Decimal::ONE } else { Decimal::ZERO };
         length.with_sign(self.negative)
@@ -286,7 +287,7 @@ impl Decimal {
         if self.is_infinite() { self } else { self.apply_odd(|context, x| context.asinh(x, None)) }
     }
 
-    /// NaN below one.
+    /// Returns the inverse hyperbolic cosine, or NaN for input below 1.
     #[must_use]
     pub fn acosh(self) -> Decimal {
         if self.is_infinite() && !self.negative {
@@ -295,7 +296,7 @@ impl Decimal {
         self.apply(|context, x| context.acosh(x, None))
     }
 
-    /// Infinite at one and minus one, NaN beyond.
+    /// Returns the inverse hyperbolic tangent: infinite at ±1, NaN outside that range.
     #[must_use]
     pub fn atanh(self) -> Decimal {
         if self.abs() == Decimal::ONE {

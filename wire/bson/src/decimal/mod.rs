@@ -1,12 +1,12 @@
-//! Decimal128 values, unpacked: sign, 34-digit coefficient, exponent.
+//! Decimal128 arithmetic, rounding, conversion and formatting (IEEE 754-2008).
 //!
-//! Owns the interchange format and everything computed with such numbers: arithmetic, rounding,
-//! conversions, text. Results round half to even to 34 digits unless asked otherwise. Never panics: results beyond the range become infinity or zero as IEEE 754-2008 says.
+//! Results round half to even to 34 digits by default. Overflow gives infinity and underflow zero;
+//! nothing panics. The encoding is:
 //!
 //! | bits 127 | 126..113 | 112..0 |
 //! |---|---|---|
 //! | sign | exponent + 6176 | coefficient, at most 10^34 - 1; a larger one counts as zero |
-//! | sign | `11` exponent | always a coefficient too large: zero |
+//! | sign | `11` exponent | coefficient always out of range: zero |
 //! | sign | `11110...` | infinity |
 //! | sign | `11111...` | NaN |
 
@@ -24,16 +24,16 @@ pub use text::ParseDecimalError;
 
 use std::cmp::Ordering;
 
-/// The largest number of digits of a coefficient.
+/// The maximum number of digits in a coefficient.
 pub const DIGITS_MAX: u32 = 34;
 /// The smallest exponent of a coefficient's last digit.
 pub const EXPONENT_MIN: i32 = -6176;
 /// The largest exponent of a coefficient's last digit.
 pub const EXPONENT_MAX: i32 = 6111;
-/// The first coefficient that is too large.
+/// The exclusive upper bound of a coefficient.
 pub(crate) const COEFFICIENT_END: u128 = 10u128.pow(DIGITS_MAX);
 
-/// A decimal number, infinity or NaN.
+/// An unpacked Decimal128: a finite number, infinity or NaN.
 #[derive(Clone, Copy, Debug)]
 pub struct Decimal {
     pub(crate) negative: bool,
@@ -62,7 +62,7 @@ impl Decimal {
         Decimal { negative, kind: DecimalKind::Infinity }
     }
 
-    /// Reads the sixteen bytes of a BSON decimal128.
+    /// Decodes a BSON decimal128.
     pub fn from_bytes(bytes: [u8; 16]) -> Decimal {
         let bits = u128::from_le_bytes(bytes);
         let negative = bits >> 127 == 1;
@@ -76,12 +76,12 @@ impl Decimal {
         let biased = if long { bits >> 111 } else { bits >> 113 } & 0x3FFF;
         let coefficient = if long { 0 } else { bits & ((1 << 113) - 1) };
         let coefficient = if coefficient < COEFFICIENT_END { coefficient } else { 0 };
-        // Fourteen bits always fit.
+        // The 14-bit exponent always fits an `i32`.
         let exponent = biased as i32 + EXPONENT_MIN;
         Decimal::finite(negative, coefficient, exponent)
     }
 
-    /// The sixteen bytes of a BSON decimal128.
+    /// Encodes the value as a BSON decimal128.
     pub fn to_bytes(self) -> [u8; 16] {
         let sign = u128::from(self.negative) << 127;
         let bits = match self.kind {
@@ -107,12 +107,12 @@ impl Decimal {
         matches!(self.kind, DecimalKind::Finite { .. })
     }
 
-    /// True for both zeros, whatever their exponent.
+    /// Returns whether the value is +0 or -0, with any exponent.
     pub fn is_zero(self) -> bool {
         matches!(self.kind, DecimalKind::Finite { coefficient: 0, .. })
     }
 
-    /// True when the sign bit is set, of -0 and of a NaN too.
+    /// Returns whether the sign bit is set, including for -0 and NaN.
     pub fn is_negative(self) -> bool {
         self.negative
     }
@@ -125,12 +125,12 @@ impl PartialEq for Decimal {
     }
 }
 
-/// The number of decimal digits of `n`; zero has one.
+/// Returns the number of decimal digits of `n`; zero has one digit.
 pub(crate) fn digit_count(n: u128) -> u32 {
     n.checked_ilog10().unwrap_or(0) + 1
 }
 
-/// `10^n` for `n` up to 38.
+/// Returns `10^n`, for `n` up to 38.
 pub(crate) fn pow10(n: u32) -> u128 {
     10u128.saturating_pow(n)
 }

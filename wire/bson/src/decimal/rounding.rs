@@ -1,12 +1,10 @@
-//! Fitting exact results into 34 digits and the range of exponents.
-//!
-//! Owns every place where digits are dropped.
+//! Rounding of exact results to the precision and exponent range of Decimal128.
 
 use super::wide::Wide;
 use super::{COEFFICIENT_END, DIGITS_MAX, Decimal, DecimalKind, EXPONENT_MAX, EXPONENT_MIN};
 use super::{digit_count, pow10};
 
-/// Where to go when digits are dropped.
+/// A rounding mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rounding {
     HalfEven,
@@ -17,7 +15,7 @@ pub enum Rounding {
     Ceiling,
 }
 
-/// The digits that one division can drop.
+/// The most digits that one division can drop.
 const DROP_MAX: u32 = 37;
 
 /// Drops the last `count` digits.
@@ -48,8 +46,8 @@ fn drop_digits(coefficient: Wide, count: u32, negative: bool, rounding: Rounding
     if up { kept.add(Wide::from(1)) } else { kept }
 }
 
-/// The decimal nearest to `coefficient * 10^exponent`, ties to even. Keeps the exponent where the
-/// digits allow it.
+/// Returns the decimal nearest to `coefficient * 10^exponent` (ties to even), keeping the exponent
+/// if possible.
 pub(super) fn fit(negative: bool, coefficient: Wide, exponent: i64) -> Decimal {
     if coefficient.is_zero() {
         let range = i64::from(EXPONENT_MIN)..=i64::from(EXPONENT_MAX);
@@ -70,7 +68,7 @@ pub(super) fn fit(negative: bool, coefficient: Wide, exponent: i64) -> Decimal {
     }
     let above = exponent.saturating_sub(i64::from(EXPONENT_MAX));
     if above > 0 {
-        // A number with few digits can have its exponent lowered by zeros behind them.
+        // A short coefficient can be padded with zeros to bring the exponent into range.
         let room = i64::from(DIGITS_MAX - digit_count(kept));
         if above > room {
             return Decimal::infinity(negative);
@@ -78,13 +76,13 @@ pub(super) fn fit(negative: bool, coefficient: Wide, exponent: i64) -> Decimal {
         kept *= pow10(above as u32);
         exponent = i64::from(EXPONENT_MAX);
     }
-    // Clamped to the range of exponents above: fits.
+    // The exponent was clamped above, so it fits an `i32`.
     Decimal::finite(negative, kept, exponent as i32)
 }
 
 impl Decimal {
-    /// The value with its last digit at `10^exponent`: pads with zeros or drops digits. `None` when
-    /// that takes more than 34 digits, and for NaN and infinity.
+    /// Rescales to the given exponent, padding with zeros or rounding. Returns `None` for NaN,
+    /// infinity and results of more than 34 digits.
     pub fn quantize(self, exponent: i32, rounding: Rounding) -> Option<Decimal> {
         let DecimalKind::Finite { coefficient, exponent: from } = self.kind else { return None };
         if !(EXPONENT_MIN..=EXPONENT_MAX).contains(&exponent) {
@@ -103,7 +101,7 @@ impl Decimal {
         (quantized < COEFFICIENT_END).then_some(Decimal::finite(self.negative, quantized, exponent))
     }
 
-    /// The same value written with all 34 digits, as far as exponents reach.
+    /// Pads the coefficient to 34 digits, as far as the exponent range allows.
     pub fn padded(self) -> Decimal {
         let DecimalKind::Finite { coefficient, exponent } = self.kind else { return self };
         if coefficient == 0 {
@@ -114,23 +112,20 @@ impl Decimal {
         self.quantize(exponent, Rounding::HalfEven).unwrap_or(self)
     }
 
-    /// Rounds to `places` digits behind the point, or before it when negative. What has no such form
-    /// in 34 digits is already coarser and stays as it is.
+    /// Rounds to `places` decimal places (left of the point if negative). Returns the value
+    /// unchanged if the result would need more than 34 digits.
     pub fn round(self, places: i32, rounding: Rounding) -> Decimal {
         self.quantize(places.saturating_neg(), rounding).unwrap_or(self)
     }
 
-    /// The integer part.
     pub fn trunc(self) -> Decimal {
         self.round(0, Rounding::TowardZero)
     }
 
-    /// The largest integer not above.
     pub fn floor(self) -> Decimal {
         self.round(0, Rounding::Floor)
     }
 
-    /// The smallest integer not below.
     pub fn ceil(self) -> Decimal {
         self.round(0, Rounding::Ceiling)
     }

@@ -7,7 +7,7 @@ fn decimal(text: &str) -> Decimal {
 }
 
 #[test]
-fn text_and_bytes_are_read_and_written_alike() {
+fn text_and_bytes_match_bson_crate() {
     for (text, shown) in [
         ("0", "0"),
         ("-0", "-0"),
@@ -50,7 +50,7 @@ fn text_and_bytes_are_read_and_written_alike() {
 }
 
 #[test]
-fn text_that_is_no_number_is_refused() {
+fn invalid_text_is_rejected() {
     for text in ["", "-", ".", "e5", "1e", "1e+", "1.2.3", "0x1", "1 ", " 1", "in", "--1", "1e1.5"]
     {
         assert_eq!(text.parse::<Decimal>().ok().map(|d| d.to_string()), None, "{text}");
@@ -58,7 +58,7 @@ fn text_that_is_no_number_is_refused() {
 }
 
 #[test]
-fn a_coefficient_out_of_range_counts_as_zero() {
+fn oversized_coefficient_is_zero() {
     let mut bytes = [0xFF; 16];
     bytes[14..].copy_from_slice(&[0x41, 0x30]);
     assert!(Decimal::from_bytes(bytes).is_zero());
@@ -67,7 +67,7 @@ fn a_coefficient_out_of_range_counts_as_zero() {
 }
 
 #[test]
-fn results_have_the_exponent_that_the_operands_prefer() {
+fn results_have_preferred_exponent() {
     type Op = fn(Decimal, Decimal) -> Decimal;
     let add: Op = |a, b| a + b;
     let sub: Op = |a, b| a - b;
@@ -119,7 +119,7 @@ fn results_have_the_exponent_that_the_operands_prefer() {
 }
 
 #[test]
-fn rounding_goes_where_it_is_told() {
+fn round_follows_rounding_mode() {
     use Rounding::*;
     for (value, places, half_even, toward_zero, floor, ceiling) in [
         ("2.5", 0, "2", "2", "2", "3"),
@@ -164,7 +164,7 @@ fn doubles_keep_fifteen_digits() {
 }
 
 #[test]
-fn conversion_to_an_int64_tells_when_it_would_lose_something() {
+fn i64_conversion_detects_loss() {
     for (text, truncated, exact) in [
         ("9223372036854775807", Some(i64::MAX), Some(i64::MAX)),
         ("9223372036854775808", None, None),
@@ -206,7 +206,7 @@ fn ten_to(power: i64) -> BigUint {
     BigUint::from(10u8).pow(u32::try_from(power).unwrap())
 }
 
-/// The reference rounding, on decimal text: at most 34 digits, half to even.
+/// Reference implementation of rounding (34 digits, half to even), which works on text.
 fn rounded((negative, coefficient, mut exponent): Exact) -> Decimal {
     let mut digits = coefficient.to_string();
     let keep = (digits.len() as i64).min(34).min(digits.len() as i64 + exponent + 6176).max(0);
@@ -251,7 +251,7 @@ fn exact_sum(a: &Exact, b: &Exact) -> Exact {
     }
 }
 
-/// Same sign, same digits, same exponent.
+/// Asserts equal sign, coefficient and exponent.
 fn assert_identical(ours: Decimal, expected: Decimal) -> Result<(), TestCaseError> {
     prop_assert_eq!(ours.to_string(), expected.to_string());
     Ok(())
@@ -261,7 +261,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(3_000))]
 
     #[test]
-    fn sums_are_the_exact_sums_rounded_once(a in any_decimal(), b in any_decimal()) {
+    fn sums_are_correctly_rounded(a in any_decimal(), b in any_decimal()) {
         let (x, y) = (parts(a).unwrap(), parts(b).unwrap());
         let expected = rounded(exact_sum(&x, &y));
         prop_assert_eq!(a + b, expected, "{} + {} = {}", a, b, a + b);
@@ -273,14 +273,14 @@ proptest! {
     }
 
     #[test]
-    fn products_are_the_exact_products_rounded_once(a in any_decimal(), b in any_decimal()) {
+    fn products_are_correctly_rounded(a in any_decimal(), b in any_decimal()) {
         let (x, y) = (parts(a).unwrap(), parts(b).unwrap());
         let exact = (x.0 != y.0, x.1 * y.1, x.2 + y.2);
         assert_identical(a * b, rounded(exact))?;
     }
 
     #[test]
-    fn quotients_are_the_exact_quotients_rounded_once(a in any_decimal(), b in any_decimal()) {
+    fn quotients_are_correctly_rounded(a in any_decimal(), b in any_decimal()) {
         prop_assume!(!b.is_zero());
         let (x, y) = (parts(a).unwrap(), parts(b).unwrap());
         let scaled = x.1 * ten_to(80);
@@ -302,7 +302,7 @@ proptest! {
     }
 
     #[test]
-    fn decimals_compare_as_their_exact_values(a in any_decimal(), b in any_decimal()) {
+    fn comparison_is_exact(a in any_decimal(), b in any_decimal()) {
         let difference = exact_sum(&parts(a).unwrap(), &parts(-b).unwrap());
         let expected = match (difference.1 == BigUint::ZERO, difference.0) {
             (true, _) => Ordering::Equal,
@@ -313,10 +313,10 @@ proptest! {
     }
 
     #[test]
-    fn a_decimal_compares_with_a_double_as_exact_values(
+    fn comparison_with_double_is_exact(
         x in any::<f64>().prop_filter("finite", |x| x.is_finite()), digits in 0usize..34, step in -1i8..2,
     ) {
-        // A decimal close to the double, often as close as decimals get.
+        // Build a decimal close to the double, often within one unit in the last place.
         let near = decimal(&format!("{x:.digits$e}"));
         let DecimalKind::Finite { coefficient, exponent } = near.kind else { return Ok(()) };
         let moved = coefficient.saturating_add_signed(step.into()).min(COEFFICIENT_END - 1);
@@ -343,7 +343,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_some_decimal_and_no_operation_panics(
+    fn arbitrary_operands_do_not_panic(
         a in any::<[u8; 16]>(), b in any::<[u8; 16]>(), places in any::<i32>(),
     ) {
         let (a, b) = (Decimal::from_bytes(a), Decimal::from_bytes(b));
@@ -354,18 +354,18 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_number_or_refused(text in "[-+0-9.eEinfaN]{0,60}") {
+    fn arbitrary_text_does_not_panic(text in "[-+0-9.eEinfaN]{0,60}") {
         let _ = text.parse::<Decimal>();
     }
 
     #[test]
-    fn a_double_cut_to_fifteen_digits_is_what_its_text_says(x in any::<f64>()) {
+    fn from_f64_matches_15_digit_formatting(x in any::<f64>()) {
         prop_assume!(x.is_finite() && x != 0.0);
         prop_assert_eq!(Decimal::from_f64(x), decimal(&format!("{x:.14e}")));
     }
 
     #[test]
-    fn the_nearest_double_of_a_doubles_decimal_is_the_double(x in any::<f64>()) {
+    fn doubles_round_trip_through_34_digits(x in any::<f64>()) {
         prop_assume!(x.is_finite());
         prop_assert_eq!(Decimal::from_f64_34_digits(x).to_f64(), x);
     }

@@ -1,4 +1,4 @@
-//! Decimals as text, both ways.
+//! Decimal128 parsing and formatting.
 
 use super::rounding::fit;
 use super::{Decimal, DecimalKind};
@@ -10,13 +10,14 @@ use std::str::FromStr;
 #[error("Failed to parse string to decimal")]
 pub struct ParseDecimalError;
 
-/// Digits that are read one by one; what follows can only decide a tie.
+/// Significant digits parsed exactly. Later digits only affect rounding.
 const READ_MAX: u32 = 36;
 
 impl FromStr for Decimal {
     type Err = ParseDecimalError;
 
-    /// Reads `[+-]digits[.digits][e[+-]digits]`, `inf`, `infinity` or `nan`, rounding to 34 digits.
+    /// Parses `[+-]digits[.digits][e[+-]digits]`, `inf`, `infinity` or `nan`, rounding to 34
+    /// digits.
     fn from_str(text: &str) -> Result<Decimal, ParseDecimalError> {
         let (negative, body) = match text.as_bytes() {
             [b'-', rest @ ..] => (true, rest),
@@ -82,14 +83,14 @@ fn parse_exponent(text: &[u8]) -> Result<i64, ParseDecimalError> {
         return Err(ParseDecimalError);
     }
     let magnitude = digits.iter().fold(0i64, |sum, &digit| {
-        // Far beyond the range every exponent has the same effect.
+        // Saturate: all exponents this far out of range give the same result.
         (sum * 10 + i64::from(digit - b'0')).min(1 << 40)
     });
     Ok(if negative { -magnitude } else { magnitude })
 }
 
 impl fmt::Display for Decimal {
-    /// The scientific-or-plain form that drivers and shells show.
+    /// Formats in plain or scientific notation, as MongoDB's drivers and shells do.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (coefficient, exponent) = match self.kind {
             DecimalKind::Nan => return f.write_str("NaN"),
@@ -101,7 +102,7 @@ impl fmt::Display for Decimal {
             f.write_str("-")?;
         }
         let digits = coefficient.to_string();
-        // At most 34 digits.
+        // The length is at most 34, so the cast is lossless.
         let count = digits.len() as i32;
         let adjusted = exponent + count - 1;
         if exponent > 0 || adjusted < -6 {

@@ -1,12 +1,12 @@
-//! Unsigned integers of 256 bits, for the products and scaled quotients of coefficients.
+//! 256-bit unsigned integers, for intermediate results of Decimal128 arithmetic.
 //!
-//! Owns just the operations decimals need, with their bounds: no value here exceeds 76 digits, so
-//! nothing overflows. Numbers that fit 128 bits take the machine's own division.
+//! Callers keep values within 76 digits, so nothing overflows. Values that fit 128 bits use native
+//! division.
 
 use super::{digit_count, pow10};
 use std::cmp::Ordering;
 
-/// The most digits a value here may have.
+/// The maximum number of decimal digits in a `Wide`.
 pub(super) const WIDE_DIGITS_MAX: u32 = 76;
 /// The largest power of ten to scale by in one step.
 const STEP_MAX: u32 = 38;
@@ -31,7 +31,7 @@ impl Wide {
         }
         let (a1, a0, b1, b0) = (a >> 64, a & HALF, b >> 64, b & HALF);
         let (low, middle1, middle2, high) = (a0 * b0, a1 * b0, a0 * b1, a1 * b1);
-        // Three halves at most: fits.
+        // A sum of three 64-bit values cannot overflow a `u128`.
         let carry = (low >> 64) + (middle1 & HALF) + (middle2 & HALF);
         Wide {
             high: high + (middle1 >> 64) + (middle2 >> 64) + (carry >> 64),
@@ -43,7 +43,7 @@ impl Wide {
         self.high == 0 && self.low == 0
     }
 
-    /// The value when it fits 128 bits.
+    /// Returns the value if it fits a `u128`.
     pub(super) fn narrow(self) -> Option<u128> {
         (self.high == 0).then_some(self.low)
     }
@@ -54,14 +54,14 @@ impl Wide {
         Wide { high, low }
     }
 
-    /// `self - other`, which must not be negative.
+    /// Returns `self - other`, which must not be negative.
     fn minus(self, other: Wide) -> Wide {
         let (low, borrow) = self.low.overflowing_sub(other.low);
         let high = self.high.wrapping_sub(other.high).wrapping_sub(u128::from(borrow));
         Wide { high, low }
     }
 
-    /// The distance between two values, and which of them is larger.
+    /// Returns the absolute difference and the ordering of the operands.
     pub(super) fn difference(self, other: Wide) -> (Wide, Ordering) {
         match self.cmp(&other) {
             Ordering::Less => (other.minus(self), Ordering::Less),
@@ -69,7 +69,7 @@ impl Wide {
         }
     }
 
-    /// The value times `10^power`; together they may not exceed 76 digits.
+    /// Multiplies by `10^power`. The result must not exceed 76 digits.
     pub(super) fn scaled_up(self, power: u32) -> Wide {
         let mut scaled = self;
         let mut left = power;
@@ -84,7 +84,7 @@ impl Wide {
         scaled
     }
 
-    /// Quotient and remainder by a divisor below 2^127, which must not be zero.
+    /// Returns quotient and remainder. The divisor must be non-zero and below 2^127.
     pub(super) fn divided(self, divisor: u128) -> (Wide, u128) {
         if divisor == 0 {
             return (Wide::from(0), 0);
@@ -94,7 +94,7 @@ impl Wide {
         }
         let mut quotient = Wide { high: self.high / divisor, low: 0 };
         let mut remainder = self.high % divisor;
-        // The remainder stays below the divisor, so one more bit fits.
+        // The remainder is less than the divisor, so shifting it left cannot overflow.
         for bit in (0..128).rev() {
             remainder = (remainder << 1) | ((self.low >> bit) & 1);
             if remainder >= divisor {
@@ -105,7 +105,7 @@ impl Wide {
         (quotient, remainder)
     }
 
-    /// The number of decimal digits; zero has one.
+    /// Returns the number of decimal digits; zero has one digit.
     pub(super) fn digits(self) -> u32 {
         match self.narrow() {
             Some(low) => digit_count(low),

@@ -1,23 +1,23 @@
-//! Making the later version of the earlier one.
+//! Applies a `$v: 2` diff to a document.
 //!
-//! What does not fit the document is left out, as another entry of the same oplog makes up for it. What
-//! stays is copied as it lies, as many fields at once as stand side by side.
+//! Parts of the diff that do not match the document are skipped, since a later oplog entry makes up
+//! for them. Runs of unchanged fields are copied in bulk.
 
 use crate::{DocBuf, DocBuilder, Elements, RawDoc, RawElement, RawValue, as_exact_i64};
 use std::collections::BTreeMap;
 
-/// The places that an array may have: an item with its index takes some ten bytes of a document. All arrays
-/// together may get so many of which nothing is told, because a few bytes of a difference make them.
+/// Maximum array length (an element takes about ten bytes of a document). Also limits the total
+/// null padding across all arrays, which a tiny diff could otherwise make huge.
 const ITEMS_MAX: usize = 1_500_000;
 
-/// A difference has a section of a name that no version writes, or with something else in it.
+/// A diff has an unknown or malformed section.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("Unrecognized section in the difference of a document: {0}")]
+#[error("Unrecognized section in document diff: {0}")]
 pub struct UnknownSection(pub String);
 
 type Result<T> = std::result::Result<T, UnknownSection>;
 
-/// The document after the change.
+/// Returns the document with the diff applied.
 pub fn apply(before: RawDoc<'_>, difference: RawDoc<'_>) -> Result<DocBuf> {
     let room = before.as_bytes().len().saturating_add(difference.as_bytes().len());
     let mut after = DocBuilder::in_buffer(Vec::with_capacity(room));
@@ -26,12 +26,12 @@ pub fn apply(before: RawDoc<'_>, difference: RawDoc<'_>) -> Result<DocBuf> {
     Ok(after.finish())
 }
 
-/// What becomes of a field that is there.
+/// The change to an existing field.
 enum Change<'a> {
     Gone,
     Other(RawElement<'a>),
     Within(RawDoc<'a>),
-    /// A binary value keeps its bytes up to `offset`, and ends with `tail`.
+    /// Replaces the bytes of a binary value from `offset` on with `tail`.
     BinaryTail {
         offset: usize,
         tail: &'a [u8],
@@ -71,9 +71,9 @@ fn apply_to_document(
     Ok(())
 }
 
-/// The parts of what differs in a document.
+/// The parsed sections of a document diff.
 struct Sections<'a> {
-    /// What is said of each name, and whether the document has it.
+    /// The change for each field name, and whether the field was found in the document.
     changes: BTreeMap<&'a [u8], (Change<'a>, bool)>,
     other: RawDoc<'a>,
     behind: RawDoc<'a>,
@@ -113,7 +113,8 @@ fn read_tail(field: RawElement<'_>) -> Option<Change<'_>> {
     Some(Change::BinaryTail { offset, tail })
 }
 
-/// A value of another type, or one that ends before `offset`, stays unchanged.
+/// Replaces the tail of a binary value. A value of another type, or shorter than `offset`, is
+/// unchanged.
 fn replace_tail(after: &mut DocBuilder, old: RawElement<'_>, offset: usize, tail: &[u8]) {
     if let RawValue::Binary { subtype, bytes } = old.value()
         && let Some(head) = bytes.get(..offset)
@@ -128,7 +129,8 @@ fn unknown(section: RawElement<'_>) -> UnknownSection {
     UnknownSection(section.key().to_owned())
 }
 
-/// Writes the value after what differs within it; one of another type stays.
+/// Applies a nested diff to a field. A value whose type does not match the diff is copied
+/// unchanged.
 fn apply_within(
     after: &mut DocBuilder,
     name: &str,
@@ -187,7 +189,8 @@ fn apply_to_array(
     Ok(())
 }
 
-/// An item in a place where nothing was; nobody says anything of it but null.
+/// Appends an element past the old end of an array: the new value if the diff has one, otherwise
+/// null.
 fn append_item(after: &mut DocBuilder, place: usize, change: &Change<'_>) {
     let name = place.to_string();
     match change {
@@ -198,7 +201,7 @@ fn append_item(after: &mut DocBuilder, place: usize, change: &Change<'_>) {
     };
 }
 
-/// The length of an array if that is told, and what becomes of its items.
+/// Parses an array diff into the new length, if any, and the changes by index.
 fn read_places(difference: RawDoc<'_>) -> Result<(Option<usize>, BTreeMap<usize, Change<'_>>)> {
     let mut length = None;
     let mut changes = BTreeMap::new();
@@ -222,11 +225,11 @@ fn read_places(difference: RawDoc<'_>) -> Result<(Option<usize>, BTreeMap<usize,
     Ok((length, changes))
 }
 
-/// Elements that stay as they are, side by side.
+/// A run of consecutive unchanged elements, copied in bulk.
 struct Run<'a> {
-    /// From the first of them on, those behind them included.
+    /// The document's bytes from the start of the run.
     bytes: &'a [u8],
-    /// From the one that was looked at last on.
+    /// The document's bytes from the most recently read element.
     last: &'a [u8],
     elements: Elements<'a>,
 }
@@ -242,13 +245,14 @@ impl<'a> Run<'a> {
         self.elements.next()
     }
 
-    /// Copies what stays before the element that was looked at last, and goes on behind it.
+    /// Copies the run up to the most recently read element, and starts a new run after that
+    /// element.
     fn end_before_last(&mut self, after: &mut DocBuilder) {
         self.copy_until(self.last, after);
         self.bytes = self.elements.rest();
     }
 
-    /// Copies what stays of what was looked at.
+    /// Copies the run, including the most recently read element.
     fn end(&self, after: &mut DocBuilder) {
         self.copy_until(self.elements.rest(), after);
     }

@@ -1,26 +1,27 @@
-//! Finding out what differs, in one walk over both versions.
+//! Computes the `$v: 2` diff of two document versions in one pass.
 //!
-//! A nested value is told as a whole, or by what differs in it. Operators have said which it is by the
-//! path at which they changed something; else it is whole where nothing of the old one stayed.
+//! A changed subdocument or array is recorded either in full or as a nested diff. For operator
+//! updates the modified paths decide; otherwise it is recorded in full if nothing of the old value
+//! remains.
 
 use super::WholeValues;
 use crate::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use std::collections::BTreeSet;
 
-/// Most differences are no longer.
+/// Initial buffer capacity, enough for most diffs.
 const BYTES_USUAL: usize = 96;
 
-/// Of more items that changed, the array is told as a whole, and of more fields in which something changed those
-/// behind them are: each takes many times its own bytes while it is looked at.
+/// Limit on changed elements per array and nested diffs per document, which bounds memory use.
+/// Beyond it, values are recorded in full.
 const TOLD_MAX: usize = 10_000;
 
-/// What takes `before` to `after`.
+/// Returns the diff that turns `before` into `after`.
 pub fn between(before: RawDoc<'_>, after: RawDoc<'_>) -> DocBuf {
     told(before, after, Telling::Briefly)
 }
 
-/// What takes `before` to `after`, where operators did that: as MongoDB's oplog has it, whose readers look
-/// for the value that was set, and do not all know of arrays that are cut.
+/// Returns the diff of an operator update in the shape of MongoDB's oplog. Assigned values are
+/// recorded in full, because oplog consumers look for them and not all support array truncation.
 pub fn by_operators(before: RawDoc<'_>, after: RawDoc<'_>, whole: &WholeValues) -> DocBuf {
     told(before, after, Telling::Whole(whole))
 }
@@ -31,17 +32,18 @@ fn told(before: RawDoc<'_>, after: RawDoc<'_>, telling: Telling<'_>) -> DocBuf {
     out.finish()
 }
 
-/// Which nested values are told as a whole.
+/// Selects which nested values are recorded in full instead of as nested diffs.
 #[derive(Clone, Copy)]
 enum Telling<'w> {
-    /// Those of which nothing stayed.
+    /// Record a value in full only if nothing of the old value remains.
     Briefly,
-    /// These, and no others.
+    /// Record exactly the values at these paths in full.
     Whole(&'w WholeValues),
 }
 
 impl<'w> Telling<'w> {
-    /// How a change within the value of this name is told; `None` when that is told as a whole.
+    /// Returns the mode for changes inside the field `name`, or `None` if the field is recorded in
+    /// full.
     fn within(self, name: &str) -> Option<Telling<'w>> {
         match self {
             Telling::Briefly => Some(self),
@@ -54,25 +56,25 @@ impl<'w> Telling<'w> {
     }
 }
 
-/// What differs within a document.
+/// The diff of a document.
 #[derive(Default)]
 struct Fields<'a> {
     gone: Vec<RawElement<'a>>,
     other: Vec<RawElement<'a>>,
     behind: Vec<RawElement<'a>>,
     within: Vec<(RawElement<'a>, Within<'a>)>,
-    /// A field is in the place where it was.
+    /// Whether any field kept its position.
     keeps_some: bool,
 }
 
-/// What differs within an array.
+/// The diff of an array.
 #[derive(Default)]
 struct Items<'a> {
-    /// Of one that is shorter than it was.
+    /// The new length, if the array was truncated.
     length: Option<usize>,
-    /// By their places, which rise.
+    /// Changed elements, in ascending index order.
     changed: Vec<(usize, RawElement<'a>, Option<Within<'a>>)>,
-    /// Nothing was there, or something of it still is.
+    /// Whether part of the old array remains, or either version is empty.
     keeps_some: bool,
 }
 
@@ -82,8 +84,8 @@ enum Within<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// While the names are the same, values are compared. Where they are not, old fields are gone until
-    /// one has the next new name; new ones that never meet theirs come behind all others.
+    /// Compares values while the field names match. Old fields that do not match the next new name
+    /// are deleted, and new fields left unmatched are inserted at the end.
     fn between(before: RawDoc<'a>, after: RawDoc<'a>, telling: Telling<'_>) -> Fields<'a> {
         let mut found = Fields::default();
         let (mut olds, mut news) = (before.iter(), after.iter());
@@ -100,7 +102,7 @@ impl<'a> Fields<'a> {
                 }
                 None => found.gone.push(old),
             }
-            // Behind most changes all is as it was, which is seen at once.
+            // Fast path: the remaining bytes are usually identical.
             if olds.rest() == news.rest() {
                 found.keeps_some |= !olds.rest().is_empty();
                 return found;
@@ -108,7 +110,7 @@ impl<'a> Fields<'a> {
         }
         found.behind.extend(news);
         if !found.gone.is_empty() && !found.behind.is_empty() {
-            // Who comes behind the others leaves its old place by that.
+            // Inserting a field implicitly removes it from its old position.
             let names: BTreeSet<&[u8]> = found.behind.iter().map(|new| new.key_bytes()).collect();
             found.gone.retain(|old| !names.contains(old.key_bytes()));
         }
@@ -146,7 +148,7 @@ impl<'a> Fields<'a> {
 }
 
 impl<'a> Items<'a> {
-    /// `None` when there are too many.
+    /// Returns `None` if too many elements changed.
     fn between(before: RawDoc<'a>, after: RawDoc<'a>, telling: Telling<'_>) -> Option<Items<'a>> {
         let keeps_some = before.is_empty() || after.is_empty();
         let mut found = Items { keeps_some, ..Items::default() };
@@ -189,7 +191,7 @@ impl<'a> Items<'a> {
 }
 
 impl<'a> Within<'a> {
-    /// `None` for what is told as a whole.
+    /// Returns `None` if the value must be recorded in full.
     fn between(
         old: RawElement<'a>,
         new: RawElement<'a>,

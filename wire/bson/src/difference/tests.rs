@@ -8,7 +8,7 @@ fn after(before: Document, difference: Document) -> Option<Document> {
 }
 
 #[test]
-fn fields_go_change_and_come() {
+fn applies_deletes_updates_and_inserts() {
     let before = doc! {"_id": 1, "a": 1, "b": 2, "c": 3, "d": 4};
     let difference = doc! {"d": {"a": false}, "u": {"b": 5, "e": 6}, "i": {"c": 7, "f": 8}};
     let expected = doc! {"_id": 1, "b": 5, "d": 4, "e": 6, "c": 7, "f": 8};
@@ -16,7 +16,7 @@ fn fields_go_change_and_come() {
 }
 
 #[test]
-fn what_is_within_documents_and_arrays_changes_in_its_place() {
+fn applies_nested_diffs_in_place() {
     let before = doc! {"a": {"b": {"c": 1, "d": 2}, "s": 0}, "l": [1, {"x": 1}, 3, 4]};
     let difference = doc! {
         "sa": {"sb": {"u": {"c": 9}}},
@@ -27,7 +27,7 @@ fn what_is_within_documents_and_arrays_changes_in_its_place() {
 }
 
 #[test]
-fn a_binary_value_gets_a_new_tail() {
+fn replaces_binary_tail() {
     let binary = |bytes: &[u8]| crate::Binary {
         subtype: crate::BinarySubtype::Generic,
         bytes: bytes.to_vec(),
@@ -41,14 +41,14 @@ fn a_binary_value_gets_a_new_tail() {
 }
 
 #[test]
-fn an_array_grows_and_its_gaps_are_null() {
+fn array_growth_pads_with_nulls() {
     let difference = doc! {"sl": {"a": true, "u3": 4}};
     let expected = doc! {"l": [1, null, null, 4]};
     assert_eq!(after(doc! {"l": [1]}, difference), Some(expected));
 }
 
 #[test]
-fn few_bytes_do_not_fill_many_arrays() {
+fn null_padding_is_limited_across_arrays() {
     let applies = |changed: &[&str]| {
         let grown =
             |name: &&str| (format!("s{name}"), Bson::from(doc! {"a": true, "l": 1_000_000}));
@@ -61,14 +61,14 @@ fn few_bytes_do_not_fill_many_arrays() {
 }
 
 #[test]
-fn what_has_another_type_by_now_stays() {
+fn nested_diff_skips_mismatched_type() {
     let before = doc! {"a": 1, "b": [1]};
     let difference = doc! {"sa": {"u": {"x": 1}}, "sb": {"u": {"x": 1}}};
     assert_eq!(after(before.clone(), difference), Some(before));
 }
 
 #[test]
-fn what_is_not_known_is_refused() {
+fn invalid_sections_are_rejected() {
     for difference in [
         doc! {"x": {}},
         doc! {"u": 1},
@@ -82,7 +82,7 @@ fn what_is_not_known_is_refused() {
 }
 
 #[test]
-fn a_change_is_told_by_its_innermost_paths() {
+fn diff_records_innermost_changes() {
     let table = [
         (doc! {"a": 1, "b": 2}, doc! {"a": 1, "b": 3}, doc! {"u": {"b": 3}}),
         (doc! {"a": 1, "b": 2}, doc! {"b": 2}, doc! {"d": {"a": false}}),
@@ -116,7 +116,7 @@ fn whole<'a>(paths: impl IntoIterator<Item = &'a str>) -> WholeValues {
 }
 
 #[test]
-fn what_operators_made_is_told_whole_and_nothing_else_is() {
+fn operator_diff_records_replaced_values_in_full() {
     let both = || (doc! {"a": {"b": 1, "c": 1}}, doc! {"a": {"b": 2, "c": 1}});
     let table = [
         (both(), vec!["a"], doc! {"u": {"a": {"b": 2, "c": 1}}}),
@@ -142,7 +142,7 @@ fn what_operators_made_is_told_whole_and_nothing_else_is() {
 }
 
 #[test]
-fn of_many_fields_that_changed_within_some_are_told_whole() {
+fn excess_nested_diffs_become_full_values() {
     let of_value = |value: i32| {
         let fields = (0..10_005).map(|n| (n.to_string(), Bson::from(doc! {"a": value, "b": 0})));
         DocBuf::from(&fields.collect::<Document>())
@@ -155,7 +155,7 @@ fn of_many_fields_that_changed_within_some_are_told_whole() {
 }
 
 #[test]
-fn long_paths_are_noted_in_smaller_numbers() {
+fn replaced_path_components_are_limited() {
     let below = ".a".repeat(149);
     let paths: Vec<String> = (0..201).map(|n| format!("{n}{below}")).collect();
     let whole = whole(paths.iter().map(String::as_str));
@@ -186,10 +186,10 @@ fn document() -> impl Strategy<Value = Document> {
 }
 
 proptest! {
-    /// Followers patch what the leader has as a whole: one byte of difference, and members would not
-    /// have the same documents.
+    /// Followers rebuild documents from diffs, so a single wrong byte would make the replicas
+    /// diverge.
     #[test]
-    fn what_differs_makes_the_later_version_of_the_earlier_one(
+    fn applying_diff_reproduces_new_version(
         before in document(), after in document(),
         paths in proptest::collection::vec("[a-f](\\.[a-e0-2]){0,2}", 0..4),
     ) {

@@ -1,26 +1,26 @@
-//! Which values an update has made as a whole.
+//! The set of paths whose values an update replaced.
 
 use std::collections::BTreeMap;
 
-/// The paths have so many names together at most, since each takes many times its own bytes. What lies on
-/// others is told by what differs in it.
+/// Limit on the total number of path components, which bounds memory use. Further paths get nested
+/// diffs.
 const NAMES_MAX: usize = 30_000;
 
-/// The paths of values that operators have put into the place of others. One that `$set` gave is told whole
-/// to those who read of the change, however little differs in it.
+/// A trie of the paths whose values update operators replaced. Diffs record these values in full,
+/// so that consumers of the change see the whole value given to `$set`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WholeValues {
-    /// By their names and places; a value that has nothing below it is one of them.
+    /// Children by field name or array index. A leaf is a replaced value.
     below: BTreeMap<String, WholeValues>,
-    /// How many names the paths have that were added here.
+    /// The total number of components in the paths added to this node.
     names: usize,
 }
 
-/// Below a name that is on no path.
+/// The subtree of a field that is on no path.
 static NOTHING: WholeValues = WholeValues { below: BTreeMap::new(), names: 0 };
 
 impl WholeValues {
-    /// Adds the value at a path such as `a.0.b`, which does not lead through another one.
+    /// Adds a dotted path such as `a.0.b`. No other added path may be a prefix of it.
     pub fn add(&mut self, path: &str) {
         let names = self.names.saturating_add(path.split('.').count());
         if names > NAMES_MAX {
@@ -33,7 +33,7 @@ impl WholeValues {
         }
     }
 
-    /// Those within the value of a name; `None` when it is one itself.
+    /// Returns the subtree of the field `name`, or `None` if that field itself was replaced.
     pub(super) fn below(&self, name: &str) -> Option<&WholeValues> {
         match self.below.get(name) {
             Some(value) if value.below.is_empty() => None,

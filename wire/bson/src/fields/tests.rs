@@ -13,13 +13,13 @@ fn errmsg(body: crate::Document, read: fn(&mut FieldReader<'_>)) -> (i32, String
 }
 
 #[test]
-fn a_field_nobody_asked_for_is_refused() {
+fn unknown_field_is_rejected() {
     let refused = errmsg(doc! {"find": "c", "foo": 1}, |_| ());
     assert_eq!(refused, (40415, "BSON field 'find.foo' is an unknown field.".to_owned()));
 }
 
 #[test]
-fn a_field_given_twice_is_refused() {
+fn duplicate_field_is_rejected() {
     let mut builder = crate::DocBuilder::new();
     builder.append_str("find", "c").append_i32("skip", 1).append_i32("skip", 2);
     let buf = builder.finish();
@@ -28,7 +28,7 @@ fn a_field_given_twice_is_refused() {
 }
 
 #[test]
-fn a_wrong_type_names_field_and_both_types() {
+fn type_error_names_field_and_both_types() {
     let buf = DocBuf::from(&doc! {"find": "c", "filter": 3});
     let mut args = FieldReader::arguments("find", buf.as_raw().iter().skip(1)).unwrap();
     let error = args.optional_doc("filter").unwrap_err();
@@ -56,7 +56,7 @@ fn refusal(
 }
 
 #[test]
-fn refusals_name_the_document_and_the_field() {
+fn errors_name_document_and_field() {
     assert_eq!(
         refusal(doc! {"a": 1}, |_| Ok(())),
         (40415, "BSON field 'C.a' is an unknown field.".to_owned())
@@ -80,7 +80,7 @@ fn refusals_name_the_document_and_the_field() {
 }
 
 #[test]
-fn a_flag_may_be_a_number_and_null_counts_as_absent() {
+fn flags_accept_numbers_and_ignore_null() {
     let buf = DocBuf::from(&doc! {"a": 1.0, "b": 0, "c": null, "d": "x"});
     let mut fields = FieldReader::new("C", buf.as_raw()).unwrap();
     assert_eq!(fields.optional_flag("a").unwrap(), Some(true));
@@ -90,7 +90,7 @@ fn a_flag_may_be_a_number_and_null_counts_as_absent() {
 }
 
 #[test]
-fn what_is_no_number_is_in_no_range() {
+fn nan_is_out_of_range() {
     assert!(bounded("a", f64::NAN, 0.0, 1.0).is_err());
     assert!(bounded("a", 0.5, 0.0, 1.0).is_ok());
 }

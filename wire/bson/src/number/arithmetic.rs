@@ -1,15 +1,14 @@
-//! Arithmetic across the numeric types.
+//! Arithmetic across BSON's numeric types, with MongoDB's type promotion.
 //!
-//! Owns the type of a result: a decimal if either side is one, else a double if either side is one,
-//! else an integer. Two int32 give an int32, or an int64 where that is too narrow; anything with an
-//! int64 gives an int64. Where an int64 is too narrow the caller chooses: the `checked` forms refuse,
-//! as updates do, and the others widen to a double, as expressions do.
+//! The result is a decimal if either operand is, otherwise a double if either is, otherwise an
+//! integer. Two int32 operands give an int32, or an int64 on overflow. On int64 overflow the
+//! `checked` methods fail (for updates) and the operators widen to a double (for expressions).
 
 use super::Number;
 use crate::decimal::Decimal;
 use std::ops::{Add, Mul, Sub};
 
-/// Two operands brought to the type of their result.
+/// Two operands promoted to a common type.
 enum Pair {
     Integers { a: i64, b: i64, narrow: bool },
     Doubles(f64, f64),
@@ -30,9 +29,9 @@ impl Pair {
     }
 }
 
-/// One operation in each of the three arithmetics.
+/// An arithmetic operation, implemented for integers, doubles and decimals.
 struct Operation {
-    /// Exact: two int64 never overflow it.
+    /// Uses `i128`, so two int64 operands cannot overflow.
     integers: fn(i128, i128) -> i128,
     doubles: fn(f64, f64) -> f64,
     decimals: fn(Decimal, Decimal) -> Decimal,
@@ -46,7 +45,7 @@ const PRODUCT: Operation =
     Operation { integers: |a, b| a * b, doubles: |a, b| a * b, decimals: |a, b| a * b };
 
 impl Operation {
-    /// The result; `None` for an integer that no int64 holds.
+    /// Returns the result, or `None` on int64 overflow.
     fn apply(&self, a: Number, b: Number) -> Option<Number> {
         match Pair::of(a, b) {
             Pair::Integers { a, b, narrow } => {
@@ -62,7 +61,8 @@ impl Operation {
         }
     }
 
-    /// As in MongoDB both operands are doubles first, so the last digit may not be that of the exact result.
+    /// On int64 overflow, redoes the operation on doubles. Like MongoDB, converts the operands
+    /// first, so the result may not be correctly rounded.
     fn widening(&self, a: Number, b: Number) -> Number {
         let widened = || Number::Double((self.doubles)(a.to_f64(), b.to_f64()));
         self.apply(a, b).unwrap_or_else(widened)
@@ -71,7 +71,7 @@ impl Operation {
 
 impl Add for Number {
     type Output = Number;
-    /// The sum; an int64 overflow becomes a double.
+    /// Adds, widening to a double on int64 overflow.
     fn add(self, other: Number) -> Number {
         SUM.widening(self, other)
     }
@@ -79,7 +79,7 @@ impl Add for Number {
 
 impl Sub for Number {
     type Output = Number;
-    /// The difference; an int64 overflow becomes a double.
+    /// Subtracts, widening to a double on int64 overflow.
     fn sub(self, other: Number) -> Number {
         DIFFERENCE.widening(self, other)
     }
@@ -87,29 +87,30 @@ impl Sub for Number {
 
 impl Mul for Number {
     type Output = Number;
-    /// The product; an int64 overflow becomes a double.
+    /// Multiplies, widening to a double on int64 overflow.
     fn mul(self, other: Number) -> Number {
         PRODUCT.widening(self, other)
     }
 }
 
 impl Number {
-    /// The sum; `None` when an int64 overflows.
+    /// Returns the sum, or `None` on int64 overflow.
     pub fn checked_add(self, other: Number) -> Option<Number> {
         SUM.apply(self, other)
     }
 
-    /// The difference; `None` when an int64 overflows.
+    /// Returns the difference, or `None` on int64 overflow.
     pub fn checked_sub(self, other: Number) -> Option<Number> {
         DIFFERENCE.apply(self, other)
     }
 
-    /// The product; `None` when an int64 overflows.
+    /// Returns the product, or `None` on int64 overflow.
     pub fn checked_mul(self, other: Number) -> Option<Number> {
         PRODUCT.apply(self, other)
     }
 
-    /// The quotient, a double unless a decimal takes part; `None` when the divisor is zero.
+    /// Returns the quotient as a double, or as a decimal if either operand is one. Returns `None`
+    /// for a zero divisor.
     pub fn divided_by(self, divisor: Number) -> Option<Number> {
         if divisor.is_zero() {
             return None;
@@ -121,8 +122,7 @@ impl Number {
         })
     }
 
-    /// What is left after dividing toward zero, with the dividend's sign; `None` when the divisor is
-    /// zero.
+    /// Returns the remainder, which has the sign of the dividend, or `None` for a zero divisor.
     pub fn modulo(self, divisor: Number) -> Option<Number> {
         if divisor.is_zero() {
             return None;
@@ -131,7 +131,7 @@ impl Number {
             Pair::Decimals(a, b) => Number::Decimal(a % b),
             Pair::Doubles(a, b) => Number::Double(a % b),
             Pair::Integers { a, b, narrow } => {
-                // The smallest int64 by -1 is the one remainder the machine refuses: it is zero.
+                // `i64::MIN % -1` overflows; the remainder is zero.
                 let rest = a.checked_rem(b).unwrap_or(0);
                 match i32::try_from(rest) {
                     Ok(rest) if narrow => Number::Int32(rest),
@@ -141,7 +141,7 @@ impl Number {
         })
     }
 
-    /// The value without its sign; `None` for the smallest int64, whose magnitude no int64 holds.
+    /// Returns the absolute value, or `None` for `i64::MIN`.
     pub fn checked_abs(self) -> Option<Number> {
         Some(match self {
             Number::Int32(n) => match n.checked_abs() {
@@ -157,7 +157,7 @@ impl Number {
 
 impl std::ops::Neg for Number {
     type Output = Number;
-    /// The value with the other sign; the smallest int64 becomes a double.
+    /// Negates the value; `i64::MIN` becomes a double.
     fn neg(self) -> Number {
         match self {
             Number::Double(x) => Number::Double(-x),

@@ -1,7 +1,7 @@
 use super::*;
 use proptest::prelude::*;
 
-/// Type and value as text, so that a test sees both.
+/// Formats a number with its type, so that assertions compare both.
 fn shown(number: Number) -> String {
     match number {
         Number::Int32(n) => format!("int {n}"),
@@ -32,7 +32,7 @@ fn decimal(text: &str) -> Number {
 }
 
 #[test]
-fn sums_have_the_wider_type_and_overflow_to_the_next() {
+fn sums_promote_and_widen_on_overflow() {
     for (a, b, checked, widened) in [
         (int(1), int(2), "int 3", "int 3"),
         (int(i32::MAX), int(1), "long 2147483648", "long 2147483648"),
@@ -49,14 +49,14 @@ fn sums_have_the_wider_type_and_overflow_to_the_next() {
 }
 
 #[test]
-fn differences_and_products_follow_the_same_rule() {
+fn differences_and_products_widen_on_overflow() {
     assert_eq!(shown(int(i32::MIN) - int(1)), "long -2147483649");
     assert_eq!(shown(long(i64::MIN) - int(1)), "double -9.223372036854776e18");
     assert_eq!(optional(long(i64::MIN).checked_sub(int(1))), "none");
     assert_eq!(shown(int(65536) * int(65536)), "long 4294967296");
     assert_eq!(shown(long(1 << 40) * long(1 << 40)), "double 1.2089258196146292e24");
     let odd = long((1 << 53) + 1);
-    assert_eq!(shown(int(i32::MAX) * odd), "double 1.9342813104826868e25", "a double first");
+    assert_eq!(shown(int(i32::MAX) * odd), "double 1.9342813104826868e25", "operands are converted to doubles first");
     assert_eq!(optional(long(1 << 40).checked_mul(int(1 << 30))), "none");
     assert_eq!(shown(decimal("1.20") * int(2)), "decimal 2.40");
     assert_eq!(shown(-int(i32::MIN)), "long 2147483648");
@@ -65,7 +65,7 @@ fn differences_and_products_follow_the_same_rule() {
 }
 
 #[test]
-fn quotients_are_doubles_unless_a_decimal_takes_part() {
+fn division_yields_double_or_decimal() {
     for (a, b, result) in [
         (int(6), int(2), "double 3.0"),
         (long(1), int(4), "double 0.25"),
@@ -79,7 +79,7 @@ fn quotients_are_doubles_unless_a_decimal_takes_part() {
 }
 
 #[test]
-fn remainders_have_the_sign_of_the_dividend() {
+fn remainder_has_sign_of_dividend() {
     for (a, b, result) in [
         (int(-7), int(3), "int -1"),
         (int(7), long(-3), "long 1"),
@@ -94,7 +94,7 @@ fn remainders_have_the_sign_of_the_dividend() {
 }
 
 #[test]
-fn magnitudes_grow_where_they_can() {
+fn abs_widens_int32_and_fails_int64() {
     assert_eq!(optional(int(i32::MIN).checked_abs()), "long 2147483648");
     assert_eq!(optional(long(i64::MIN).checked_abs()), "none");
     assert_eq!(optional(double(-0.0).checked_abs()), "double 0.0");
@@ -102,7 +102,7 @@ fn magnitudes_grow_where_they_can() {
 }
 
 #[test]
-fn an_exact_integer_is_found_in_every_type() {
+fn exact_i64_accepts_all_numeric_types() {
     for (number, exact, truncated) in [
         (int(5), Some(5), Some(5)),
         (double(5.0), Some(5), Some(5)),
@@ -122,7 +122,7 @@ fn an_exact_integer_is_found_in_every_type() {
 }
 
 #[test]
-fn a_whole_number_is_made_of_any_other() {
+fn clamped_conversion_matches_mongodb() {
     for (number, whole) in [
         (int(7), 7),
         (double(2.9), 2),
@@ -143,7 +143,7 @@ fn a_whole_number_is_made_of_any_other() {
 }
 
 #[test]
-fn a_number_survives_the_way_through_a_value() {
+fn numbers_round_trip_through_values() {
     for number in [int(1), long(2), double(0.5), decimal("-1.50")] {
         assert_eq!(optional(Number::from_raw(number.to_raw())), shown(number));
         assert_eq!(optional(Number::from_bson(&number.to_bson())), shown(number));
@@ -153,7 +153,7 @@ fn a_number_survives_the_way_through_a_value() {
 
 proptest! {
     #[test]
-    fn integers_compare_with_doubles_as_wide_integers_do(n in any::<i64>(), near in -3i64..4) {
+    fn int64_double_comparison_is_exact(n in any::<i64>(), near in -3i64..4) {
         let x = n.saturating_add(near) as f64;
         // Every double of this size is an integer.
         prop_assume!(x.abs() > 9e15);
@@ -161,7 +161,7 @@ proptest! {
     }
 
     #[test]
-    fn a_checked_result_is_the_exact_one(a in any::<i64>(), b in any::<i64>(), cut in 0u32..64) {
+    fn checked_product_is_exact(a in any::<i64>(), b in any::<i64>(), cut in 0u32..64) {
         let (a, b) = (a >> cut, b >> cut);
         let exact = i128::from(a) * i128::from(b);
         let expected = i64::try_from(exact).ok().map(long);

@@ -7,7 +7,7 @@ fn check(bytes: &[u8]) -> Result<(), InvalidReason> {
     validate(bytes, DocumentLimits::default()).map(|_| ()).map_err(|invalid| invalid.reason)
 }
 
-/// A document around the given element bytes, with the right length.
+/// Wraps encoded elements in a document with the correct length.
 fn around(elements: &[u8]) -> Vec<u8> {
     let mut bytes = i32::try_from(elements.len() + 5).unwrap().to_le_bytes().to_vec();
     bytes.extend_from_slice(elements);
@@ -56,7 +56,7 @@ fn every_type() -> DocBuf {
 }
 
 #[test]
-fn a_document_of_every_type_is_accepted_and_read_back_whole() {
+fn every_type_is_accepted_and_readable() {
     let doc = every_type();
     let raw = validate(doc.as_bytes(), DocumentLimits::default()).unwrap();
     assert_eq!(raw.count(), 21);
@@ -66,7 +66,7 @@ fn a_document_of_every_type_is_accepted_and_read_back_whole() {
 }
 
 #[test]
-fn every_way_to_be_malformed_is_named() {
+fn malformed_input_reports_reason() {
     use InvalidReason::*;
     let length = |n: i32| n.to_le_bytes();
     let cases: Vec<(&str, Vec<u8>, InvalidReason)> = vec![
@@ -110,7 +110,7 @@ fn every_way_to_be_malformed_is_named() {
 }
 
 #[test]
-fn keys_are_looked_at_to_their_end() {
+fn keys_are_validated_to_their_end() {
     for length in 0..20 {
         let null = |end: &[u8]| around(&[&[0x0A][..], &vec![b'a'; length], end].concat());
         assert_eq!(check(&null("é\0".as_bytes())), Ok(()), "{length}");
@@ -120,7 +120,7 @@ fn keys_are_looked_at_to_their_end() {
 }
 
 #[test]
-fn nesting_is_accepted_to_the_limit_and_no_deeper() {
+fn depth_limit_is_enforced() {
     for tag in [0x03, 0x04] {
         assert_eq!(check(&nested(DEPTH_MAX + 1, tag)), Ok(()));
         let deeper = nested(DEPTH_MAX + 2, tag);
@@ -135,9 +135,9 @@ fn nesting_is_accepted_to_the_limit_and_no_deeper() {
 }
 
 #[test]
-fn empty_documents_do_not_count_as_a_level_of_a_stored_document() {
+fn empty_documents_do_not_count_as_levels() {
     for (levels, deeper) in [(180, false), (181, false), (182, true)] {
-        // The innermost of `nested` is empty.
+        // The innermost document that `nested` builds is empty.
         let bytes = nested(levels, 0x03);
         let doc = RawDoc::from_validated(&bytes);
         assert_eq!(is_nested_deeper_than(doc, STORED_LEVELS_MAX), deeper, "{levels}");
@@ -145,7 +145,7 @@ fn empty_documents_do_not_count_as_a_level_of_a_stored_document() {
 }
 
 #[test]
-fn levels_count_however_short_they_are() {
+fn minimal_size_levels_are_counted() {
     let deep = |levels: usize| {
         let innermost = around(&[0x0A, 0]);
         (1..levels).fold(innermost, |inner, _| around(&[&[0x03, 0][..], &inner].concat()))
@@ -160,7 +160,7 @@ fn levels_count_however_short_they_are() {
 }
 
 #[test]
-fn a_document_beyond_the_size_limit_is_refused_by_its_prefix_alone() {
+fn oversized_document_is_rejected_by_prefix() {
     let limits = DocumentLimits { bytes_max: 100, ..DocumentLimits::default() };
     let error = validate(&101i32.to_le_bytes(), limits).unwrap_err();
     assert_eq!(
@@ -170,7 +170,7 @@ fn a_document_beyond_the_size_limit_is_refused_by_its_prefix_alone() {
 }
 
 #[test]
-fn the_first_of_several_documents_is_split_off() {
+fn validate_first_returns_remainder() {
     let mut bytes = every_type().into_bytes();
     let length = bytes.len();
     bytes.extend_from_slice(b"more");
@@ -178,7 +178,7 @@ fn the_first_of_several_documents_is_split_off() {
     assert_eq!((doc.as_bytes().len(), rest), (length, &b"more"[..]));
 }
 
-/// Reads everything a view gives, to see that nothing panics.
+/// Decodes every value, to check that nothing panics.
 fn read_all(doc: RawDoc<'_>) -> usize {
     doc.iter()
         .map(|element| match element.value() {
@@ -192,7 +192,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn what_is_accepted_is_what_the_crate_decodes_and_survives_a_round_trip(
+    fn accepted_input_decodes_with_bson_crate(
         at in 0usize..400, byte in any::<u8>(), cut in 0usize..400,
     ) {
         let mut bytes = every_type().into_bytes();
@@ -209,7 +209,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_it_panic(bytes in vec(prop_oneof![0u8..0x20, any::<u8>()], 0..64)) {
+    fn arbitrary_bytes_do_not_panic(bytes in vec(prop_oneof![0u8..0x20, any::<u8>()], 0..64)) {
         let _ = validate(&around(&bytes), DocumentLimits::default());
         let _ = validate(&bytes, DocumentLimits::default());
         read_all(RawDoc::from_validated(&around(&bytes)));
@@ -217,14 +217,14 @@ proptest! {
 }
 
 #[test]
-fn values_of_every_type_are_written_as_they_were_read() {
+fn every_type_round_trips() {
     let (document, mut again) = (every_type(), crate::DocBuilder::new());
     document.as_raw().iter().for_each(|element| _ = again.append(element.key(), element.value()));
     assert_eq!(again.finish().as_bytes(), document.as_bytes());
 }
 
 #[test]
-fn a_decoded_value_writes_what_validation_accepts() {
+fn encoded_values_pass_validation() {
     let id = RawValue::DbPointer { namespace: "a.b", id: ObjectId::from_bytes([7; 12]) };
     for value in [id.to_bson(), Bson::Int32(1), Bson::Array(vec![Bson::Null])] {
         assert_eq!(check(DocBuf::of_value(&value).as_bytes()), Ok(()), "{value:?}");

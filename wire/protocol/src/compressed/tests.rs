@@ -1,4 +1,4 @@
-//! Compressed messages in both directions, and the bombs among them.
+//! Tests of compressed requests and replies, including decompression bombs.
 
 use super::*;
 use crate::compressor::Compressors;
@@ -51,7 +51,7 @@ fn padded(name: &str) -> Document {
 }
 
 #[test]
-fn a_message_compressed_by_another_zlib_is_opened() {
+fn external_zlib_message_is_decoded() {
     let payload = hex("789c6360000239201628c8cc4b676004b29854529218d8808cc494dccc3c06060043dd04d9");
     let request = decoded(wrapped(2013, 35, 2, &payload)).unwrap();
     assert_eq!((request.command_name(), request.database()), ("ping", "admin"));
@@ -59,14 +59,14 @@ fn a_message_compressed_by_another_zlib_is_opened() {
 }
 
 #[test]
-fn a_message_inside_noop_is_opened() {
+fn noop_compressed_message_is_decoded() {
     let payload = hex("00000000 00 1e000000 1070696e6700010000000224646200 0600000061646d696e0000");
     let request = decoded(wrapped(2013, 35, 0, &payload)).unwrap();
     assert_eq!(request.compressor(), Some(Compressor::Noop));
 }
 
 #[test]
-fn a_request_and_its_reply_travel_in_the_same_compressor() {
+fn reply_uses_request_compressor() {
     for compressor in COMPRESSING {
         for flags in [MessageFlags::NONE, MessageFlags::CHECKSUM_PRESENT] {
             let request = request(&padded("ping"), flags, compressor);
@@ -79,18 +79,18 @@ fn a_request_and_its_reply_travel_in_the_same_compressor() {
             })
             .unwrap();
             let message = out.split_off(1);
-            assert!(message.len() < 200, "{compressor:?} made {}", message.len());
+            assert!(message.len() < 200, "{compressor:?} produced {} bytes", message.len());
             let reply = ClientReply::decode(message, DecodeLimits::default()).unwrap();
             assert_eq!(reply.compressor(), Some(compressor));
             assert_eq!((reply.header().request_id, reply.header().response_to), (9, 7));
             assert_eq!(reply.body().get("ok").and_then(|ok| ok.to_bson().as_f64()), Some(1.0));
-            assert_eq!(out, [0xAA], "what stood in the buffer before is left alone");
+            assert_eq!(out, [0xAA], "earlier buffer contents must be preserved");
         }
     }
 }
 
 #[test]
-fn a_reply_that_compression_would_lengthen_stays_as_it_is() {
+fn incompressible_reply_is_sent_uncompressed() {
     let request = request(&padded("ping"), MessageFlags::NONE, Compressor::Snappy);
     let mut out = Vec::new();
     write_reply(&mut out, request.reply_to(), 9, MESSAGE_BYTES_MAX, |reply| {
@@ -102,7 +102,7 @@ fn a_reply_that_compression_would_lengthen_stays_as_it_is() {
 }
 
 #[test]
-fn commands_with_secrets_are_answered_uncompressed() {
+fn sensitive_commands_get_uncompressed_replies() {
     for name in ["hello", "isMaster", "saslStart", "saslContinue", "authenticate", "createUser"] {
         let request = request(&padded(name), MessageFlags::NONE, Compressor::Zlib);
         assert_eq!(request.compressor(), Some(Compressor::Zlib));
@@ -111,7 +111,7 @@ fn commands_with_secrets_are_answered_uncompressed() {
 }
 
 #[test]
-fn lengths_that_lie_close_the_connection() {
+fn wrong_uncompressed_size_closes_connection() {
     let plain = vec![0; 4096];
     for compressor in [Compressor::Noop, Compressor::Snappy, Compressor::Zlib, Compressor::Zstd] {
         let payload = compressor.compress(&plain).unwrap();
@@ -133,7 +133,7 @@ fn lengths_that_lie_close_the_connection() {
 }
 
 #[test]
-fn damaged_payloads_close_the_connection() {
+fn corrupt_payload_closes_connection() {
     let plain: Vec<u8> = (0..=255).cycle().take(4096).collect();
     for compressor in COMPRESSING {
         let payload = compressor.compress(&plain).unwrap();
@@ -147,19 +147,19 @@ fn damaged_payloads_close_the_connection() {
 }
 
 #[test]
-fn compression_inside_compression_closes_the_connection() {
+fn nested_compression_closes_connection() {
     let message = wrapped(OpCode::Compressed.number(), 1, 0, &[0]);
     assert_eq!(decoded(message), Err(Rejected::Closed(Violation::NestedCompression)));
 }
 
 #[test]
-fn an_op_code_that_is_unknown_stays_unknown_inside_compression() {
+fn unknown_inner_op_code_closes_connection() {
     let rejected = decoded(wrapped(999, 1, 0, &[0]));
     assert_eq!(rejected, Err(Rejected::Closed(Violation::OpCode(999))));
 }
 
 #[test]
-fn a_cut_wrapper_closes_the_connection() {
+fn truncated_wrapper_closes_connection() {
     let whole = wrapped(2013, 0, 0, &[]);
     for length in 16..PAYLOAD_AT {
         let mut cut = whole[..length].to_vec();
@@ -170,7 +170,7 @@ fn a_cut_wrapper_closes_the_connection() {
 }
 
 #[test]
-fn only_the_compressors_a_connection_lets_in_are_opened() {
+fn disabled_compressors_are_rejected() {
     let message = wrapped(2013, 35, 2, &Compressor::Zlib.compress(&[0; 35]).unwrap());
     let limits = DecodeLimits { compressors: Compressors::NONE, ..DecodeLimits::default() };
     let closed = Err(Rejected::Closed(Violation::Compressor(2)));
@@ -187,7 +187,7 @@ fn only_the_compressors_a_connection_lets_in_are_opened() {
 }
 
 #[test]
-fn the_limit_of_a_connection_holds_for_what_comes_out() {
+fn size_limit_applies_after_decompression() {
     let payload = Compressor::Zlib.compress(&[0; 5000]).unwrap();
     let limits = DecodeLimits { message_bytes_max: 4096, ..DecodeLimits::default() };
     let rejected = decode(wrapped(2013, 5000, 2, &payload), limits);

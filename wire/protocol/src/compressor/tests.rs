@@ -1,10 +1,10 @@
-//! The codecs against themselves.
+//! Round-trip tests of the compression codecs.
 
 use super::*;
 use proptest::prelude::*;
 
 #[test]
-fn ids_and_names_are_those_of_the_handshake() {
+fn ids_and_names_match_protocol() {
     for (id, name) in [(0, "noop"), (1, "snappy"), (2, "zlib"), (3, "zstd")] {
         let compressor = Compressor::from_id(id).unwrap();
         assert_eq!((compressor.id(), compressor.name()), (id, name));
@@ -15,7 +15,7 @@ fn ids_and_names_are_those_of_the_handshake() {
 }
 
 #[test]
-fn a_set_holds_what_was_put_in() {
+fn set_contains_collected_compressors() {
     let set: Compressors = [Compressor::Snappy, Compressor::Zstd].into_iter().collect();
     let held: Vec<_> = Compressor::ALL.into_iter().filter(|&c| set.contains(c)).collect();
     assert_eq!(held, [Compressor::Snappy, Compressor::Zstd]);
@@ -24,7 +24,7 @@ fn a_set_holds_what_was_put_in() {
 }
 
 #[test]
-fn the_densest_input_of_each_codec_is_believed() {
+fn best_compression_ratio_is_accepted() {
     let zeros = vec![0; 1_000_000];
     for compressor in Compressor::ALL {
         let dense = compressor.compress(&zeros).unwrap();
@@ -33,7 +33,7 @@ fn the_densest_input_of_each_codec_is_believed() {
 }
 
 #[test]
-fn an_announced_length_no_input_can_yield_is_not_believed() {
+fn impossible_ratio_is_rejected() {
     assert!(!Compressor::Noop.can_yield(10, 11));
     assert!(!Compressor::Snappy.can_yield(10, 221));
     assert!(!Compressor::Zlib.can_yield(10, 10_321));
@@ -41,7 +41,7 @@ fn an_announced_length_no_input_can_yield_is_not_believed() {
 
 proptest! {
     #[test]
-    fn what_is_compressed_comes_back(
+    fn compression_round_trips(
         data in prop_oneof![
             proptest::collection::vec(any::<u8>(), 0..5000),
             proptest::collection::vec(0u8..3, 0..5000),
@@ -58,7 +58,7 @@ proptest! {
     }
 
     #[test]
-    fn noise_is_never_decompressed_to_more_than_announced(
+    fn random_input_never_exceeds_declared_size(
         noise in proptest::collection::vec(any::<u8>(), 0..200),
         length in 0usize..500,
     ) {

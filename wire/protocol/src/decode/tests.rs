@@ -1,4 +1,4 @@
-//! Requests as they arrive, and every lie a message can tell.
+//! Decoding tests for valid and malformed requests.
 
 use super::*;
 use crate::{MsgRequest, QueryRequest};
@@ -14,7 +14,7 @@ fn hex(text: &str) -> Vec<u8> {
     digits.chunks(2).map(byte).collect()
 }
 
-/// A whole message from what follows its length.
+/// Builds a message from hex digits, prepending its length.
 fn framed(rest: &str) -> Vec<u8> {
     let rest = hex(rest);
     let mut message = i32::try_from(rest.len() + 4).unwrap().to_le_bytes().to_vec();
@@ -22,7 +22,7 @@ fn framed(rest: &str) -> Vec<u8> {
     message
 }
 
-/// An OP_MSG with these flags and sections, request id 7.
+/// Builds an OP_MSG with request id 7 from hex flags and sections.
 fn op_msg(flags: &str, sections: &str) -> Vec<u8> {
     framed(&format!("07000000 00000000 dd070000 {flags} {sections}"))
 }
@@ -34,12 +34,12 @@ fn decoded(message: Vec<u8>) -> Result<Request, Rejected> {
 fn refusal(message: Vec<u8>) -> MessageRefusal {
     match decoded(message) {
         Err(Rejected::Refused(refusal)) => refusal,
-        other => panic!("expected a refusal: {other:?}"),
+        other => panic!("expected a rejection: {other:?}"),
     }
 }
 
 #[test]
-fn an_op_msg_is_sliced_into_its_command_and_database() {
+fn op_msg_yields_command_and_database() {
     let request = decoded(op_msg("00000000", &format!("00 {PING}"))).unwrap();
     assert_eq!(request.request_id(), 7);
     assert_eq!(request.kind(), RequestKind::Msg);
@@ -51,7 +51,7 @@ fn an_op_msg_is_sliced_into_its_command_and_database() {
 }
 
 #[test]
-fn a_field_is_taken_out_of_the_command_and_all_else_stays() {
+fn take_field_preserves_other_fields() {
     let mut request = decoded(op_msg("00000000", &format!("00 {PING}"))).unwrap();
     assert_eq!(request.take_field("x"), None);
     let taken = request.take_field("$db").unwrap();
@@ -61,7 +61,7 @@ fn a_field_is_taken_out_of_the_command_and_all_else_stays() {
 }
 
 #[test]
-fn a_checksum_that_is_not_checked_is_passed_over_and_not_answered_with_one() {
+fn disabled_checksums_are_skipped_and_not_echoed() {
     let limits = DecodeLimits { checksums: false, ..DecodeLimits::default() };
     for checksum in ["0b1bb50f", "00000000"] {
         let message = op_msg("01000000", &format!("00 {PING} {checksum}"));
@@ -72,7 +72,7 @@ fn a_checksum_that_is_not_checked_is_passed_over_and_not_answered_with_one() {
 }
 
 #[test]
-fn any_command_may_come_in_a_query_where_that_is_wanted() {
+fn legacy_mode_allows_any_op_query_command() {
     let body = DocBuf::from(&doc! {"find": "c"});
     let query = QueryRequest {
         request_id: 1,
@@ -91,14 +91,14 @@ fn any_command_may_come_in_a_query_where_that_is_wanted() {
 }
 
 #[test]
-fn an_op_msg_with_a_true_checksum_is_let_in() {
-    // the last four bytes come from another implementation of CRC-32C
+fn valid_checksum_is_accepted() {
+    // The checksum was computed with an independent CRC-32C implementation.
     let message = op_msg("01000000", &format!("00 {PING} 0b1bb50f"));
     assert_eq!(decoded(message).unwrap().command_name(), "ping");
 }
 
 #[test]
-fn flags_that_may_be_ignored_are_and_known_ones_are_told() {
+fn flags_are_parsed_and_optional_bits_ignored() {
     let sections = format!("00 {PING}");
     for (flags, more_to_come, exhaust_allowed) in [
         ("00000000", false, false),
@@ -114,7 +114,7 @@ fn flags_that_may_be_ignored_are_and_known_ones_are_told() {
 }
 
 #[test]
-fn document_sequences_come_before_or_after_the_body() {
+fn sequences_may_precede_or_follow_body() {
     let sequence = "01 16000000 646f637300 0500000000 08000000 0a 7800 00";
     for sections in [format!("{sequence} 00 {PING}"), format!("00 {PING} {sequence}")] {
         let request = decoded(op_msg("00000000", &sections)).unwrap();
@@ -128,7 +128,7 @@ fn document_sequences_come_before_or_after_the_body() {
 }
 
 #[test]
-fn a_request_is_owned_and_may_move_to_another_thread() {
+fn request_is_owned_and_send() {
     fn assert_static_send<T: 'static + Send + Sync>() {}
     assert_static_send::<Request>();
     let message = op_msg("00000000", &format!("00 {PING}"));
@@ -137,7 +137,7 @@ fn a_request_is_owned_and_may_move_to_another_thread() {
 }
 
 #[test]
-fn wrong_contents_are_answered_and_the_connection_goes_on() {
+fn invalid_content_gets_error_reply() {
     let docs = "01 09000000 646f637300";
     let other = "01 0a000000 6f7468657200";
     let body_with_docs = "16000000 02 24646200 02000000 6100 0a 646f637300 00";
@@ -183,7 +183,7 @@ fn wrong_contents_are_answered_and_the_connection_goes_on() {
 }
 
 #[test]
-fn the_messages_of_refusals_are_those_clients_know() {
+fn error_messages_match_mongodb() {
     for (sections, message) in [
         ("", "OP_MSG messages must have a body"),
         ("04", "Unknown section kind 4"),
@@ -195,12 +195,12 @@ fn the_messages_of_refusals_are_those_clients_know() {
 }
 
 #[test]
-fn a_refused_message_whose_sender_does_not_listen_gets_no_answer() {
+fn rejected_more_to_come_gets_no_reply() {
     assert_eq!(refusal(op_msg("02000000", "")).reply_to, None);
 }
 
 #[test]
-fn a_message_too_short_for_its_checksum_is_answered() {
+fn missing_checksum_gets_error_reply() {
     for sections in ["", "00", "00000000"] {
         let refusal = refusal(op_msg("01000000", sections));
         assert_eq!(refusal.error.code(), Code::Location(51252), "{sections}");
@@ -208,7 +208,7 @@ fn a_message_too_short_for_its_checksum_is_answered() {
 }
 
 #[test]
-fn breaches_of_protocol_close_the_connection() {
+fn protocol_violations_close_connection() {
     let ping = format!("00 {PING}");
     let three = "01 09000000 646f637300 01 06000000 6100 01 06000000 6200";
     let cases: Vec<(&str, Vec<u8>, Violation)> = vec![
@@ -243,7 +243,7 @@ fn breaches_of_protocol_close_the_connection() {
 }
 
 #[test]
-fn a_message_of_another_length_than_it_says_is_never_decoded() {
+fn length_mismatch_closes_connection() {
     let message = op_msg("00000000", &format!("00 {PING}"));
     for wrong in [&message[..message.len() - 1], &[message.as_slice(), &[0]].concat(), &[]] {
         let rejected = decoded(wrong.to_vec()).unwrap_err();
@@ -252,7 +252,7 @@ fn a_message_of_another_length_than_it_says_is_never_decoded() {
 }
 
 #[test]
-fn a_message_over_the_connections_limit_is_closed() {
+fn oversized_message_closes_connection() {
     let message = op_msg("00000000", &format!("00 {PING}"));
     let limits = |message_bytes_max| DecodeLimits { message_bytes_max, ..DecodeLimits::default() };
     assert!(decode(message.clone(), limits(51)).is_ok());
@@ -260,7 +260,7 @@ fn a_message_over_the_connections_limit_is_closed() {
 }
 
 #[test]
-fn a_document_over_the_limit_is_named_by_its_size() {
+fn oversized_document_error_reports_size() {
     let length = 16 * 1024 * 1024 + 16 * 1024 + 1;
     let mut message = framed("07000000 00000000 dd070000 00000000 00");
     message.extend_from_slice(&i32::try_from(length).unwrap().to_le_bytes());
@@ -275,7 +275,7 @@ fn a_document_over_the_limit_is_named_by_its_size() {
     );
 }
 
-/// An OP_QUERY, request id 7.
+/// Builds an OP_QUERY with request id 7.
 fn op_query(
     namespace: &str,
     number_to_return: i32,
@@ -290,7 +290,7 @@ fn op_query(
 }
 
 #[test]
-fn an_op_query_is_sliced_into_its_command_and_database() {
+fn op_query_yields_command_and_database() {
     let message = framed(
         "07000000 00000000 d4070000 04000000 61646d696e2e24636d6400 00000000 ffffffff \
          13000000 10 69734d617374657200 01000000 00",
@@ -303,7 +303,7 @@ fn an_op_query_is_sliced_into_its_command_and_database() {
 }
 
 #[test]
-fn an_op_query_may_wrap_its_command() {
+fn op_query_command_may_be_wrapped() {
     for wrapper in ["$query", "query"] {
         let body = doc! {wrapper: {"ismaster": 1}, "$readPreference": {"mode": "secondary"}};
         let request = decoded(op_query("db.$cmd", 1, 0, &body)).unwrap();
@@ -314,7 +314,7 @@ fn an_op_query_may_wrap_its_command() {
 }
 
 #[test]
-fn every_command_of_the_handshake_may_come_in_an_op_query() {
+fn op_query_accepts_handshake_commands() {
     for name in ["hello", "isMaster", "ismaster", "saslStart", "saslContinue", "authenticate"] {
         let request = decoded(op_query("admin.$cmd", -1, 0, &doc! {name: 1})).unwrap();
         assert_eq!(request.command_name(), name);
@@ -322,7 +322,7 @@ fn every_command_of_the_handshake_may_come_in_an_op_query() {
 }
 
 #[test]
-fn other_op_queries_are_refused_in_an_op_reply() {
+fn invalid_op_query_gets_op_reply_error() {
     let hello = doc! {"hello": 1};
     let cases = [
         (op_query("admin.$cmd", -1, 0, &doc! {"find": "c"}), Code::UnsupportedOpQueryCommand),
@@ -341,7 +341,7 @@ fn other_op_queries_are_refused_in_an_op_reply() {
 }
 
 #[test]
-fn an_unsupported_op_query_command_is_told_to_upgrade() {
+fn unsupported_op_query_suggests_driver_upgrade() {
     let error = refusal(op_query("admin.$cmd", -1, 0, &doc! {"find": "c"})).error;
     assert_eq!(
         (error.code().number(), error.code().name().as_ref()),
@@ -355,7 +355,7 @@ fn an_unsupported_op_query_command_is_told_to_upgrade() {
 }
 
 #[test]
-fn queries_and_get_mores_of_old_get_a_query_failure() {
+fn legacy_reads_get_query_failure() {
     let get_more = framed("07000000 00000000 d5070000 00000000 612e6200 00000000 0000000000000000");
     for (message, name) in
         [(op_query("a.b", 0, 0, &doc! {}), "OP_QUERY"), (get_more, "OP_GET_MORE")]
@@ -375,7 +375,7 @@ fn queries_and_get_mores_of_old_get_a_query_failure() {
 }
 
 #[test]
-fn a_debug_line_of_a_request_shows_no_field_values() {
+fn debug_output_omits_field_values() {
     let body = DocBuf::from(&doc! {"createUser": "u", "pwd": "secret", "$db": "admin"});
     let mut message = Vec::new();
     let body = body.as_raw();
@@ -386,7 +386,7 @@ fn a_debug_line_of_a_request_shows_no_field_values() {
 }
 
 #[test]
-fn a_cut_message_never_decodes_to_a_request() {
+fn truncated_message_is_rejected() {
     let whole = op_msg("00000000", &format!("01 0e000000 646f637300 0500000000 00 {PING}"));
     for length in 16..whole.len() {
         let mut cut = whole[..length].to_vec();

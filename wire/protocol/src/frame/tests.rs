@@ -1,10 +1,10 @@
-//! Streams cut at every place, and the memory they may take.
+//! Tests of message framing and the receive buffer's memory use.
 
 use super::*;
 use crate::header::MESSAGE_BYTES_MAX;
 use proptest::prelude::*;
 
-/// A message of `length` bytes that are all `fill` after the length.
+/// Builds a message of `length` bytes, filled with `fill` after the length prefix.
 fn message(length: usize, fill: u8) -> Vec<u8> {
     let mut message = i32::try_from(length).unwrap().to_le_bytes().to_vec();
     message.resize(length, fill);
@@ -16,7 +16,7 @@ fn drain(frames: &mut FrameBuffer) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn progress_tells_what_is_missing() {
+fn progress_reports_missing_bytes() {
     let message = message(20, 1);
     for (received, expected) in [
         (0, FrameProgress::Missing(16)),
@@ -30,7 +30,7 @@ fn progress_tells_what_is_missing() {
 }
 
 #[test]
-fn a_message_may_arrive_byte_by_byte() {
+fn message_may_arrive_byte_by_byte() {
     let mut frames = FrameBuffer::new();
     let message = message(100, 1);
     for (n, &byte) in message.iter().enumerate() {
@@ -43,7 +43,7 @@ fn a_message_may_arrive_byte_by_byte() {
 }
 
 #[test]
-fn many_messages_may_arrive_at_once_with_a_part_of_the_next() {
+fn pipelined_messages_are_split() {
     let mut frames = FrameBuffer::new();
     let messages = [message(16, 1), message(40, 2), message(17, 3)];
     let last = message(50, 4);
@@ -56,7 +56,7 @@ fn many_messages_may_arrive_at_once_with_a_part_of_the_next() {
 }
 
 #[test]
-fn a_lone_message_is_handed_out_and_taken_back_without_a_copy() {
+fn single_message_reuses_buffer() {
     let mut frames = FrameBuffer::new();
     frames.room().extend_from_slice(&message(100, 1));
     let first = frames.next_message(MESSAGE_BYTES_MAX).unwrap().unwrap();
@@ -68,21 +68,21 @@ fn a_lone_message_is_handed_out_and_taken_back_without_a_copy() {
 }
 
 #[test]
-fn a_large_buffer_is_not_kept() {
+fn large_buffer_is_not_recycled() {
     let mut frames = FrameBuffer::new();
     frames.recycle(Vec::with_capacity(READ_BYTES_MAX + 1));
     assert!(frames.room().capacity() <= READ_BYTES_MAX);
 }
 
 #[test]
-fn an_announced_length_alone_allocates_little() {
+fn declared_length_allocates_little() {
     let mut frames = FrameBuffer::new();
     frames.room().extend_from_slice(&message(48_000_000, 0)[..16]);
     assert!(frames.room().capacity() <= 16 + READ_BYTES_MAX);
 }
 
 #[test]
-fn a_large_message_grows_its_buffer_in_few_steps_and_not_past_its_end() {
+fn large_message_buffer_grows_in_few_steps() {
     let length = 20_000_000;
     let mut frames = FrameBuffer::new();
     let mut received = 0;
@@ -92,7 +92,7 @@ fn a_large_message_grows_its_buffer_in_few_steps_and_not_past_its_end() {
     while received < length {
         let room = frames.room();
         let take = (room.capacity() - room.len()).min(32 * 1024);
-        assert!(take > 0, "a read always has room");
+        assert!(take > 0, "a read must have spare capacity");
         room.resize(room.len() + take, 0);
         if received == 0 {
             room[..16].copy_from_slice(&next);
@@ -103,12 +103,12 @@ fn a_large_message_grows_its_buffer_in_few_steps_and_not_past_its_end() {
         capacities.insert(room.capacity());
     }
     assert!(capacities.len() < 10, "{capacities:?}");
-    assert_eq!(received, length, "no byte beyond the message was asked for");
+    assert_eq!(received, length, "no capacity may be reserved past the message");
     assert_eq!(frames.next_message(MESSAGE_BYTES_MAX).unwrap().unwrap().len(), length);
 }
 
 #[test]
-fn a_read_has_room_even_when_messages_wait() {
+fn read_has_capacity_with_pending_messages() {
     let mut frames = FrameBuffer::new();
     frames.room().extend_from_slice(&message(READ_BYTES_MIN, 1));
     let room = frames.room();
@@ -116,7 +116,7 @@ fn a_read_has_room_even_when_messages_wait() {
 }
 
 #[test]
-fn a_length_out_of_bounds_is_seen_behind_a_good_message() {
+fn invalid_length_after_valid_message_is_detected() {
     let mut frames = FrameBuffer::new();
     frames.room().extend_from_slice(&[message(16, 1), vec![15, 0, 0, 0]].concat());
     assert!(frames.next_message(MESSAGE_BYTES_MAX).unwrap().is_some());
@@ -125,7 +125,7 @@ fn a_length_out_of_bounds_is_seen_behind_a_good_message() {
 }
 
 #[test]
-fn an_idle_connection_can_give_its_memory_back() {
+fn shrink_releases_spare_capacity() {
     let mut frames = FrameBuffer::new();
     frames.room().extend_from_slice(&[message(16, 1), message(20, 2)[..5].to_vec()].concat());
     let first = frames.next_message(MESSAGE_BYTES_MAX).unwrap().unwrap();
@@ -138,7 +138,7 @@ fn an_idle_connection_can_give_its_memory_back() {
 
 proptest! {
     #[test]
-    fn however_a_stream_is_cut_the_same_messages_come_out(
+    fn framing_is_independent_of_read_boundaries(
         lengths in proptest::collection::vec(16usize..3000, 1..12),
         cuts in proptest::collection::vec(1usize..4000, 1..40),
         recycled in any::<bool>(),
@@ -168,7 +168,7 @@ proptest! {
 }
 
 #[test]
-fn a_message_that_is_skipped_is_answered_and_the_next_one_is_read() {
+fn skipped_message_is_answered_and_discarded() {
     let mut skipped = message(100_000, 0);
     skipped[12..16].copy_from_slice(&2013_i32.to_le_bytes());
     let mut unanswered = skipped.clone();
@@ -185,7 +185,7 @@ fn a_message_that_is_skipped_is_answered_and_the_next_one_is_read() {
             let mut got = Vec::new();
             for part in rest.chunks(1000) {
                 let room = frames.room();
-                assert!(room.capacity() <= READ_BYTES_MAX, "nothing of it is kept");
+                assert!(room.capacity() <= READ_BYTES_MAX, "a skipped message must not be buffered");
                 room.extend_from_slice(part);
                 got.extend(drain(&mut frames));
             }
@@ -195,7 +195,7 @@ fn a_message_that_is_skipped_is_answered_and_the_next_one_is_read() {
 }
 
 #[test]
-fn a_message_of_which_nothing_is_known_cannot_be_skipped() {
+fn skip_requires_complete_header() {
     let mut frames = FrameBuffer::new();
     frames.room().extend_from_slice(&message(100, 0)[..15]);
     assert!(frames.skip_message(CommandError::bad_value("too much")).is_none());

@@ -7,7 +7,7 @@ use crate::{DecodeLimits, decode};
 use proptest::prelude::*;
 use quire_bson::{DocBuf, Document, DocumentLimits, RawDoc, doc, validate};
 
-/// A part of an old message.
+/// A field of a legacy message.
 enum Part {
     Int(i32),
     Long(i64),
@@ -43,7 +43,7 @@ fn served(message: Vec<u8>) -> Result<Request, Rejected> {
 fn refusal(message: Vec<u8>) -> MessageRefusal {
     match served(message) {
         Err(Rejected::Refused(refusal)) => refusal,
-        other => panic!("it gave {other:?}"),
+        other => panic!("expected a rejection: {other:?}"),
     }
 }
 
@@ -59,7 +59,7 @@ const OLD: &[OpCode] = &[
 ];
 
 #[test]
-fn every_old_message_becomes_the_command_of_today() {
+fn legacy_messages_translate_to_commands() {
     let wrapped = doc! {
         "$query": {"a": 1}, "$orderby": {"a": -1}, "$hint": "a_1", "$comment": "why",
         "$maxTimeMS": 5, "$readPreference": {"mode": "nearest"},
@@ -132,7 +132,7 @@ fn every_old_message_becomes_the_command_of_today() {
 }
 
 #[test]
-fn flags_of_a_query_tell_whether_a_secondary_may_answer_and_all_batches_are_wanted() {
+fn query_flags_set_secondary_ok_and_exhaust() {
     for (flags, secondary_ok, exhaust) in [(0, false, false), (4, true, false), (64, false, true)] {
         let parts = [Int(flags), Name("d.c"), Int(0), Int(0), Doc(doc! {})];
         let request = served(message(OpCode::Query, &parts)).unwrap();
@@ -142,7 +142,7 @@ fn flags_of_a_query_tell_whether_a_secondary_may_answer_and_all_batches_are_want
 }
 
 #[test]
-fn what_cannot_be_read_is_refused_by_those_that_answer() {
+fn only_malformed_reads_get_replies() {
     let unknown = doc! {"$query": {}, "$explain": true};
     let table = [
         (OpCode::Query, vec![Int(0), Name("d"), Int(0), Int(0), Doc(doc! {})], true),
@@ -165,13 +165,13 @@ fn what_cannot_be_read_is_refused_by_those_that_answer() {
 }
 
 #[test]
-fn old_op_codes_are_served_only_where_that_is_wanted() {
+fn legacy_op_codes_are_disabled_by_default() {
     let parts = [Int(0), Name("d.c"), Doc(doc! {"_id": 1})];
     let refused = decode(message(OpCode::Insert, &parts), DecodeLimits::default());
     assert_eq!(refused, Err(Rejected::Closed(Violation::LegacyOpCode("OP_INSERT"))));
 }
 
-/// What a query's client reads: flags, cursor, where the documents begin, and the documents.
+/// Encodes a reply and returns its flags, cursor id, `startingFrom` and documents.
 fn reply(request: &Request, answer: &Document) -> (i32, i64, i32, Vec<Document>) {
     let mut out = vec![9; 3];
     write_reply(&mut out, request.reply_to(), 8, MESSAGE_BYTES_MAX, |reply| {
@@ -198,7 +198,7 @@ fn reply(request: &Request, answer: &Document) -> (i32, i64, i32, Vec<Document>)
 }
 
 #[test]
-fn the_documents_of_a_cursor_and_errors_are_answered_in_the_old_form() {
+fn batches_and_errors_use_op_reply_format() {
     let parts = [Int(STREAM), Name("d.c"), Int(0), Int(2), Doc(doc! {})];
     let request = served(message(OpCode::Query, &parts)).unwrap();
     let batch = vec![doc! {"_id": 1}, doc! {"_id": 2}];
@@ -212,7 +212,7 @@ fn the_documents_of_a_cursor_and_errors_are_answered_in_the_old_form() {
 }
 
 #[test]
-fn a_stream_goes_on_until_its_cursor_ends() {
+fn exhaust_continues_until_cursor_ends() {
     let parts = [Int(STREAM), Name("d.c.e"), Int(0), Int(2), Doc(doc! {})];
     let query = served(message(OpCode::Query, &parts)).unwrap();
     let answer = |field: &str, id: i64| {
@@ -235,7 +235,7 @@ fn a_stream_goes_on_until_its_cursor_ends() {
 
 proptest! {
     #[test]
-    fn noise_behind_an_old_header_is_a_valid_request_or_refused(
+    fn random_legacy_body_is_valid_or_rejected(
         op_code in prop::sample::select(OLD),
         flags in any::<i32>(),
         noise in prop::collection::vec(any::<u8>(), 0..200),

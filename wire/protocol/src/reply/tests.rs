@@ -1,4 +1,4 @@
-//! Replies byte by byte, and what a client reads from them.
+//! Tests of reply encoding.
 
 use super::*;
 use crate::header::MESSAGE_BYTES_MAX;
@@ -25,20 +25,20 @@ fn written(reply_to: ReplyTo) -> Vec<u8> {
 }
 
 #[test]
-fn an_op_msg_reply_has_these_bytes() {
+fn op_msg_reply_encoding() {
     let expected = hex(&format!("26000000 09000000 07000000 dd070000 00000000 00 {OK}"));
     assert_eq!(written(ReplyTo::msg(7, MessageFlags::NONE, None)), expected);
 }
 
 #[test]
-fn a_request_with_a_checksum_is_answered_with_one() {
-    // the last four bytes come from another implementation of CRC-32C
+fn checksummed_request_gets_checksummed_reply() {
+    // The checksum was computed with an independent CRC-32C implementation.
     let expected = hex(&format!("2a000000 09000000 07000000 dd070000 01000000 00 {OK} da31c4ce"));
     assert_eq!(written(ReplyTo::msg(7, MessageFlags::CHECKSUM_PRESENT, None)), expected);
 }
 
 #[test]
-fn an_op_reply_has_these_bytes() {
+fn op_reply_encoding() {
     let expected = hex(&format!(
         "35000000 09000000 07000000 01000000 08000000 0000000000000000 00000000 01000000 {OK}"
     ));
@@ -46,7 +46,7 @@ fn an_op_reply_has_these_bytes() {
 }
 
 #[test]
-fn replies_to_pipelined_requests_stand_one_behind_the_other() {
+fn pipelined_replies_are_concatenated() {
     let mut out = written(ReplyTo::msg(7, MessageFlags::CHECKSUM_PRESENT, None));
     let first = out.len();
     write_reply(&mut out, ReplyTo::msg(8, MessageFlags::NONE, None), 10, MESSAGE_BYTES_MAX, ok)
@@ -58,7 +58,7 @@ fn replies_to_pipelined_requests_stand_one_behind_the_other() {
 }
 
 #[test]
-fn an_exhaust_stream_announces_more_and_each_reply_answers_the_last() {
+fn exhaust_replies_chain_response_ids() {
     let reply_to = ReplyTo::msg(7, MessageFlags::EXHAUST_ALLOWED, None);
     let mut out = Vec::new();
     let open = OpenReply::begin(&mut out, reply_to, 9, true);
@@ -75,7 +75,7 @@ fn an_exhaust_stream_announces_more_and_each_reply_answers_the_last() {
 }
 
 #[test]
-fn a_reply_over_the_limit_leaves_the_buffer_as_it_was() {
+fn oversized_reply_leaves_buffer_unchanged() {
     let reply_to = ReplyTo::msg(7, MessageFlags::CHECKSUM_PRESENT, None);
     let mut out = vec![1, 2, 3];
     let result = write_reply(&mut out, reply_to, 9, 41, ok);
@@ -86,7 +86,7 @@ fn a_reply_over_the_limit_leaves_the_buffer_as_it_was() {
 }
 
 #[test]
-fn a_body_may_follow_the_buffer_unless_something_is_done_with_it() {
+fn external_body_requires_verbatim_reply() {
     let begin = |reply_to| {
         let mut out = vec![1, 2, 3];
         let open = OpenReply::begin(&mut out, reply_to, 9, false);

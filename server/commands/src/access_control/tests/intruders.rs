@@ -1,4 +1,4 @@
-//! Who has no password, or the wrong one, and tries all the same.
+//! Tests for attempts to bypass authentication and authorisation.
 
 use super::{SHA256, code, connect, guarded};
 use crate::FAMILIES;
@@ -15,7 +15,7 @@ const UNAUTHORIZED: i32 = 13;
 const AUTHENTICATION_FAILED: i32 = 18;
 
 #[test]
-fn no_command_runs_for_a_stranger_but_those_by_which_he_becomes_known() {
+fn unauthenticated_client_runs_only_public_commands() {
     let (rig, _root) = guarded();
     let stranger = rig.connect().for_tests();
     for command in FAMILIES.iter().flat_map(|family| family.iter()).map(|one| &one.properties) {
@@ -28,14 +28,14 @@ fn no_command_runs_for_a_stranger_but_those_by_which_he_becomes_known() {
         for name in [command.name].iter().chain(command.aliases) {
             let refused = stranger.refused("admin", doc! { *name: 1 });
             assert_eq!(refused.0, UNAUTHORIZED, "{name}");
-            // Nobody but the server knows it by another spelling.
+            // A different capitalisation must not bypass the check.
             let shouted = stranger.refused("admin", doc! { name.to_uppercase(): 1 });
             assert!([UNAUTHORIZED, 59].contains(&shouted.0), "{name}: {shouted:?}");
         }
     }
 }
 
-/// The messages by which `root` logs in, and the answer to the second.
+/// Authenticates as `root` and returns the two SASL commands that an eavesdropper would see.
 fn overheard(client: &Rig) -> (Document, Document) {
     let (asking, first) = ScramAsking::begin(SHA256, ("root", "secret"), "nonce").unwrap();
     let options = doc! { "skipEmptyExchange": true };
@@ -50,18 +50,18 @@ fn overheard(client: &Rig) -> (Document, Document) {
 }
 
 #[test]
-fn who_has_overheard_a_login_cannot_repeat_it() {
+fn scram_replay_fails() {
     let (rig, _) = guarded();
     let (begin, go_on) = overheard(&rig.connect());
     let thief = rig.connect();
     thief.ok("admin", begin);
     assert_eq!(thief.refused("admin", go_on.clone()).0, AUTHENTICATION_FAILED);
-    assert_eq!(thief.refused("admin", go_on).0, 17, "one guess for each beginning");
+    assert_eq!(thief.refused("admin", go_on).0, 17, "each conversation allows only one proof");
     assert_eq!(code(&thief, doc! { "find": "c" }), UNAUTHORIZED);
 }
 
 #[test]
-fn who_is_known_stays_who_he_is_while_he_begins_to_be_another() {
+fn pending_authentication_keeps_current_user() {
     let (_, root) = guarded();
     let client = connect(&root, "u", &["read"]);
     let (_, first) = ScramAsking::begin(SHA256, ("root", "guess"), "n").unwrap();
@@ -77,7 +77,7 @@ fn who_is_known_stays_who_he_is_while_he_begins_to_be_another() {
 }
 
 #[test]
-fn a_handshake_tells_nobody_which_users_there_are() {
+fn handshake_does_not_reveal_users() {
     let (rig, _) = guarded();
     let ask = |user: &str| {
         let reply = rig.connect().ok("admin", doc! { "hello": 1, "saslSupportedMechs": user });
@@ -100,7 +100,7 @@ fn a_handshake_tells_nobody_which_users_there_are() {
     assert_eq!(salt_of("nobody").len(), salt_of("root").len());
 }
 
-/// A user who may do everything with `mine`, and nothing with `secret` beside it.
+/// Connects as a user with full access to `db.mine` and `db.v`, and none to `db.secret`.
 fn narrow(root: &Rig) -> Rig {
     let own = doc! { "db": "db", "collection": "mine" };
     let view = doc! { "db": "db", "collection": "v" };
@@ -127,7 +127,7 @@ fn narrow(root: &Rig) -> Rig {
 }
 
 #[test]
-fn there_is_no_way_round_to_what_one_may_not_read() {
+fn indirect_access_requires_privileges() {
     let (_, root) = guarded();
     let client = narrow(&root);
     let lookup = || doc! { "$lookup": { "from": "secret", "as": "x", "pipeline": [] } };
@@ -182,12 +182,12 @@ fn there_is_no_way_round_to_what_one_may_not_read() {
         assert_eq!(client.refused("admin", rename).0, UNAUTHORIZED, "{from} to {to}");
     }
     let half = doc! { "collMod": "v", "viewOn": null, "pipeline": [lookup()] };
-    assert_eq!(client.refused("db", half).0, 72, "what it stands on is to be said too");
+    assert_eq!(client.refused("db", half).0, 72, "changing the pipeline also requires viewOn");
     assert_eq!(first_batch(&client.ok("db", doc! { "find": "v" })), [doc! { "_id": 2 }]);
 }
 
 #[test]
-fn what_others_have_running_is_theirs() {
+fn other_users_sessions_and_operations_are_protected() {
     let (_, root) = guarded();
     let (a, b) = (connect(&root, "a", &["readWrite"]), connect(&root, "b", &["readWrite"]));
     let session = a.ok("admin", doc! { "startSession": 1 });
@@ -211,7 +211,7 @@ fn what_others_have_running_is_theirs() {
     }
     let own = doc! { "aggregate": 1, "cursor": {}, "pipeline": [{ "$listLocalSessions": {} }] };
     assert_eq!(first_batch(&b.ok("admin", own)), []);
-    // Who may nothing is somebody, and no more.
+    // A user without roles is authenticated but has no privileges.
     root.ok("admin", doc! { "createUser": "none", "pwd": "p", "roles": [] });
     let none = root.connect_as("none", "p");
     assert_eq!(code(&none, doc! { "find": "c" }), UNAUTHORIZED);
@@ -219,7 +219,7 @@ fn what_others_have_running_is_theirs() {
 }
 
 #[test]
-fn who_may_know_how_queries_look_hears_no_names() {
+fn transformed_query_stats_privilege_hides_identifiers() {
     let (_, root) = guarded();
     let resource = doc! { "cluster": true };
     let privilege = doc! { "resource": resource, "actions": ["queryStatsReadTransformed"] };
@@ -237,7 +237,7 @@ fn who_may_know_how_queries_look_hears_no_names() {
 }
 
 #[test]
-fn who_says_that_he_names_no_collection_reads_none_behind_it() {
+fn collectionless_sub_pipeline_is_authorised() {
     let (_, root) = guarded();
     root.ok("admin", doc! { "createUser": "none", "pwd": "p", "roles": [] });
     let none = root.connect_as("none", "p");
@@ -256,7 +256,7 @@ fn who_says_that_he_names_no_collection_reads_none_behind_it() {
 }
 
 #[test]
-fn nobody_gets_into_a_session_by_naming_another_user_behind_himself() {
+fn duplicate_uid_in_lsid_is_rejected() {
     let (_, root) = guarded();
     let (a, b) = (connect(&root, "a", &["readWrite"]), connect(&root, "b", &["readWrite"]));
     let mut command = DocBuilder::new();
@@ -273,7 +273,7 @@ fn nobody_gets_into_a_session_by_naming_another_user_behind_himself() {
 }
 
 #[test]
-fn who_may_not_read_any_more_does_not_read_on_either() {
+fn get_more_fails_after_role_revocation() {
     let (_, root) = guarded();
     let client = connect(&root, "u", &["read"]);
     let documents: Vec<Document> = (0..5).map(|n| doc! { "_id": n }).collect();
@@ -288,7 +288,7 @@ fn who_may_not_read_any_more_does_not_read_on_either() {
 }
 
 #[test]
-fn a_stranger_does_not_set_the_time_of_a_set() {
+fn unauthenticated_cluster_time_is_ignored() {
     let (rig, root) = guarded();
     let time = doc! { "clusterTime": Timestamp { time: 2_000_000_000, increment: 1 } };
     let ping = DocBuf::from(&doc! { "ping": 1, "$clusterTime": time });

@@ -1,4 +1,4 @@
-//! Who may read the figures on the status page.
+//! Tests for access control on the HTTP status page.
 
 use super::guarded;
 use base64::Engine;
@@ -8,7 +8,7 @@ use quire_rig::Rig;
 use quire_security::access::admit_reader;
 
 #[test]
-fn figures_are_for_those_who_may_run_server_status() {
+fn status_page_requires_server_status_privilege() {
     let (rig, root) = guarded();
     for (user, roles) in [("collector", vec!["clusterMonitor"]), ("reader", vec![])] {
         root.ok("admin", doc! {"createUser": user, "pwd": "p:q", "roles": roles});
@@ -27,6 +27,6 @@ fn figures_are_for_those_who_may_run_server_status() {
     }
     for said in [None, Some(""), Some("Basic"), Some("Basic ?"), Some("Bearer YTpi")] {
         assert!(!admits(&rig, said), "{said:?}");
-        assert!(admits(&Rig::new(), said), "nobody is asked there");
+        assert!(admits(&Rig::new(), said), "no credentials are needed without access control");
     }
 }

@@ -1,4 +1,4 @@
-//! Roles as their users and their queries see them.
+//! Tests for `$$USER_ROLES` and for roles as `rolesInfo` and `connectionStatus` report them.
 
 use super::{connect, guarded};
 use quire_bson::{Bson, Document, bson, doc};
@@ -15,7 +15,7 @@ fn only(reply: &Document, list: &str) -> Document {
 }
 
 #[test]
-fn a_view_shows_each_user_what_is_for_his_roles_now() {
+fn view_filters_by_current_user_roles() {
     let (_, root) = guarded();
     let privilege = doc! {"resource": {"db": "db", "collection": "v"}, "actions": ["find"]};
     root.ok("db", doc! {"createRole": "staff", "privileges": [privilege], "roles": []});
@@ -34,7 +34,7 @@ fn a_view_shows_each_user_what_is_for_his_roles_now() {
 }
 
 #[test]
-fn nobody_has_no_roles_and_a_validator_asks_for_none() {
+fn user_roles_is_empty_unauthenticated_and_invalid_in_validator() {
     let rig = Rig::new();
     assert_eq!(user_roles(&rig), bson!([]));
     let validator = doc! {"$expr": {"$in": ["root", "$$USER_ROLES.role"]}};
@@ -42,7 +42,7 @@ fn nobody_has_no_roles_and_a_validator_asks_for_none() {
 }
 
 #[test]
-fn a_built_in_role_brings_privileges_and_no_other_roles() {
+fn built_in_role_inherits_no_roles() {
     let (_, root) = guarded();
     assert_eq!(user_roles(&root), bson!([{"_id": "admin.root", "role": "root", "db": "admin"}]));
     let status = root.ok("admin", doc! {"connectionStatus": 1});
@@ -55,7 +55,7 @@ fn a_built_in_role_brings_privileges_and_no_other_roles() {
 }
 
 #[test]
-fn who_asks_for_restrictions_is_told_that_there_are_none() {
+fn empty_restrictions_are_reported() {
     let (_, root) = guarded();
     for (command, list) in [("usersInfo", "users"), ("rolesInfo", "roles")] {
         let asked = doc! {command: "root", "showAuthenticationRestrictions": true};

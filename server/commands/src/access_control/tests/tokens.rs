@@ -1,4 +1,4 @@
-//! Users for whom an identity provider vouches.
+//! Tests for OIDC authentication (`MONGODB-OIDC`).
 
 use super::code;
 use quire_bson::{DocBuf, Document, RawDoc, doc};
@@ -14,14 +14,15 @@ const PROVIDER: &str = r#"[{
     "requestScopes": ["groups"], "authorizationClaim": "groups"
 }]"#;
 
-/// The first second of the clock in tests.
+/// The test clock's start time, in seconds.
 const NOW: i64 = 1_767_225_600;
 
 fn believing(provider: &TestProvider) -> Rig {
     believing_as(PROVIDER, provider)
 }
 
-/// A guarded server that believes this provider. Its group `dev` may write to `db`.
+/// Starts a server with access control that trusts this identity provider. Its group `dev` may
+/// write to `db`.
 fn believing_as(described: &str, provider: &TestProvider) -> Rig {
     let rig = Rig::guarded_with(&[
         ("authenticationMechanisms", "SCRAM-SHA-256,MONGODB-OIDC"),
@@ -53,7 +54,7 @@ fn start(said: Document) -> Document {
 }
 
 #[test]
-fn who_is_vouched_for_gets_in_for_as_long_as_that_holds() {
+fn valid_token_authenticates_until_expiry() {
     let provider = TestProvider::new("k");
     let client = believing(&provider).connect();
     let insert = || doc! {"insert": "c", "documents": [{}]};
@@ -78,7 +79,7 @@ fn who_is_vouched_for_gets_in_for_as_long_as_that_holds() {
 }
 
 #[test]
-fn the_audit_log_is_told_of_a_token_what_its_provider_is_set_to_have_told() {
+fn audit_log_includes_configured_claims() {
     let provider = TestProvider::new("k");
     let chosen =
         PROVIDER.replace("\"clientId\"", "\"logClaims\": [\"groups\", \"none\"], \"clientId\"");
@@ -97,7 +98,7 @@ fn the_audit_log_is_told_of_a_token_what_its_provider_is_set_to_have_told() {
 }
 
 #[test]
-fn who_has_no_token_is_told_where_to_get_one() {
+fn human_flow_returns_provider_details() {
     let provider = TestProvider::new("k");
     let client = believing(&provider).connect();
     let told = client.ok("$external", start(doc! {"n": "ada"}));
@@ -113,19 +114,19 @@ fn who_has_no_token_is_told_where_to_get_one() {
 }
 
 #[test]
-fn nobody_else_vouches_for_anybody() {
+fn invalid_tokens_are_rejected() {
     let provider = TestProvider::new("k");
     let rig = believing(&provider);
     let good = claims("db", NOW + 300);
     for (why, token) in [
-        ("another key of that name", TestProvider::new("k").sign(&good)),
-        ("a key that is not published", TestProvider::new("other").sign(&good)),
-        ("it is for somebody else", provider.sign(&claims("web", NOW + 300))),
-        ("its time is over", provider.sign(&claims("db", NOW))),
-        ("another provider", provider.sign(&good.replace("id.example", "other.example"))),
-        ("it names nobody", provider.sign(&good.replace("sub", "who"))),
-        ("it says nothing of roles", provider.sign(&good.replace("groups", "teams"))),
-        ("it is no token", "a.b.c".to_owned()),
+        ("wrong key with a known key id", TestProvider::new("k").sign(&good)),
+        ("unpublished key", TestProvider::new("other").sign(&good)),
+        ("JWT audience mismatch", provider.sign(&claims("web", NOW + 300))),
+        ("expired", provider.sign(&claims("db", NOW))),
+        ("unknown issuer", provider.sign(&good.replace("id.example", "other.example"))),
+        ("no principal claim", provider.sign(&good.replace("sub", "who"))),
+        ("no authorization claim", provider.sign(&good.replace("groups", "teams"))),
+        ("malformed token", "a.b.c".to_owned()),
     ] {
         let client = rig.connect();
         assert_eq!(client.refused("$external", start(doc! {"jwt": token})).0, 18, "{why}");
@@ -137,7 +138,7 @@ fn nobody_else_vouches_for_anybody() {
     assert_eq!(unasked.refused("$external", start(doc! {"jwt": token})).0, 334);
 }
 
-/// The names of the keys that are believed.
+/// Returns the ids of the trusted signing keys.
 fn shown_keys(root: &Rig) -> Vec<String> {
     let listed = root.ok("admin", doc! {"oidcListKeys": 1});
     let of_provider = listed.get_document("keySets").unwrap().get_document(ISSUER).unwrap();
@@ -146,7 +147,7 @@ fn shown_keys(root: &Rig) -> Vec<String> {
 }
 
 #[test]
-fn operators_see_the_keys_of_a_provider_and_have_it_asked_again() {
+fn keys_can_be_listed_and_refreshed() {
     let root = believing(&TestProvider::new("k")).connect_as("root", "secret");
     assert_eq!(shown_keys(&root), ["k"]);
     for kept in keep_provider_keys(root.server.security()) {
@@ -159,5 +160,5 @@ fn operators_see_the_keys_of_a_provider_and_have_it_asked_again() {
     root.host.web.lock().clear();
     let (code, why) = root.refused("admin", doc! {"oidcRefreshKeys": 1});
     assert!(code == 96 && why.contains(ISSUER), "{code} {why}");
-    assert_eq!(shown_keys(&root), ["next"], "they count until it answers again");
+    assert_eq!(shown_keys(&root), ["next"], "a failed refresh must keep the cached keys");
 }

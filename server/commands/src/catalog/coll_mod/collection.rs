@@ -1,4 +1,4 @@
-//! What `collMod` changes of a collection or view as a whole.
+//! The collection and view options of `collMod`.
 
 use super::super::create::{
     LEVELS, actions, append_images, append_whole, capped_size, check_encryption_is_enforced,
@@ -14,7 +14,7 @@ use quire_errors::{CommandError, Result};
 use quire_query::Constants;
 use std::sync::Arc;
 
-/// The options that a request names.
+/// The collection options that a `collMod` request changes.
 #[derive(Debug, Default)]
 pub struct CollectionChange {
     view_on: Option<String>,
@@ -24,10 +24,10 @@ pub struct CollectionChange {
     action: Option<String>,
     capped_size: Option<i64>,
     capped_max: Option<i64>,
-    /// Of a clustered collection or a time series; none within is `off`.
+    /// `expireAfterSeconds` of a clustered or time series collection; `Some(None)` means `"off"`.
     expire_after: Option<Option<i64>>,
     keeps_images: Option<bool>,
-    /// How long the buckets of a time series are.
+    /// The new bucket span of a time series.
     bucket_span: Option<time_series::AskedSpan>,
 }
 
@@ -105,7 +105,7 @@ impl CollectionChange {
         self.validator.is_some() || self.level.is_some() || self.action.is_some()
     }
 
-    /// Checks what it takes long to check, before the catalogue is changed.
+    /// Runs the expensive validation of a view pipeline before the catalog change starts.
     pub fn check_pipeline(
         &self,
         server: &Server,
@@ -122,7 +122,7 @@ impl CollectionChange {
         }
     }
 
-    /// Refuses what a view or a collection does not have.
+    /// Rejects options that do not apply to this type of collection or view.
     fn check_kind(&self, there: &Collection) -> Result<()> {
         let is_for_rows =
             self.is_about_caps() || self.is_about_validation() || self.keeps_images.is_some();
@@ -130,7 +130,7 @@ impl CollectionChange {
             return Err(invalid(format!("option not supported on the view {}", there.namespace)));
         }
         if !there.is_view() && self.is_about_views() {
-            return Err(invalid("'viewOn' and 'pipeline' are only for views"));
+            return Err(invalid("'viewOn' and 'pipeline' are only supported on views"));
         }
         let is_series = there.time_series().is_some();
         if is_series && is_for_rows {
@@ -177,7 +177,7 @@ impl CollectionChange {
         let options = self.merged(there.options.as_raw())?;
         let mut effects = Vec::new();
         if let Some((series, index)) = series.zip(there.indexes.first()) {
-            // Measurements expire by their time.
+            // Time series expiry is implemented by a TTL on the time index.
             let spec = series.time_index(options.as_raw().get("expireAfterSeconds"));
             if spec != index.spec.document {
                 let (collection, index) = (there.id, index.id);
@@ -188,7 +188,7 @@ impl CollectionChange {
         Ok(effects)
     }
 
-    /// The options as they will be, in the order in which `create` keeps them.
+    /// Returns the collection's options with the changes applied.
     fn merged(&self, before: RawDoc<'_>) -> Result<DocBuf> {
         let mut b = DocBuilder::new();
         for element in before {

@@ -1,4 +1,4 @@
-//! What `collMod` changes of an index.
+//! The index options of `collMod`.
 
 use super::super::index_spec::{expire_after, same_pattern};
 use super::invalid;
@@ -11,7 +11,7 @@ use quire_execution::index_build::{Duplicate, find_duplicates};
 use quire_execution::local_failure;
 use std::sync::Arc;
 
-/// How many values that stand in the way of uniqueness are shown.
+/// Maximum number of duplicate keys reported when a conversion to a unique index fails.
 const VIOLATIONS_MAX: usize = 1000;
 
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ enum Wanted {
     Key(DocBuf),
 }
 
-/// The index a request names, and the options that change.
+/// The index that a `collMod` request names, and the options to change.
 #[derive(Clone, Debug)]
 pub struct IndexChange {
     wanted: Wanted,
@@ -28,7 +28,7 @@ pub struct IndexChange {
     hidden: Option<bool>,
     prepare_unique: Option<bool>,
     unique: bool,
-    /// It is to be unique no longer.
+    /// `forceNonUnique`: remove the unique constraint.
     not_unique: bool,
 }
 
@@ -74,12 +74,12 @@ impl IndexChange {
         })
     }
 
-    /// True when the index is to become unique.
+    /// Returns whether the index is being converted to a unique index.
     pub fn converts(&self) -> bool {
         self.unique
     }
 
-    /// True when nothing else of it is to change.
+    /// Returns whether conversion to unique is the only change.
     pub fn only_converts(&self) -> bool {
         let others = [self.hidden, self.prepare_unique];
         self.unique && self.expire_after.is_none() && others.iter().all(Option::is_none)
@@ -119,7 +119,7 @@ impl IndexChange {
         }
     }
 
-    /// The effect, and the old and new values for the reply.
+    /// Plans the index change and appends the old and new values to the reply.
     pub fn plan(&self, collection: &Collection, reply: &mut DocBuilder) -> Result<Option<Effect>> {
         let index = self.find(collection)?;
         self.check(collection, &index)?;
@@ -196,7 +196,7 @@ impl IndexChange {
             if self.hidden.is_some() && collection.option("clusteredIndex").is_some() {
                 return Err(CommandError::location(
                     6_011_800,
-                    "the clustered index cannot be hidden or shown",
+                    "the 'hidden' option is not supported on a clustered index",
                 ));
             }
             if self.hidden == Some(true) {
@@ -231,7 +231,7 @@ impl IndexChange {
     }
 }
 
-/// A specification with one option set, or without it.
+/// Returns an index specification with one option set, or removed if `value` is `None`.
 fn with(spec: &DocBuf, name: &str, value: Option<RawValue<'_>>) -> DocBuf {
     let mut b = DocBuilder::new();
     let mut value = value;
@@ -248,8 +248,8 @@ fn with(spec: &DocBuf, name: &str, value: Option<RawValue<'_>>) -> DocBuf {
     b.finish()
 }
 
-/// Refuses to make an index unique that holds a value twice. No new ones can come: the index is
-/// prepared to be unique, which writers respect.
+/// Fails if the index contains duplicate keys. `prepareUnique` prevents writers from adding new
+/// ones meanwhile.
 pub async fn check_unique(
     context: &Context<'_>,
     collection: &Arc<Collection>,
@@ -290,7 +290,7 @@ pub async fn check_unique(
     Err(redacted(error.with_extra(extra.finish().into_bytes())))
 }
 
-/// The `_id`s of documents that share a value, each in a document of its own.
+/// Returns the `{_id}` of each document that shares a duplicate key.
 fn ids(
     context: &Context<'_>,
     collection: &Collection,

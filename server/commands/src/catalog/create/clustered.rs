@@ -1,12 +1,14 @@
-//! The `clusteredIndex` option of `create`. Collections are clustered by `_id` anyway; one that says so
-//! has no other index there, and its documents can expire by it.
+//! The `clusteredIndex` option of `create`.
+//!
+//! Ordinary collections are already stored in `_id` order. A clustered collection additionally has
+//! no separate `_id` index and can expire documents by `_id`.
 
 use super::options::{AskedCap, invalid};
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::number;
 
-/// Reads the option as it is shown again, and refuses what does not go with it.
+/// Parses the option into its normalised form and rejects incompatible options.
 pub(super) fn read(
     arguments: &mut FieldReader<'_>,
     cap: &AskedCap,
@@ -31,7 +33,7 @@ pub(super) fn read(
         RawValue::Boolean(false) => Ok(None),
         value if value.is_number() || value.as_bool().is_some() => refuse(
             5_979_703,
-            "'clusteredIndex: true' is for the buckets of time series collections",
+            "'clusteredIndex: true' is only supported on time-series buckets collections",
         ),
         other => Err(arguments.wrong_type("clusteredIndex", other, "[bool, object]")),
     }

@@ -1,14 +1,14 @@
-//! The `encryptedFields` option of `create`. There are no such collections yet, but a client is told first what
-//! else is wrong with its wish.
+//! The `encryptedFields` option of `create` (Queryable Encryption). It is validated as in MongoDB
+//! and then rejected as unsupported.
 
 use super::options::{AskedCap, unsupported};
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// The subtype of binary data that are a UUID.
+/// The BSON binary subtype for UUIDs.
 const UUID: u8 = 4;
 
-/// Reads the option; true where it is given.
+/// Validates the option and returns whether it is present.
 pub(super) fn read(arguments: &mut FieldReader<'_>) -> Result<bool> {
     let Some(option) = arguments.optional_doc("encryptedFields")? else { return Ok(false) };
     let mut option = FieldReader::arguments("create.encryptedFields", option)?;
@@ -36,7 +36,7 @@ fn check_field(field: RawDoc<'_>) -> Result<()> {
     field.finish()
 }
 
-/// The refusal of a collection that is to have such fields.
+/// Returns the error for creating a collection with encrypted fields.
 pub(super) fn refusal(cap: &AskedCap, is_plain: bool, in_a_set: bool) -> CommandError {
     let refused = |code, text: &str| CommandError::location(code, text);
     if cap.capped {

@@ -1,5 +1,5 @@
-//! The `idIndex` option of `create`, by which copies of collections bring the index on `_id` along. It
-//! has to be the one that every collection has.
+//! The `idIndex` option of `create`, with which restores specify the `_id` index. It must match the
+//! default `_id` index.
 
 use super::super::index_spec;
 use super::options::invalid;
@@ -9,7 +9,7 @@ use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::number;
 use std::sync::Arc;
 
-/// What such an index may say.
+/// The fields allowed in an `_id` index specification.
 const OPTIONS: [&str; 5] = ["v", "key", "name", "ns", "collation"];
 
 pub(super) fn check(
@@ -45,11 +45,11 @@ pub(super) fn check(
         ));
     }
     if spec.get("v").is_some_and(|v| v.is_number() && as_exact_i64(v).is_none()) {
-        return Err(CommandError::bad_value("The version of an index has to be a whole number"));
+        return Err(CommandError::bad_value("The index version 'v' must be an integer"));
     }
     let constants = Arc::new(Constants::default());
     let fits = match index_spec::parse(spec, order, &constants) {
-        // Of a kind that is not there yet, which an index on `_id` could not be either.
+        // An unsupported index type cannot be an `_id` index either.
         Err(error) if error.code() == Code::CommandNotSupported => false,
         parsed => parsed?.order == *order && is_on_id(spec),
     };

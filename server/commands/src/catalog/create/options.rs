@@ -1,7 +1,7 @@
-//! The options of `create`: which are legal together, and how they are kept.
+//! Parsing, validation and normalisation of the options of `create`.
 //!
-//! Options are kept in MongoDB's order and with its number types, because `listCollections` shows
-//! them again and a second `create` is compared with them.
+//! Options are stored in MongoDB's order and with its number types, because `listCollections`
+//! returns them and a repeated `create` is compared with them.
 
 use super::super::index_spec::expire_after;
 use super::super::view_definition::ViewDefinition;
@@ -16,18 +16,18 @@ use quire_query::filter::Filter;
 use quire_query::{Constants, ValueOrder, Vocabulary};
 use std::sync::Arc;
 
-/// The most bytes a capped collection may have: a petabyte.
+/// Maximum size of a capped collection: 1 PiB.
 const CAPPED_BYTES_MAX: i64 = 1 << 50;
 
-/// What `create` was asked for.
+/// The parsed options of `create`.
 #[derive(Debug)]
 pub struct CreateOptions {
-    /// The options as `listCollections` shows them.
+    /// The normalised options, as `listCollections` returns them.
     pub shown: DocBuf,
     pub view: Option<ViewDefinition>,
     capped: bool,
     pub is_series: bool,
-    /// The order in which queries compare that ask for none.
+    /// The default collation.
     pub order: ValueOrder,
 }
 
@@ -111,8 +111,8 @@ impl CreateOptions {
     }
 
     pub fn layout(&self) -> Layout {
-        // By a collation `_id`s may be equal whose bytes, the keys of rows, are not. Those of a time series
-        // need not differ.
+        // The `_id` bytes cannot be the row key if a collation makes different bytes equal, or in a
+        // time series, where `_id` need not be unique.
         let is_by_revision = self.capped || self.is_series || self.order.collation().is_some();
         match (&self.view, is_by_revision) {
             (Some(_), _) => Layout::View,
@@ -126,7 +126,7 @@ pub(super) fn invalid(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::InvalidOptions, message)
 }
 
-/// The order of a collection that is given one. Unlike that of a query it has to say something.
+/// Parses a collection's default collation. Unlike a query's, it must not be empty.
 fn read_collation(spec: Option<RawDoc<'_>>) -> Result<ValueOrder> {
     let collation = spec.map(quire_query::collation).transpose()?;
     Ok(ValueOrder::new(collation.flatten()))
@@ -150,8 +150,7 @@ fn read_view(arguments: &mut FieldReader<'_>) -> Result<Option<ViewDefinition>> 
     }
 }
 
-/// Whether documents are to be kept for change streams as they were before each change; `None` where
-/// nothing is said of it.
+/// Parses `changeStreamPreAndPostImages`. Returns `None` if it is absent.
 pub fn read_images(arguments: &mut FieldReader<'_>) -> Result<Option<bool>> {
     let Some(images) = arguments.optional_doc(Collection::IMAGES)? else { return Ok(None) };
     let mut images = FieldReader::arguments(Collection::IMAGES, images)?;
@@ -160,12 +159,13 @@ pub fn read_images(arguments: &mut FieldReader<'_>) -> Result<Option<bool>> {
     Ok(Some(enabled))
 }
 
-/// Where they are not kept the option is not shown.
+/// Appends `changeStreamPreAndPostImages: {enabled: true}`. When disabled, the option is omitted
+/// instead.
 pub fn append_images(b: &mut DocBuilder) {
     b.append_with(Collection::IMAGES, |b| _ = b.append_bool("enabled", true));
 }
 
-/// How much a collection may hold, as it was asked for.
+/// The requested capped collection options.
 pub(super) struct AskedCap {
     pub capped: bool,
     pub size: Option<i64>,
@@ -206,7 +206,7 @@ impl AskedCap {
     }
 }
 
-/// The size of a capped collection, if it can be one.
+/// Validates the size of a capped collection.
 pub fn capped_size(size: i64) -> Result<i64> {
     if !(1..=CAPPED_BYTES_MAX).contains(&size) {
         return Err(CommandError::bad_value(format!(
@@ -216,7 +216,7 @@ pub fn capped_size(size: i64) -> Result<i64> {
     Ok(size)
 }
 
-/// Appends a number as int32 where it fits, as MongoDB shows it.
+/// Appends an integer as int32 if it fits, as MongoDB does.
 pub fn append_whole(b: &mut DocBuilder, name: &str, value: i64) {
     match i32::try_from(value) {
         Ok(small) => b.append_i32(name, small),
@@ -224,7 +224,8 @@ pub fn append_whole(b: &mut DocBuilder, name: &str, value: i64) {
     };
 }
 
-/// Options with which `listCollections` shows the buckets of a time series. Who copies them gives them back.
+/// Ignores the options that `listCollections` reports for time series buckets and that restore
+/// tools send back.
 fn ignore_of_buckets(arguments: &mut FieldReader<'_>) {
     if matches!(arguments.peek("clusteredIndex"), Some(RawValue::Boolean(true))) {
         arguments.ignore("clusteredIndex");
@@ -232,7 +233,7 @@ fn ignore_of_buckets(arguments: &mut FieldReader<'_>) {
     arguments.ignore("validator");
 }
 
-/// Options that change nothing: every collection has an index on `_id`.
+/// Accepts legacy options that have no effect, and rejects `autoIndexId: false`.
 fn read_ignored(arguments: &mut FieldReader<'_>) -> Result<()> {
     if arguments.optional_flag("autoIndexId")? == Some(false) {
         return Err(invalid("collections without an index on _id are not supported"));
@@ -242,8 +243,7 @@ fn read_ignored(arguments: &mut FieldReader<'_>) -> Result<()> {
     Ok(())
 }
 
-/// After how many seconds documents go: those of a time series, or of a clustered collection whose `_id`s are
-/// dates.
+/// Parses `expireAfterSeconds`, which only time series and clustered collections support.
 fn read_expiry(arguments: &mut FieldReader<'_>, expires: bool) -> Result<Option<i64>> {
     let given = arguments.take("expireAfterSeconds").filter(|value| !is_absent(*value));
     let Some(value) = given else { return Ok(None) };
@@ -261,10 +261,10 @@ fn read_expiry(arguments: &mut FieldReader<'_>, expires: bool) -> Result<Option<
     Ok(Some(i64::from(seconds)))
 }
 
-/// A number of seconds that stands for never.
+/// The `expireAfterSeconds` value that means never.
 const NEVER: i64 = 0x7FFF_FFFF;
 
-/// Refuses to let measurements expire that are older than any.
+/// Rejects a time series `expireAfterSeconds` that reaches back before the Unix epoch.
 pub fn check_series_expiry(seconds: i64, now_millis: i64) -> Result<()> {
     let now = now_millis / 1000;
     if seconds <= now || seconds == NEVER {
@@ -276,20 +276,20 @@ pub fn check_series_expiry(seconds: i64, now_millis: i64) -> Result<()> {
     )))
 }
 
-/// Reads a number of seconds, or `off`, which is `None`.
+/// Parses a number of seconds, or `"off"` as `None`.
 pub fn expiry(
     value: RawValue<'_>,
     wrong_type: impl FnOnce() -> CommandError,
 ) -> Result<Option<i64>> {
     match value {
         RawValue::String("off") => Ok(None),
-        RawValue::String(_) => Err(invalid("'expireAfterSeconds' has to be a number or 'off'")),
+        RawValue::String(_) => Err(invalid("'expireAfterSeconds' must be a number or 'off'")),
         _ if value.is_number() => expire_after(value).map(|n| Some(i64::from(n))),
         _ => Err(wrong_type()),
     }
 }
 
-/// Settings of MongoDB's storage engines have no meaning here and are shown as they were given.
+/// Validates and stores MongoDB storage engine options, which have no effect in Quire.
 fn read_storage(arguments: &mut FieldReader<'_>, b: &mut DocBuilder) -> Result<()> {
     let own = arguments.optional_doc("storageEngine")?;
     let of_indexes = arguments.optional_doc("indexOptionDefaults")?;
@@ -302,7 +302,7 @@ fn read_storage(arguments: &mut FieldReader<'_>, b: &mut DocBuilder) -> Result<(
         arguments.finish()?;
     }
     for (name, settings) in [("storageEngine", own), ("indexOptionDefaults", of_indexes)] {
-        // An empty one says nothing, and a second `create` may leave it out.
+        // Omit empty settings, so that a repeated `create` without them still matches.
         if let Some(settings) = settings.filter(|settings| !settings.is_empty()) {
             b.append_doc(name, settings);
         }
@@ -310,10 +310,10 @@ fn read_storage(arguments: &mut FieldReader<'_>, b: &mut DocBuilder) -> Result<(
     Ok(())
 }
 
-/// What `validationLevel` may be.
+/// The allowed values of `validationLevel`.
 pub const LEVELS: &[&str] = &["off", "strict", "moderate"];
 
-/// What `validationAction` may be in a release of MongoDB.
+/// Returns the allowed values of `validationAction` in the emulated version.
 pub fn actions(vocabulary: Vocabulary) -> &'static [&'static str] {
     match vocabulary {
         Vocabulary::Of8_0 => &["error", "warn"],
@@ -321,7 +321,7 @@ pub fn actions(vocabulary: Vocabulary) -> &'static [&'static str] {
     }
 }
 
-/// Appends the validator with its level and action; true when there is any of them.
+/// Validates and appends the validator, level and action. Returns whether any of them was given.
 fn read_validation(
     namespace: &Namespace,
     arguments: &mut FieldReader<'_>,
@@ -365,7 +365,7 @@ pub fn check_encryption_is_enforced(
     Ok(())
 }
 
-/// Refuses a validator that could not be asked about documents.
+/// Rejects a validator that does not parse, or that is on a system collection or internal database.
 pub fn check_validator(
     namespace: &Namespace,
     validator: RawDoc<'_>,
@@ -383,7 +383,7 @@ pub fn check_validator(
         .map_err(|error| error.context("Parsing of collection validator failed"))
 }
 
-/// A value that must be one of a few.
+/// Checks that a value is one of `allowed`.
 pub fn enumeration<'v>(field: &str, value: &'v str, allowed: &[&str]) -> Result<&'v str> {
     if allowed.contains(&value) {
         return Ok(value);

@@ -1,7 +1,7 @@
-//! Indexes that a transaction makes.
+//! `createIndexes` in a multi-document transaction.
 //!
-//! Owns over which collections it may: those that it has made itself and not written to. There is nothing to
-//! build then, and nobody else who would have to know.
+//! Allowed only on an empty collection that the transaction created, so no index build or
+//! coordination is needed.
 
 use super::{built, count_with, missing_in, nothing_to_do};
 use crate::catalog::{listed, target};

@@ -4,10 +4,11 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::TimeSeries;
 use quire_errors::{Code, CommandError, Result};
 
-/// Translates the specification of an index on buckets into the one that the user gave for the time series.
+/// Converts an index specification on the buckets collection to the equivalent one on the time
+/// series.
 pub(super) fn on_measurements(series: TimeSeries<'_>, spec: RawDoc<'_>) -> Result<DocBuf> {
     let mut b = DocBuilder::new();
-    // mongod keeps the original of every index that involves measured values.
+    // mongod stores `originalSpec` for every index on measurement fields.
     let original = spec.get("originalSpec").and_then(RawValue::as_document);
     for option in original.unwrap_or(spec) {
         match (option.key(), option.value()) {

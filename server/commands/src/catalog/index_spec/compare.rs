@@ -1,4 +1,4 @@
-//! When a new index is one that is there already, and when it is in the way of one.
+//! Detects whether a requested index duplicates or conflicts with an existing one.
 
 use quire_bson::{DocBuf, RawDoc, RawValue, compare_docs, shell_text};
 use quire_documents::{Index, IndexSpec};
@@ -7,28 +7,29 @@ use quire_query::Constants;
 use quire_query::filter::Filter;
 use std::sync::Arc;
 
-/// Longer filters are compared as they stand: who changes the catalogue keeps others waiting.
+/// Larger partial filters are compared without normalisation, because catalog changes block other
+/// writers.
 const REARRANGED_BYTES_MAX: usize = 16 << 10;
 
-/// What stands against creating an index.
+/// Why an index cannot be created.
 #[derive(Debug)]
 pub enum Conflict {
-    /// It is there already.
+    /// An identical index already exists.
     Same(Arc<Index>),
     Refused(CommandError),
 }
 
-/// How a wanted index relates to one that is there, names left aside.
+/// How a requested index relates to an existing one, ignoring names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Relation {
-    /// Both may exist.
+    /// The indexes can coexist.
     Different,
-    /// They hold the same entries but differ in another option.
+    /// The indexes contain the same entries but differ in another option.
     Equivalent,
     Identical,
 }
 
-/// Compares a wanted index with all that are there.
+/// Returns the conflict, if any, between a requested index and the existing indexes.
 pub fn compare(indexes: &[Arc<Index>], wanted: &IndexSpec) -> Option<Conflict> {
     if let Some(there) = indexes.iter().find(|index| index.spec.name == wanted.name) {
         return Some(match relation(&there.spec, wanted) {
@@ -64,7 +65,7 @@ pub fn compare(indexes: &[Arc<Index>], wanted: &IndexSpec) -> Option<Conflict> {
     })
 }
 
-/// A collection has one text index, since a search does not say which it means.
+/// Rejects a second text index: a `$text` query cannot choose between several.
 fn second_text(indexes: &[Arc<Index>], wanted: &IndexSpec) -> Option<Conflict> {
     let there = indexes.iter().find(|index| are_texts(&index.spec, wanted))?;
     Some(Conflict::Refused(CommandError::new(
@@ -93,7 +94,8 @@ fn both(wanted: &IndexSpec, there: &IndexSpec) -> String {
     )
 }
 
-/// Key pattern, collation, uniqueness, sparseness and filter decide what an index holds.
+/// Compares key pattern, collation, uniqueness, sparseness and partial filter, which determine the
+/// entries of an index.
 fn relation(a: &IndexSpec, b: &IndexSpec) -> Relation {
     if are_texts(a, b) {
         return relation_of_texts(a, b);
@@ -114,7 +116,8 @@ fn relation(a: &IndexSpec, b: &IndexSpec) -> Relation {
     }
 }
 
-/// Which fields have the words is an option among others, by MongoDB's key patterns.
+/// Compares text indexes. As in MongoDB, the indexed text fields count as an option, not as part of
+/// the key pattern.
 fn relation_of_texts(a: &IndexSpec, b: &IndexSpec) -> Relation {
     if !same_pattern(a.key(), b.key()) {
         return Relation::Different;
@@ -126,7 +129,8 @@ fn relation_of_texts(a: &IndexSpec, b: &IndexSpec) -> Relation {
     if same { Relation::Identical } else { Relation::Equivalent }
 }
 
-/// Filters are the same whatever the order of their conditions, and however those are written.
+/// Returns whether two partial filters are equivalent, ignoring the order and notation of their
+/// conditions.
 fn have_same_members(a: Option<&DocBuf>, b: Option<&DocBuf>) -> bool {
     let same = |a: &DocBuf, b: &DocBuf| compare_docs(a.as_raw(), b.as_raw()).is_eq();
     match (a, b) {
@@ -143,7 +147,7 @@ fn have_same_members(a: Option<&DocBuf>, b: Option<&DocBuf>) -> bool {
     }
 }
 
-/// The conditions that must all hold, each spelled out, in an order that depends on nothing else.
+/// Returns the conjuncts of a filter, normalised and sorted.
 fn conditions(filter: &DocBuf) -> Vec<DocBuf> {
     let mut found = Vec::new();
     match Filter::parse(filter.as_raw(), &Arc::new(Constants::default())) {
@@ -164,12 +168,12 @@ fn add_conditions(filter: RawDoc<'_>, found: &mut Vec<DocBuf>) {
     }
 }
 
-/// True if one of both indexes would be enough.
+/// Returns whether two indexes cannot coexist: they are equivalent, or both are text indexes.
 pub fn hold_the_same(a: &IndexSpec, b: &IndexSpec) -> bool {
     relation(a, b) != Relation::Different || are_texts(a, b)
 }
 
-/// Key patterns are the same when fields and directions are, whatever the numbers.
+/// Returns whether two key patterns have the same fields and values, ignoring numeric types.
 pub fn same_pattern(a: RawDoc<'_>, b: RawDoc<'_>) -> bool {
     let alike = |x: RawValue<'_>, y: RawValue<'_>| match (x.as_str(), y.as_str()) {
         (None, None) => quire_bson::compare(x, y).is_eq(),

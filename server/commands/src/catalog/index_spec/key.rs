@@ -1,4 +1,4 @@
-//! Key patterns: which fields an index has, and in what order.
+//! Validation of index key patterns.
 
 use super::cannot_create;
 use quire_bson::{RawDoc, RawElement, RawValue, shell_text};
@@ -6,10 +6,10 @@ use quire_documents::FIELDS_MAX;
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::number;
 
-/// The longest key pattern, in bytes.
+/// Maximum size of a key pattern, in bytes.
 const BYTES_MAX: usize = 2048;
 
-/// Refuses key patterns that MongoDB refuses, and those that would make an index nobody can use.
+/// Rejects key patterns that MongoDB rejects, and those that no query could use.
 pub fn check(key: RawDoc<'_>) -> Result<()> {
     if key.is_empty() {
         return Err(cannot_create("Index keys cannot be an empty object."));
@@ -67,7 +67,7 @@ fn check_value(value: RawValue<'_>) -> Result<()> {
         }
         RawValue::String("wildcard") => Err(CommandError::location(
             7_246_202,
-            "a wildcard index is asked for by the field '$**', not by the value 'wildcard'",
+            "A wildcard index is specified by the field '$**', not by the value 'wildcard'",
         )),
         RawValue::String(other) => Err(cannot_create(format!("Unknown index plugin '{other}'"))),
         value => match number(value) {
@@ -85,7 +85,8 @@ fn check_value(value: RawValue<'_>) -> Result<()> {
     }
 }
 
-/// Refuses names that no index has. `$**` at the end is for a wildcard, or alone for all texts.
+/// Rejects invalid field paths in a key pattern. `$**` may end a wildcard path, or stand alone in a
+/// text index.
 fn check_path(field: RawElement<'_>) -> Result<()> {
     let (path, kind) = (field.key(), field.value().as_str());
     if path == "$**" && kind.is_none_or(|kind| kind == "text") {
@@ -102,7 +103,7 @@ fn check_path(field: RawElement<'_>) -> Result<()> {
     if path.split('.').any(str::is_empty) {
         return Err(cannot_create("Index keys cannot contain an empty field."));
     }
-    // The fields of a reference are the only ones with a dollar.
+    // Only DBRef fields may start with `$`.
     let is_of_reference = |part: &str| ["$id", "$ref", "$db"].contains(&part);
     let mut with_dollar = path.split('.').enumerate().filter(|(_, part)| part.starts_with('$'));
     if with_dollar.any(|(n, part)| n == 0 || !is_of_reference(part)) {
@@ -113,7 +114,7 @@ fn check_path(field: RawElement<'_>) -> Result<()> {
     Ok(())
 }
 
-/// `{_id: 1}` or `{_id: -1}`.
+/// Returns whether the key pattern is `{_id: 1}` or `{_id: -1}`.
 fn is_id_pattern(key: RawDoc<'_>) -> bool {
     let mut fields = key.iter();
     matches!(
@@ -123,7 +124,7 @@ fn is_id_pattern(key: RawDoc<'_>) -> bool {
     )
 }
 
-/// True for the key pattern of the index that every collection has.
+/// Returns whether the key pattern is `{_id: 1}`.
 pub fn is_on_id(key: RawDoc<'_>) -> bool {
     is_id_pattern(key) && key.get("_id").and_then(number) == Some(1.0)
 }

@@ -1,4 +1,4 @@
-//! The options of an index: which there are, of what type, and which go together.
+//! Validation of index options: names, types and allowed combinations.
 
 use super::super::engine_settings;
 use super::{cannot_create, partial, text, wildcard, wrong_type};
@@ -8,20 +8,20 @@ use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::{integer, number};
 use std::sync::Arc;
 
-/// What an option's value has to be.
+/// The required type of an option's value.
 #[derive(Clone, Copy)]
 enum Kind {
-    /// A boolean, or a number that stands for one.
+    /// A boolean or a number.
     Flag,
-    /// A boolean and nothing else.
+    /// A boolean only.
     StrictFlag,
     Number,
     Text,
     Object,
 }
 
-/// The options and whether they are kept. Those of kinds of indexes that are refused anyway are
-/// known, so that the refusal names the kind and not the option.
+/// Each option's name, type, and whether it is stored. Options of unsupported index types are
+/// included, so that the error names the index type rather than the option.
 const OPTIONS: &[(&str, Kind, bool)] = &[
     ("2dsphereIndexVersion", Kind::Number, true),
     ("background", Kind::Flag, true),
@@ -51,14 +51,14 @@ const OPTIONS: &[(&str, Kind, bool)] = &[
     ("wildcardProjection", Kind::Object, true),
 ];
 
-/// What an index on `_id` may say.
+/// Options allowed on the `_id` index.
 const ON_ID: [&str; 5] = ["key", "name", "ns", "v", "collation"];
 
 fn find(name: &str) -> Option<&'static (&'static str, Kind, bool)> {
     OPTIONS.iter().find(|(option, _, _)| *option == name)
 }
 
-/// Refuses options that are unknown, of the wrong type, or contradict each other.
+/// Rejects options that are unknown, have the wrong type, or conflict with each other.
 pub fn check(
     given: RawDoc<'_>,
     key: RawDoc<'_>,
@@ -107,7 +107,7 @@ pub fn check(
     check_expiry(given, key)
 }
 
-/// The options that only one kind of index has, given for another.
+/// Rejects options that belong to a different index type.
 fn check_kinds_of_index(given: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
     if given.get("weights").is_some() && !text::is_text(key) {
         return Err(cannot_create("The field 'weights' is only allowed in a text index"));
@@ -120,7 +120,7 @@ fn check_kinds_of_index(given: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The specification without the options that no index has.
+/// Returns the specification with unknown options removed.
 pub fn known_only(given: RawDoc<'_>) -> DocBuf {
     let mut b = DocBuilder::new();
     for element in given.iter().filter(|element| find(element.key()).is_some()) {
@@ -129,7 +129,7 @@ pub fn known_only(given: RawDoc<'_>) -> DocBuf {
     b.finish()
 }
 
-/// The order of the index's values: as it says, or as its collection has it.
+/// Returns the index's collation, defaulting to the collection's.
 pub fn order(given: RawDoc<'_>, inherited: &ValueOrder) -> Result<ValueOrder> {
     let own = given.get("collation").and_then(RawValue::as_document);
     if own.is_some_and(RawDoc::is_empty) {
@@ -150,7 +150,7 @@ fn not_valid(given: RawDoc<'_>, name: &str, kind: &str) -> CommandError {
 
 fn check_kind(name: &str, value: RawValue<'_>, kind: Kind) -> Result<()> {
     let fits = match kind {
-        // Those that mean nothing are refused as such further on.
+        // Invalid weights are rejected later, with a more specific error.
         Kind::Object if name == "weights" => {
             matches!(value, RawValue::Document(_) | RawValue::Array(_) | RawValue::String(_))
         }
@@ -179,7 +179,7 @@ pub fn is_true(value: RawValue<'_>) -> bool {
     value.as_bool().unwrap_or_else(|| number(value).is_some_and(|x| x != 0.0))
 }
 
-/// Documents expire by one date.
+/// Validates a TTL index: it needs a valid `expireAfterSeconds` and a single field.
 fn check_expiry(given: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
     let Some(seconds) = given.get("expireAfterSeconds") else { return Ok(()) };
     let with_spec =
@@ -201,9 +201,9 @@ fn check_expiry(given: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
     Ok(())
 }
 
-/// `expireAfterSeconds` as a number of seconds that makes sense.
+/// Parses and range-checks `expireAfterSeconds`.
 pub fn expire_after(value: RawValue<'_>) -> Result<i32> {
-    // MongoDB keeps NaN and means "never" by it.
+    // MongoDB accepts NaN and treats it as "never expire".
     if number(value).is_some_and(f64::is_nan) {
         return Ok(i32::MAX);
     }
@@ -225,7 +225,7 @@ pub fn expire_after(value: RawValue<'_>) -> Result<i32> {
     })
 }
 
-/// The version shown; all versions are built alike.
+/// Returns the index version to report. All versions have the same storage format.
 pub fn version(given: RawDoc<'_>) -> Result<i32> {
     if given.get("v").is_some_and(|v| as_exact_i64(v).is_none()) {
         return Err(CommandError::bad_value(
@@ -243,7 +243,8 @@ pub fn version(given: RawDoc<'_>) -> Result<i32> {
     }
 }
 
-/// Appends the options that are kept, in the client's order. A kind of index may keep its `own` in its way.
+/// Appends the stored options in the client's order, skipping those in `own`, which the index type
+/// normalises itself.
 pub fn append(given: RawDoc<'_>, own: &[&str], b: &mut DocBuilder) {
     for element in given.iter().filter(|element| !own.contains(&element.key())) {
         match (element.key(), find(element.key())) {

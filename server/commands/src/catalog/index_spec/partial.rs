@@ -1,7 +1,7 @@
-//! Which filters a partial index may have.
+//! Validation of `partialFilterExpression` for partial indexes.
 //!
-//! Owns MongoDB's list: filters whose membership a planner can reason about. Anything else would make
-//! an index that no query may use.
+//! As in MongoDB, only filters that the planner can prove a query to imply are allowed; no query
+//! could use any other.
 
 use super::cannot_create;
 use quire_bson::{DocBuilder, RawDoc, RawValue, shell_text};
@@ -10,7 +10,7 @@ use quire_query::Constants;
 use quire_query::filter::{Filter, is_operator_document};
 use std::sync::Arc;
 
-/// How deep `$and` and `$or` may be nested.
+/// Maximum nesting depth of `$and` and `$or`.
 const DEPTH_MAX: usize = 5;
 
 pub fn check(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<()> {
@@ -75,7 +75,7 @@ fn check_field(path: &str, value: RawValue<'_>) -> Result<()> {
     }
 }
 
-/// A value that others are equal to, not a pattern or a question of its own.
+/// Returns whether a value is a literal, not a regular expression or an operator document.
 fn is_plain(value: RawValue<'_>) -> bool {
     match value {
         RawValue::Regex { .. } => false,

@@ -1,4 +1,4 @@
-//! Indexes on places: `2dsphere` and `2d`.
+//! Validation and normalisation of geospatial index specifications (`2dsphere` and `2d`).
 
 use super::cannot_create;
 use quire_bson::{DocBuilder, RawDoc};
@@ -9,17 +9,18 @@ use quire_request::arguments::{integer, number};
 const SPHERE: &str = "2dsphere";
 const PLANE: &str = "2d";
 
-/// The default version. An index reports the version that was asked for, and behaves as this one.
+/// The default `2dsphereIndexVersion`. An index reports the requested version but always behaves as
+/// this one.
 const VERSION: i32 = 3;
 
-/// The level of the smallest cells on the sphere.
+/// The finest S2 cell level.
 const LEVEL_MAX: i64 = 30;
 
 fn has(key: RawDoc<'_>, kind: &str) -> bool {
     key.iter().any(|field| field.value().as_str() == Some(kind))
 }
 
-/// The options that [`append`] keeps in its own way.
+/// Returns the geospatial options that [`append`] normalises.
 pub fn own_options(key: RawDoc<'_>) -> &'static [&'static str] {
     match (has(key, SPHERE), has(key, PLANE)) {
         (true, _) => &["2dsphereIndexVersion"],
@@ -28,7 +29,7 @@ pub fn own_options(key: RawDoc<'_>) -> &'static [&'static str] {
     }
 }
 
-/// Appends the options that such an index has.
+/// Validates and appends the geospatial options.
 pub fn append(given: RawDoc<'_>, key: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
     if has(key, SPHERE) {
         let version = given.get("2dsphereIndexVersion").map_or(Some(i64::from(VERSION)), integer);
@@ -46,7 +47,7 @@ pub fn append(given: RawDoc<'_>, key: RawDoc<'_>, b: &mut DocBuilder) -> Result<
     Ok(())
 }
 
-/// How coarse and how fine MongoDB's cells may be. Here they only have to make sense.
+/// Validates `coarsestIndexedLevel` and `finestIndexedLevel`, which otherwise have no effect.
 fn check_levels(given: RawDoc<'_>) -> Result<()> {
     let level = |name: &str| given.get(name).and_then(integer);
     let coarsest = level("coarsestIndexedLevel").unwrap_or(0);
@@ -96,11 +97,11 @@ fn invalid(message: String) -> CommandError {
     CommandError::new(Code::InvalidOptions, message)
 }
 
-/// On the plane, values beside the place are in the order of bytes alone.
+/// Rejects a collation on a `2d` index, whose other fields always use binary order.
 pub fn check_collation(key: RawDoc<'_>, has_collation: bool) -> Result<()> {
     match has_collation && has(key, PLANE) {
         true => Err(cannot_create(
-            "Index type '2d' does not support collation; say {locale: \"simple\"}",
+            "Index type '2d' does not support collation; specify {locale: \"simple\"}",
         )),
         false => Ok(()),
     }

@@ -1,5 +1,5 @@
-//! Which indexes a time series may have. MongoDB keeps them over buckets, and of what was measured these
-//! tell the least and the greatest value only.
+//! Restrictions on indexes of time series collections. MongoDB indexes buckets, which expose only
+//! the minimum and maximum of each measurement.
 
 use super::cannot_create;
 use quire_bson::{RawDoc, RawElement, RawValue};
@@ -15,8 +15,8 @@ pub(super) fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
     }
     if let Some(unfit) = spec.key().iter().find(|field| !is_fit(series, *field)) {
         return Err(cannot_create(format!(
-            "Indexes of a time series are ascending or descending, but on what was measured where, not \
-             as on '{}'",
+            "Invalid time-series index key '{}': measurement fields support only ascending, \
+             descending and 2dsphere indexes",
             unfit.key()
         )));
     }
@@ -27,7 +27,7 @@ pub(super) fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
     if spec.expire_after_seconds.is_none() {
         return Ok(());
     }
-    // All else expires by an option of the collection.
+    // Unfiltered expiry is configured by the collection's `expireAfterSeconds` option instead.
     let filter = spec.partial_filter.as_ref().map(|filter| filter.as_raw());
     if !filter.is_some_and(|filter| is_about_meta(series, filter)) {
         return refuse(
@@ -46,7 +46,7 @@ fn refuse(why: &str) -> Result<()> {
     Err(CommandError::new(Code::InvalidOptions, why))
 }
 
-/// Whether a field of a key pattern can be looked up in buckets.
+/// Returns whether a key pattern field can be indexed on buckets.
 fn is_fit(series: TimeSeries<'_>, field: RawElement<'_>) -> bool {
     let path = field.key();
     is_meta(series, path)

@@ -1,4 +1,4 @@
-//! Specifications that are refused, and how accepted ones are kept.
+//! Tests of index specification validation, normalisation and comparison.
 
 use super::{Conflict, compare, parse};
 use quire_bson::{DocBuf, Document, doc};
@@ -11,7 +11,7 @@ fn parsed_as_given(given: &Document) -> Result<IndexSpec, CommandError> {
     parse(DocBuf::from(given).as_raw(), &ValueOrder::BYTES, &Arc::new(Constants::default()))
 }
 
-/// As drivers ask for an index: it has a name, if need be one that is made of its key pattern.
+/// Parses a specification, generating a default name from the key pattern as drivers do.
 fn parsed(given: &Document) -> Result<IndexSpec, CommandError> {
     let mut named = given.clone();
     if let (Ok(key), None) = (given.get_document("key"), given.get("name")) {
@@ -32,7 +32,7 @@ fn key_and_name_are_required() {
 }
 
 #[test]
-fn a_specification_that_cannot_be_is_refused_with_its_code() {
+fn invalid_specs_are_rejected_with_error_codes() {
     let with = |option: &str, value: quire_bson::Bson| {
         let mut spec = doc! {"key": {"a": 1}, "name": "a_1"};
         spec.insert(option, value);
@@ -159,7 +159,7 @@ fn a_specification_that_cannot_be_is_refused_with_its_code() {
 }
 
 #[test]
-fn a_projection_keeps_the_wildcard_apart_from_the_other_fields() {
+fn compound_wildcard_projection_must_not_overlap() {
     for (key, projection, code) in [
         (doc! {"a": 1, "$**": 1}, doc! {"a": 0}, None),
         (doc! {"a": 1, "$**": 1}, doc! {"a.b": 1}, None),
@@ -181,7 +181,7 @@ fn a_projection_keeps_the_wildcard_apart_from_the_other_fields() {
 }
 
 #[test]
-fn a_specification_is_kept_with_version_key_and_name_in_front() {
+fn specs_are_normalised() {
     for (given, kept) in [
         (doc! {"key": {"a": 1}}, doc! {"v": 2, "key": {"a": 1}, "name": "a_1"}),
         (
@@ -227,7 +227,7 @@ fn a_specification_is_kept_with_version_key_and_name_in_front() {
 }
 
 #[test]
-fn an_index_is_compared_by_what_it_holds() {
+fn conflicts_with_existing_indexes_are_detected() {
     let index = |given: &Document| {
         Arc::new(Index {
             id: IndexId(7),

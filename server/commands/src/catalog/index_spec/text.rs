@@ -1,12 +1,12 @@
-//! Text indexes: the one form in which their specifications are kept.
+//! Normalisation of text index specifications.
 //!
-//! | given | kept |
+//! | requested | stored |
 //! |---|---|
 //! | `key: {a: 1, b: "text", c: "text"}` | `key: {a: 1, _fts: "text", _ftsx: 1}` |
-//! | `weights: {c: 5}` | `weights: {b: 1, c: 5}`: all fields that are searched, by their names |
-//! | nothing | `default_language`, `language_override` and `textIndexVersion` as they are by default |
+//! | `weights: {c: 5}` | `weights: {b: 1, c: 5}`: all indexed text fields, sorted by name |
+//! | omitted | defaults for `default_language`, `language_override` and `textIndexVersion` |
 //!
-//! What is kept may be given again, as those do who restore a collection.
+//! The stored form is also valid input, which restore tools rely on.
 
 use super::cannot_create;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
@@ -15,22 +15,22 @@ use quire_query::TextLanguage;
 use quire_request::arguments::{integer, number};
 use std::collections::BTreeMap;
 
-/// The field of the words in the key pattern, and that of what they count.
+/// The key pattern field for the terms. `_ftsx` holds their scores.
 const WORDS: &str = "_fts";
 const SCORE: &str = "_ftsx";
 const TEXT: &str = "text";
-/// All texts of a document, wherever they are.
+/// The wildcard path that indexes every string field.
 const EVERYWHERE: &str = "$**";
-/// The version that all text indexes have, whichever is asked for.
+/// The text index version in effect, regardless of the requested one.
 const VERSION: i32 = 3;
-/// So much no field weighs.
+/// Exclusive upper bound of a field's weight.
 const WEIGHT_END: f64 = 100_000.0;
 
 pub fn is_text(key: RawDoc<'_>) -> bool {
     key.iter().any(|field| field.value().as_str() == Some(TEXT))
 }
 
-/// The key pattern as it is kept.
+/// Returns the stored form of a text index's key pattern.
 pub fn key(given: RawDoc<'_>) -> Result<DocBuf> {
     let mut key = DocBuilder::new();
     let mut has_words = false;
@@ -57,7 +57,7 @@ pub fn key(given: RawDoc<'_>) -> Result<DocBuf> {
     Ok(key.finish())
 }
 
-/// Appends the options that make a text index one, with what they are by default.
+/// Validates and appends the text index options, filling in defaults.
 pub fn append(given: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
     let weights = weights(given)?;
     b.append_with("weights", |kept| {
@@ -84,11 +84,11 @@ pub fn append(given: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
     Ok(())
 }
 
-/// The options that [`append`] keeps in its own way.
+/// The text index options that [`append`] normalises.
 pub const OWN_OPTIONS: &[&str] =
     &["weights", "default_language", "language_override", "textIndexVersion"];
 
-/// All fields that are searched, by their names.
+/// Returns the weight of each indexed text field.
 fn weights(given: RawDoc<'_>) -> Result<BTreeMap<String, i32>> {
     let key = given.get("key").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
     let fields = key.iter().filter(|field| field.value().as_str() == Some(TEXT));
@@ -116,7 +116,7 @@ fn weight(value: RawValue<'_>) -> Result<i32> {
     let Some(weight) = number(value) else {
         return Err(cannot_create("weight for text index needs numeric type"));
     };
-    // Only whole numbers are kept, and a weight of none would hide the field.
+    // Weights are truncated to integers, and a weight of zero would exclude the field.
     if (1.0..WEIGHT_END).contains(&weight) {
         return Ok(weight as i32);
     }
@@ -128,16 +128,16 @@ fn weight(value: RawValue<'_>) -> Result<i32> {
 fn check_path(path: &str) -> Result<()> {
     let is_bad = |part: &str| part.is_empty() || part.starts_with('$');
     match path != EVERYWHERE && path.split('.').any(is_bad) {
-        true => Err(cannot_create(format!("'{path}' is no field that a text index can weigh"))),
+        true => Err(cannot_create(format!("Invalid field path '{path}' in text index weights"))),
         false => Ok(()),
     }
 }
 
-/// Texts have an order of their own.
+/// Rejects a collation on a text index.
 pub fn check_collation(has_collation: bool) -> Result<(), CommandError> {
     match has_collation {
         true => Err(cannot_create(
-            "Index type 'text' does not support collation; say {locale: \"simple\"}",
+            "Index type 'text' does not support collation; specify {locale: \"simple\"}",
         )),
         false => Ok(()),
     }

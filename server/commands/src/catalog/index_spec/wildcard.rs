@@ -1,4 +1,4 @@
-//! Wildcard indexes: what may stand beside the wildcard, and which fields it may leave out.
+//! Validation of wildcard index specifications, including compound keys and `wildcardProjection`.
 
 use super::cannot_create;
 use super::options::is_true;
@@ -12,17 +12,18 @@ use std::sync::Arc;
 
 const EVERYTHING: &str = "$**";
 
-/// Every member keeps the full path of each field of a projection in memory. This bounds the bytes that nested
-/// fields repeat from the names above them.
+/// Limits the total bytes of path prefixes that nested projection fields repeat, since every member
+/// holds each full path in memory.
 const REPEATED_BYTES_MAX: usize = 1 << 20;
 
-/// The field of a key pattern that means many, unless it is of another kind of index.
+/// Returns the wildcard field of a key pattern, unless it belongs to another index type such as
+/// text.
 pub fn wildcard(key: RawDoc<'_>) -> Option<&str> {
     let mut fields = key.iter().filter(|field| field.value().as_str().is_none());
     fields.find(|field| quire_keys::is_wildcard(field.key())).map(|field| field.key())
 }
 
-/// Refuses options that a wildcard index cannot have.
+/// Rejects options that are invalid for a wildcard index.
 pub fn check(given: RawDoc<'_>, key: RawDoc<'_>, constants: &Arc<Constants>) -> Result<()> {
     let Some(wildcard) = wildcard(key) else { return Ok(()) };
     let is_wild = |name: &str| quire_keys::is_wildcard(name);
@@ -33,7 +34,7 @@ pub fn check(given: RawDoc<'_>, key: RawDoc<'_>, constants: &Arc<Constants>) -> 
         ));
     }
     if given.get("v").and_then(integer) == Some(1) {
-        return Err(cannot_create("wildcard indexes are there since v=2"));
+        return Err(cannot_create("Wildcard indexes require index version v=2"));
     }
     for option in ["unique", "sparse", "prepareUnique"] {
         if given.get(option).is_some_and(is_true) {
@@ -58,8 +59,8 @@ pub fn check(given: RawDoc<'_>, key: RawDoc<'_>, constants: &Arc<Constants>) -> 
             check_projection(projection, constants)
         }
         None if key.count() > 1 && wildcard == EVERYTHING => Err(cannot_create(
-            "A compound wildcard index on '$**' needs a 'wildcardProjection' that leaves its other \
-             fields out",
+            "A compound wildcard index on '$**' needs a 'wildcardProjection' that excludes its \
+             regular fields",
         )),
         None => check_root(wildcard, &others(key)),
     }
@@ -74,14 +75,15 @@ fn check_projection(projection: RawDoc<'_>, constants: &Arc<Constants>) -> Resul
         .map_err(|error| error.context("Failed to parse projection: wildcardProjection"))?;
     if repeated_bytes(projection, 0) > REPEATED_BYTES_MAX {
         return Err(cannot_create(
-            "the nested paths of the wildcardProjection take more than 1 MiB when written in full",
+            "The nested paths of the wildcardProjection exceed 1 MiB when expanded",
         ));
     }
     match has_flags_only(projection) {
         true => Ok(()),
         false => Err(CommandError::location(
             51271,
-            "a wildcardProjection tells which fields are in the index, and computes none",
+            "A wildcardProjection can only include or exclude fields; computed fields are not \
+             allowed",
         )),
     }
 }
@@ -101,43 +103,43 @@ fn has_flags_only(projection: RawDoc<'_>) -> bool {
     })
 }
 
-/// The fields that stand beside the wildcard.
+/// Returns the non-wildcard fields of a key pattern.
 fn others(key: RawDoc<'_>) -> Vec<&str> {
     key.iter().map(|field| field.key()).filter(|name| !quire_keys::is_wildcard(name)).collect()
 }
 
-/// Refuses a field that is in the index by its name and by the wildcard too.
+/// Rejects a regular key field that the wildcard path also covers.
 fn check_root(wildcard: &str, others: &[&str]) -> Result<()> {
     let root = wildcard.strip_suffix(".$**").unwrap_or(wildcard);
     match others.iter().find(|name| quire_keys::is_within(name, root)) {
         Some(name) => Err(CommandError::location(
             7_246_204,
-            format!("the field '{name}' of a compound wildcard index is in the wildcard too"),
+            format!("The field '{name}' of a compound wildcard index overlaps the wildcard path"),
         )),
         None => Ok(()),
     }
 }
 
-/// Refuses a projection that leaves one of the other fields to the wildcard.
+/// Rejects a projection under which the wildcard covers a regular key field.
 fn check_apart(projection: RawDoc<'_>, others: &[&str]) -> Result<()> {
     let (shown, hidden) = sides(projection)?;
     if let Some(name) = others.iter().find(|name| is_in(name, &shown)) {
         return Err(CommandError::location(
             7_246_208,
-            format!("the field '{name}' of the index is in its wildcardProjection too"),
+            format!("The regular index field '{name}' must not be included by the wildcardProjection"),
         ));
     }
     let left = others.iter().filter(|name| shown.is_empty() && !is_in(name, &hidden));
     let Some(name) = left.min_by(|a, b| a.split('.').cmp(b.split('.'))) else { return Ok(()) };
-    // MongoDB goes through both lists in their order, and tells which of them ended.
+    // MongoDB merges the two sorted lists; its error code depends on which list ends first.
     let has_more = hidden.iter().any(|path| path.split('.').gt(name.split('.')));
     Err(CommandError::location(
         if has_more { 7_246_209 } else { 7_246_210 },
-        format!("the wildcardProjection does not leave out the field '{name}' of the index"),
+        format!("The wildcardProjection must exclude the regular index field '{name}'"),
     ))
 }
 
-/// The fields that a projection shows, or else those that it hides.
+/// Returns the included and excluded paths of a projection. At most one list is non-empty.
 fn sides(projection: RawDoc<'_>) -> Result<(Vec<&str>, Vec<&str>)> {
     let (mut shown, mut hidden): (Vec<&str>, Vec<&str>) = (Vec::new(), Vec::new());
     for field in projection {
@@ -146,20 +148,19 @@ fn sides(projection: RawDoc<'_>) -> Result<(Vec<&str>, Vec<&str>)> {
         if let Some(other) = side.iter().find(|other| overlap(field.key(), other)) {
             return Err(CommandError::location(
                 7_246_200,
-                format!("the wildcardProjection has '{other}' and '{}'", field.key()),
+                format!("The wildcardProjection has overlapping paths '{other}' and '{}'", field.key()),
             ));
         }
         side.push(field.key());
     }
     match (&*shown, &*hidden) {
         ([], _) | (_, []) => Ok((shown, hidden)),
-        // What is said of `_id` says nothing of the others.
+        // `_id` does not determine whether the projection is an inclusion or an exclusion.
         (_, ["_id"]) => Ok((shown, Vec::new())),
         (["_id"], _) => Ok((Vec::new(), hidden)),
         _ => Err(CommandError::location(
             7_246_211,
-            "a wildcardProjection tells which fields are in the index or which are not; only _id may \
-             differ",
+            "A wildcardProjection cannot mix inclusion and exclusion, except for _id",
         )),
     }
 }

@@ -1,4 +1,4 @@
-//! Collections are made capped, or copied into capped ones.
+//! Tests of `convertToCapped` and `cloneCollectionAsCapped`.
 
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
@@ -23,7 +23,7 @@ fn ids(rig: &Rig, name: &str) -> Vec<i32> {
 }
 
 #[test]
-fn a_collection_becomes_capped_and_keeps_its_newest_documents() {
+fn convert_to_capped_keeps_newest_documents() {
     let rig = rig();
     rig.ok("db", doc! {"convertToCapped": "c", "size": 4096});
     assert_eq!(options(&rig, "c"), doc! {"capped": true, "size": 4096});
@@ -31,13 +31,13 @@ fn a_collection_becomes_capped_and_keeps_its_newest_documents() {
     assert!(kept.len() > 20 && kept.len() < 40, "{kept:?}");
     assert!(kept.iter().copied().eq(100 - i32::try_from(kept.len()).unwrap()..100));
     let indexes = first_batch(&rig.ok("db", doc! {"listIndexes": "c"}));
-    assert_eq!(indexes.len(), 1, "the others are left behind");
+    assert_eq!(indexes.len(), 1, "secondary indexes are dropped");
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 100}]});
     assert_eq!(ids(&rig, "c").last(), Some(&100));
 }
 
 #[test]
-fn a_capped_copy_leaves_its_source_alone() {
+fn clone_as_capped_preserves_source() {
     let rig = rig();
     let clone = doc! {"cloneCollectionAsCapped": "c", "toCollection": "copy", "size": 1_000_000};
     rig.ok("db", clone.clone());
@@ -51,7 +51,7 @@ fn a_capped_copy_leaves_its_source_alone() {
 }
 
 #[test]
-fn what_cannot_be_capped_is_refused() {
+fn invalid_capped_conversions_are_rejected() {
     let rig = rig();
     rig.ok("db", doc! {"create": "v", "viewOn": "c"});
     for (command, code) in [

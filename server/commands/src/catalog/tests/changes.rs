@@ -1,4 +1,4 @@
-//! Collections and indexes change their names and options.
+//! Tests of `renameCollection` and `collMod`.
 
 use quire_bson::{Document, doc};
 use quire_rig::Rig;
@@ -17,7 +17,7 @@ fn index_spec(rig: &Rig, name: &str) -> Document {
 }
 
 #[test]
-fn a_collection_takes_its_documents_and_indexes_to_its_new_name() {
+fn rename_preserves_documents_and_indexes() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 2}]});
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a_1"}]});
@@ -50,7 +50,7 @@ fn a_collection_takes_its_documents_and_indexes_to_its_new_name() {
 }
 
 #[test]
-fn a_validator_is_changed_and_taken_away() {
+fn coll_mod_changes_and_removes_validator() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "validator": {"a": 1}, "validationLevel": "strict"});
     rig.ok("db", doc! {"collMod": "c", "validator": {"a": 2}, "validationAction": "warn"});
@@ -68,7 +68,7 @@ fn a_validator_is_changed_and_taken_away() {
 }
 
 #[test]
-fn a_view_and_a_cap_are_changed() {
+fn coll_mod_changes_views_and_capped_limits() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "v", "viewOn": "a"});
     rig.ok("db", doc! {"collMod": "v", "viewOn": "b", "pipeline": [{"$match": {"x": 1}}]});
@@ -99,7 +99,7 @@ fn a_view_and_a_cap_are_changed() {
 }
 
 #[test]
-fn an_index_is_hidden_and_expires_differently() {
+fn coll_mod_changes_hidden_and_ttl() {
     let rig = Rig::new();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a_1", "expireAfterSeconds": 5}, {"key": {"b": 1, "c": 1}, "name": "b_1_c_1"}]});
     let change = |index: Document| doc! {"collMod": "c", "index": index};
@@ -135,7 +135,7 @@ fn an_index_is_hidden_and_expires_differently() {
 }
 
 #[test]
-fn an_index_becomes_unique_once_no_value_is_there_twice() {
+fn unique_conversion_requires_no_duplicates() {
     let rig = Rig::new();
     let docs = [doc! {"_id": 1, "a": 5}, doc! {"_id": 2, "a": 5}, doc! {"_id": 3, "a": 6}];
     rig.ok("db", doc! {"insert": "c", "documents": docs.to_vec()});

@@ -1,4 +1,4 @@
-//! Collections, views and databases come, are shown and go.
+//! Tests of creating, listing and dropping collections, views and databases.
 
 use quire_bson::{Bson, Document, doc};
 use quire_rig::Rig;
@@ -10,7 +10,7 @@ fn first_batch(reply: &Document) -> Vec<Document> {
 }
 
 #[test]
-fn a_collection_is_created_shown_and_dropped() {
+fn create_list_and_drop_collection() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c"});
     let reply = rig.ok("db", doc! {"listCollections": 1});
@@ -33,7 +33,7 @@ fn a_collection_is_created_shown_and_dropped() {
 }
 
 #[test]
-fn creating_again_succeeds_only_with_the_same_options() {
+fn repeated_create_requires_same_options() {
     let rig = Rig::new();
     let capped = doc! {"create": "c", "capped": true, "size": 1000, "max": 5};
     rig.ok("db", capped.clone());
@@ -53,7 +53,7 @@ fn creating_again_succeeds_only_with_the_same_options() {
 }
 
 #[test]
-fn an_option_that_is_null_was_not_given() {
+fn null_options_are_ignored() {
     let rig = Rig::new();
     rig.ok(
         "db",
@@ -69,7 +69,7 @@ fn an_option_that_is_null_was_not_given() {
 }
 
 #[test]
-fn options_that_make_no_sense_are_refused() {
+fn invalid_create_options_are_rejected() {
     let rig = Rig::new();
     for (options, code) in [
         (doc! {"nonesuch": 1}, 40415),
@@ -121,7 +121,7 @@ fn options_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn a_view_is_shown_as_one_and_cannot_stand_on_itself() {
+fn views_are_listed_and_cycles_rejected() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "a", "viewOn": "b", "pipeline": [{"$match": {"x": 1}}]});
     let shown = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
@@ -147,7 +147,7 @@ fn a_view_is_shown_as_one_and_cannot_stand_on_itself() {
 }
 
 #[test]
-fn a_filter_sees_no_more_than_name_only_shows() {
+fn name_only_limits_filterable_fields() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "capped": true, "size": 4096});
     rig.ok("db", doc! {"create": "d"});
@@ -162,7 +162,7 @@ fn a_filter_sees_no_more_than_name_only_shows() {
 }
 
 #[test]
-fn a_long_list_comes_in_batches() {
+fn list_collections_honours_batch_size() {
     let rig = Rig::new();
     for name in ["a", "b", "c"] {
         rig.ok("db", doc! {"create": name});
@@ -174,7 +174,7 @@ fn a_long_list_comes_in_batches() {
 }
 
 #[test]
-fn databases_are_listed_with_their_sizes_and_dropped() {
+fn list_and_drop_databases() {
     let rig = Rig::new();
     rig.ok("one", doc! {"create": "c"});
     rig.ok("two", doc! {"create": "c"});
@@ -184,7 +184,7 @@ fn databases_are_listed_with_their_sizes_and_dropped() {
         databases.iter().map(|db| db.as_document().unwrap().get_str("name").unwrap()).collect();
     assert_eq!(names, ["admin", "config", "local", "one", "two"]);
     let empty = |n: usize| databases[n].as_document().unwrap().get_bool("empty").unwrap();
-    assert!((0..5).all(|n| !empty(n)), "the first three always show something");
+    assert!((0..5).all(|n| !empty(n)), "admin, config and local are never reported as empty");
     let one = databases[3].as_document().unwrap();
     assert!(matches!(one.get("sizeOnDisk"), Some(Bson::Int64(_))));
     assert!(matches!(reply.get("totalSize"), Some(Bson::Int64(_))));

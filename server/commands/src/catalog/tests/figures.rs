@@ -1,4 +1,4 @@
-//! Sizes are true, and damage is found.
+//! Tests of `collStats`, `dbStats`, `dataSize`, `$collStats` and `validate`.
 
 use quire_bson::{Bson, Document, doc};
 use quire_replset::set::Advertised;
@@ -14,11 +14,11 @@ fn rig() -> Rig {
     rig
 }
 
-/// `{_id: int32, a: int32}`.
+/// BSON size of `{_id: int32, a: int32}`.
 const DOCUMENT_BYTES: i32 = 4 + 9 + 7 + 1;
 
 #[test]
-fn a_collections_size_is_counted_exactly() {
+fn coll_stats_reports_exact_sizes() {
     let rig = rig();
     let stats = rig.ok("db", doc! {"collStats": "c"});
     assert_eq!(stats.get_str("ns").unwrap(), "db.c");
@@ -39,7 +39,7 @@ fn a_collections_size_is_counted_exactly() {
 }
 
 #[test]
-fn a_databases_size_sums_its_collections() {
+fn db_stats_sums_collections() {
     let rig = rig();
     let stats = rig.ok("db", doc! {"dbStats": 1});
     assert_eq!(stats.get("collections"), Some(&Bson::Int64(1)));
@@ -52,7 +52,7 @@ fn a_databases_size_sums_its_collections() {
 }
 
 #[test]
-fn what_is_deleted_and_still_stored_is_free() {
+fn deleted_data_counts_as_free_storage() {
     let rig = rig();
     let free = |reply: &Document, name: &str| match reply.get(name) {
         Some(Bson::Int32(bytes)) => f64::from(*bytes),
@@ -70,7 +70,7 @@ fn what_is_deleted_and_still_stored_is_free() {
 }
 
 #[test]
-fn data_size_counts_the_documents() {
+fn data_size_counts_documents() {
     let rig = rig();
     let size = rig.ok("db", doc! {"dataSize": "db.c"});
     assert_eq!(size.get_i64("size").unwrap(), i64::from(10 * DOCUMENT_BYTES));
@@ -79,7 +79,7 @@ fn data_size_counts_the_documents() {
 }
 
 #[test]
-fn data_size_counts_a_range_of_an_index() {
+fn data_size_counts_index_range() {
     let rig = Rig::new();
     let documents: Vec<Document> = (0..10).map(|n| doc! {"_id": n, "x": 9 - n}).collect();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -101,7 +101,7 @@ fn data_size_counts_a_range_of_an_index() {
 }
 
 #[test]
-fn the_stage_shows_what_it_is_asked_for() {
+fn coll_stats_stage_returns_requested_sections() {
     let rig = rig();
     let aggregate = |collection: &str, options: Document| {
         doc! {"aggregate": collection, "pipeline": [{"$collStats": options}], "cursor": {}}
@@ -121,7 +121,7 @@ fn the_stage_shows_what_it_is_asked_for() {
 }
 
 #[test]
-fn the_stage_tells_how_long_operations_on_a_collection_or_a_view_took() {
+fn coll_stats_stage_reports_latencies() {
     let rig = rig();
     for command in [
         doc! {"find": "c", "filter": {"a": 1}},
@@ -147,7 +147,7 @@ fn the_stage_tells_how_long_operations_on_a_collection_or_a_view_took() {
     assert_eq!(counts.map(Result::unwrap).sum::<i64>(), 2);
     let scans = doc! {"collectionScans": {"total": 1_i64, "nonTailable": 1_i64}};
     assert_eq!(shown.get_document("queryExecStats").unwrap(), &scans);
-    // What the exporter for Prometheus sent for years: a field that nobody knows.
+    // The Prometheus exporter sent these unknown fields for years.
     let shown = stats("v", doc! {"latencyStats": {"key": "histograms", "value": true}});
     let latencies = shown.get_document("latencyStats").unwrap();
     assert_eq!(ops(latencies, "reads"), 1);
@@ -155,7 +155,7 @@ fn the_stage_tells_how_long_operations_on_a_collection_or_a_view_took() {
 }
 
 #[test]
-fn a_collection_made_anew_has_not_been_used() {
+fn drop_resets_usage_statistics() {
     let rig = rig();
     for drop in [doc! {"drop": "c"}, doc! {"dropDatabase": 1}] {
         rig.ok("db", doc! {"find": "c"});
@@ -170,7 +170,7 @@ fn a_collection_made_anew_has_not_been_used() {
 }
 
 #[test]
-fn documents_that_a_newer_validator_would_refuse_are_counted() {
+fn validate_counts_non_compliant_documents() {
     let rig = rig();
     for (validator, refused) in [
         (doc! {"a": {"$gte": 4}}, 4),
@@ -187,7 +187,7 @@ fn documents_that_a_newer_validator_would_refuse_are_counted() {
 }
 
 #[test]
-fn a_sound_collection_is_valid() {
+fn validate_accepts_intact_collection() {
     let rig = rig();
     let report = rig.ok("db", doc! {"validate": "c", "full": true});
     assert!(report.get_bool("valid").unwrap());
@@ -228,14 +228,14 @@ fn a_sound_collection_is_valid() {
 }
 
 #[test]
-fn who_sees_a_set_may_have_a_collection_checked_in_the_background() {
+fn background_validate_requires_replica_set() {
     let rig = Rig::lone(Advertised::AsReached);
     rig.ok("db", doc! {"create": "c"});
     let background = || doc! {"validate": "c", "background": true};
     let client = rig.connect_at(SocketAddr::from(([127, 0, 0, 1], 27017)));
     assert!(client.ok("admin", doc! {"hello": 1}).contains_key("setName"));
     assert!(client.ok("db", background()).get_bool("valid").unwrap());
-    // One is not refused what a standalone does, either.
+    // Standalone-only options are still accepted.
     client.ok("db", doc! {"validate": "c", "repair": true});
-    assert_eq!(rig.refused("db", background()).0, 115, "through a socket file it is a standalone");
+    assert_eq!(rig.refused("db", background()).0, 115, "the server appears as a standalone over a Unix socket");
 }

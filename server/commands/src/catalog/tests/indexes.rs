@@ -1,4 +1,4 @@
-//! Indexes are created, shown and dropped.
+//! Tests of `createIndexes`, `listIndexes` and `dropIndexes`.
 
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
@@ -18,7 +18,7 @@ fn create(spec: Document) -> Document {
 }
 
 #[test]
-fn an_index_on_a_missing_collection_creates_it() {
+fn create_indexes_creates_missing_collection() {
     let rig = Rig::new();
     let reply = rig.ok("db", create(doc! {"key": {"a": 1}, "name": "a_1"}));
     assert_eq!(
@@ -35,7 +35,7 @@ fn an_index_on_a_missing_collection_creates_it() {
 }
 
 #[test]
-fn where_no_document_is_indexes_take_one_entry_of_the_log() {
+fn indexes_on_empty_collection_use_one_entry() {
     let rig = Rig::new();
     let entries = || rig.server.groups().replicated().documents.live().applied().unwrap().index.0;
     let both = |first: &str, second: &str| {
@@ -45,10 +45,10 @@ fn where_no_document_is_indexes_take_one_entry_of_the_log() {
     };
     let before = entries();
     rig.ok("db", both("a", "b"));
-    assert_eq!(entries() - before, 1, "the collection comes along");
+    assert_eq!(entries() - before, 1, "the same entry creates the collection");
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 5, "c": 5, "d": 5}]});
     let again = rig.run("db", doc! {"insert": "c", "documents": [{"_id": 2, "a": 5}]});
-    assert_eq!(again.get_i32("n").unwrap(), 0, "the index is there");
+    assert_eq!(again.get_i32("n").unwrap(), 0, "the unique index is enforced");
 
     rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {}, "limit": 0}]});
     let before = entries();
@@ -61,7 +61,7 @@ fn where_no_document_is_indexes_take_one_entry_of_the_log() {
 }
 
 #[test]
-fn a_collection_does_not_come_without_the_indexes_that_were_asked_for_with_it() {
+fn failed_create_indexes_creates_no_collection() {
     let rig = Rig::new();
     let specs: Vec<Document> =
         (0..64).map(|n| doc! {"key": {format!("f{n}"): 1}, "name": format!("f{n}")}).collect();
@@ -70,7 +70,7 @@ fn a_collection_does_not_come_without_the_indexes_that_were_asked_for_with_it() 
 }
 
 #[test]
-fn rows_that_are_there_are_indexed() {
+fn build_indexes_existing_rows() {
     let rig = Rig::new();
     let docs: Vec<Document> =
         (0..1500).map(|n| doc! {"_id": n, "a": n % 7, "b": [n, n + 1]}).collect();
@@ -93,7 +93,7 @@ fn rows_that_are_there_are_indexed() {
 }
 
 #[test]
-fn a_build_that_meets_a_duplicate_leaves_nothing() {
+fn duplicate_key_aborts_build_cleanly() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 5}, {"_id": 2, "a": 5}]});
     let command = create(doc! {"key": {"a": 1}, "name": "a_1", "unique": true});
@@ -108,7 +108,7 @@ fn a_build_that_meets_a_duplicate_leaves_nothing() {
 }
 
 #[test]
-fn a_duplicate_is_told_by_the_element_that_is_there_twice() {
+fn duplicate_key_error_names_array_element() {
     let rig = Rig::new();
     rig.ok("db", create(doc! {"key": {"a.b": 1, "c": 1}, "name": "abc", "unique": true}));
     rig.ok("db", doc! {"insert": "c", "documents": [{"a": [{"b": 1}, {"b": 2}], "c": 7}]});
@@ -120,7 +120,7 @@ fn a_duplicate_is_told_by_the_element_that_is_there_twice() {
 }
 
 #[test]
-fn options_that_no_index_has_are_dropped_when_asked() {
+fn ignore_unknown_index_options_drops_them() {
     let rig = Rig::new();
     let spec = doc! {"key": {"a": 1}, "name": "a_1", "safe": true};
     assert_eq!(rig.refused("db", create(spec.clone())).0, 197);
@@ -131,7 +131,7 @@ fn options_that_no_index_has_are_dropped_when_asked() {
 }
 
 #[test]
-fn the_order_of_a_clustered_collection_is_no_index() {
+fn clustered_index_is_not_regular_index() {
     let rig = Rig::new();
     let option = doc! {"key": {"_id": 1}, "name": "own", "unique": true};
     rig.ok("db", doc! {"create": "c", "clusteredIndex": option});
@@ -155,7 +155,7 @@ fn the_order_of_a_clustered_collection_is_no_index() {
 }
 
 #[test]
-fn the_order_of_a_clustered_collection_may_have_a_name() {
+fn clustered_index_can_be_named() {
     let rig = Rig::new();
     let by_id = doc! {"key": {"_id": 1}, "unique": true, "name": "by id"};
     rig.ok("db", doc! {"create": "c", "clusteredIndex": by_id});
@@ -170,7 +170,7 @@ fn the_order_of_a_clustered_collection_may_have_a_name() {
 }
 
 #[test]
-fn a_document_that_cannot_be_indexed_fails_the_build() {
+fn unindexable_document_fails_build() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"a": [1], "b": [2]}]});
     let (code, message) = rig.refused("db", create(doc! {"key": {"a": 1, "b": 1}, "name": "ab"}));
@@ -179,7 +179,7 @@ fn a_document_that_cannot_be_indexed_fails_the_build() {
 }
 
 #[test]
-fn requests_that_make_no_sense_are_refused() {
+fn invalid_index_requests_are_rejected() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "v", "viewOn": "c"});
     for (command, code) in [
@@ -212,7 +212,7 @@ fn requests_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn the_number_of_indexes_is_bounded() {
+fn index_count_is_limited() {
     let rig = Rig::new();
     let specs: Vec<Document> =
         (0..63).map(|n| doc! {"key": {format!("f{n}"): 1}, "name": format!("f{n}")}).collect();
@@ -225,7 +225,7 @@ fn the_number_of_indexes_is_bounded() {
 }
 
 #[test]
-fn indexes_are_dropped_by_name_key_list_or_all() {
+fn drop_indexes_by_name_key_or_wildcard() {
     let rig = Rig::new();
     let specs: Vec<Document> = ["a", "b", "c", "d", "e"]
         .iter()

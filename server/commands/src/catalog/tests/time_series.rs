@@ -1,4 +1,4 @@
-//! Time series: what they take, how they are shown, and what may be changed.
+//! Tests of time series collections: inserts, listing, updates and options.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -29,7 +29,7 @@ fn count(rig: &Rig, query: Document) -> i32 {
 }
 
 #[test]
-fn measurements_may_share_an_id_and_need_a_date() {
+fn measurements_allow_duplicate_ids_and_require_time() {
     let rig = rig();
     assert_eq!(count(&rig, doc! {}), 6);
     assert_eq!(count(&rig, doc! {"_id": 1}), 6);
@@ -45,7 +45,7 @@ fn measurements_may_share_an_id_and_need_a_date() {
 }
 
 #[test]
-fn a_time_series_is_shown_with_its_buckets() {
+fn time_series_is_listed_with_buckets() {
     let rig = rig();
     let series = shown(&rig, "s");
     assert_eq!(series.get_str("type").unwrap(), "timeseries");
@@ -75,7 +75,7 @@ fn a_time_series_is_shown_with_its_buckets() {
 }
 
 #[test]
-fn of_measurements_only_that_changes_of_what_they_are() {
+fn updates_may_change_only_meta_field() {
     let rig = rig();
     let update = |update: Document| doc! {"update": "s", "updates": [update]};
     let moved = doc! {"$set": {"of.no": 7}};
@@ -97,7 +97,7 @@ fn of_measurements_only_that_changes_of_what_they_are() {
 }
 
 #[test]
-fn what_a_time_series_cannot_be_is_refused() {
+fn unsupported_time_series_operations_are_rejected() {
     let rig = rig();
     let index = |index: Document| doc! {"createIndexes": "s", "indexes": [index]};
     for (command, code) in [
@@ -156,7 +156,7 @@ fn what_a_time_series_cannot_be_is_refused() {
 }
 
 #[test]
-fn buckets_can_become_longer_and_expire() {
+fn coll_mod_changes_granularity_and_expiry() {
     let rig = rig();
     let granularity = |name: &str| doc! {"collMod": "s", "timeseries": {"granularity": name}};
     rig.ok("db", granularity("hours"));
@@ -177,16 +177,16 @@ fn buckets_can_become_longer_and_expire() {
     assert_eq!(shown(&rig, "s").get_document("options").unwrap().get("expireAfterSeconds"), None);
 }
 
-/// What may become of measurements; what they are of is a number here.
+/// A generated write to a time series. `of` is the value of the meta field.
 #[derive(Clone, Debug)]
 enum Change {
-    /// So many, one a second from some time on.
+    /// Inserts `count` measurements, one per second starting at `from`.
     Measured {
         of: i32,
         from: i64,
         count: i32,
     },
-    /// They are of another one.
+    /// Changes the meta value from `of` to `to`.
     Moved {
         of: i32,
         to: i32,
@@ -206,7 +206,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// The command that makes a change in a collection. Measurements are numbered from `next` on.
+/// Returns the command that applies a change. Inserted measurements get ids starting at `next`.
 fn command(change: &Change, collection: &str, next: i32) -> Document {
     match *change {
         Change::Measured { of, from, count } => {
@@ -232,7 +232,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_time_series_has_what_an_ordinary_collection_would_have(
+    fn time_series_matches_regular_collection(
         changes in vec(change(), 1..10), of in 0_i32..3, from in 0_i64..400, seconds in 1_i64..300,
     ) {
         let rig = Rig::new();
@@ -266,7 +266,7 @@ proptest! {
 }
 
 #[test]
-fn measurements_are_of_the_same_in_whatever_order_that_is_named() {
+fn meta_field_order_is_normalised() {
     let rig = rig();
     let of = [doc! {"b": [{"z": 1, "y": 2}], "a": 1}, doc! {"a": 1, "b": [{"y": 2, "z": 1}]}];
     let documents = of.clone().map(|of| doc! {"at": at(0), "of": of, "x": {"z": 1, "y": 2}});
@@ -275,7 +275,7 @@ fn measurements_are_of_the_same_in_whatever_order_that_is_named() {
 }
 
 #[test]
-fn what_was_measured_nearby_is_found_without_an_index() {
+fn geo_near_works_without_index() {
     let rig = rig();
     let documents = [4, 9, 3].map(|x| doc! {"at": at(0), "where": [x, 0]});
     rig.ok("db", doc! {"insert": "s", "documents": documents.to_vec()});

@@ -1,4 +1,4 @@
-//! Documents expire, and builds that lost their builder come to an end.
+//! Tests of background maintenance: TTL expiry, orphaned index builds, `reIndex` and `compact`.
 
 use quire_bson::{DateTime, Document, doc};
 use quire_documents::{Effect, IndexState};
@@ -10,9 +10,9 @@ fn seconds(rig: &Rig, offset: i64) -> DateTime {
     DateTime::from_millis(rig.server.now_millis() + offset * 1000)
 }
 
-/// A daemon moves its tasks between threads.
+/// The daemon's runtime moves tasks between threads.
 #[test]
-fn passes_can_be_sent_to_another_thread() {
+fn maintenance_futures_are_send() {
     fn sent<T: Send>(_: T) {}
     let rig = Rig::new();
     sent(rig.server.ttl_pass());
@@ -24,7 +24,7 @@ fn ids(rig: &Rig) -> Vec<i32> {
 }
 
 #[test]
-fn documents_go_when_their_time_is_up_and_not_before() {
+fn ttl_deletes_only_expired_documents() {
     for direction in [1, -1] {
         let rig = Rig::new();
         rig.ok(
@@ -51,7 +51,7 @@ fn documents_go_when_their_time_is_up_and_not_before() {
 }
 
 #[test]
-fn only_members_of_a_partial_index_expire_by_it() {
+fn partial_ttl_index_expires_matching_documents() {
     let rig = Rig::new();
     rig.ok(
         "db",
@@ -66,7 +66,7 @@ fn only_members_of_a_partial_index_expire_by_it() {
     assert_eq!(ids(&rig), (0..500).filter(|n| n % 2 == 1).collect::<Vec<_>>());
 }
 
-/// Puts an index into the catalogue that nobody builds, as a restart leaves one behind.
+/// Adds an unfinished index with no builder to the catalog, as after a restart.
 fn begin_build(rig: &Rig, spec: Document) {
     let spec = quire_bson::DocBuf::from(&spec);
     block_on(rig.server.groups().replicated().sequencer.change_catalog(|catalog| {
@@ -85,7 +85,7 @@ fn states(rig: &Rig) -> Vec<(String, IndexState)> {
 }
 
 #[test]
-fn a_build_that_a_restart_interrupted_is_finished() {
+fn interrupted_index_build_is_resumed() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1}, {"_id": 2, "a": 1}]});
     begin_build(&rig, doc! {"v": 2, "key": {"a": 1}, "name": "a_1"});
@@ -97,7 +97,7 @@ fn a_build_that_a_restart_interrupted_is_finished() {
 }
 
 #[test]
-fn asking_for_an_index_that_lost_its_builder_finishes_it() {
+fn create_indexes_adopts_orphaned_build() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1}]});
     begin_build(&rig, doc! {"v": 2, "key": {"a": 1}, "name": "a_1"});
@@ -108,7 +108,7 @@ fn asking_for_an_index_that_lost_its_builder_finishes_it() {
 }
 
 #[test]
-fn a_secondary_leaves_upkeep_to_the_primary() {
+fn secondary_skips_maintenance() {
     let rig = Rig::primary();
     let index = doc! {"key": {"at": 1}, "name": "at", "expireAfterSeconds": 0};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
@@ -122,7 +122,7 @@ fn a_secondary_leaves_upkeep_to_the_primary() {
 }
 
 #[test]
-fn indexes_are_built_anew() {
+fn re_index_rebuilds_indexes() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 5}, {"_id": 2, "a": 6}]});
     let spec = doc! {"key": {"a": 1}, "name": "a_1", "unique": true};
@@ -137,7 +137,7 @@ fn indexes_are_built_anew() {
 }
 
 #[test]
-fn indexes_outlive_the_patience_of_who_wants_them_anew() {
+fn interrupted_re_index_keeps_indexes() {
     let rig = Rig::new();
     let documents: Vec<Document> = (0..5000).map(|n| doc! {"_id": n, "a": n}).collect();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -151,7 +151,7 @@ fn indexes_outlive_the_patience_of_who_wants_them_anew() {
 }
 
 #[test]
-fn compacting_tells_what_it_has_freed() {
+fn compact_reports_bytes_freed() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
     let reply = rig.ok("db", doc! {"compact": "c"});

@@ -1,18 +1,19 @@
-//! What a client may ask of `validate`, and which of it together.
+//! Parsing of `validate` options.
 //!
-//! Every check there is is always made, and nobody waits for it, so most options change nothing. They
-//! are held against each other all the same: who combines them wrongly means something else.
+//! All checks always run and none blocks other operations, so most options have no effect.
+//! Conflicting combinations are still rejected, as in MongoDB.
 
 use quire_bson::{FieldReader, RawValue};
 use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::is_true;
 
-/// Whether there is a set, which decides what may be asked.
+/// The server's replica set membership, which determines the allowed options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SetMembership {
     Standalone,
-    /// In none, but the client has been told of one, and asks accordingly.
+    /// A single-node replica set that is advertised to this client. Both standalone and replica set
+    /// options are accepted.
     Shown,
     Member,
 }
@@ -27,8 +28,8 @@ impl SetMembership {
     }
 }
 
-/// What is to be done about what is found. There is nothing that this command could mend: whether an
-/// index has arrays is always right here, and damaged data come from elsewhere.
+/// The requested repair mode. Nothing is ever repaired: multikey flags are always accurate, and
+/// corrupt data must be restored from elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Repair {
     None,
@@ -37,8 +38,8 @@ pub(super) enum Repair {
 }
 
 impl Repair {
-    /// Reads the options. As in MongoDB any value that is not false is true, and a field that nobody
-    /// knows is passed over.
+    /// Parses the options. As in MongoDB, any truthy value enables a flag and unknown fields are
+    /// ignored.
     pub(super) fn read(arguments: &mut FieldReader<'_>, set: SetMembership) -> Result<Repair> {
         let in_a_set = set == SetMembership::Member;
         let mut given = |name| arguments.take(name);
@@ -101,7 +102,7 @@ mod tests {
     use quire_request::arguments::read_arguments;
 
     #[test]
-    fn options_that_exclude_each_other_are_refused_together() {
+    fn conflicting_options_are_rejected() {
         let code = |options: &Document, set: SetMembership| {
             let mut command = doc! {"validate": "c"};
             command.extend(options.clone());

@@ -1,7 +1,5 @@
-//! `$changeStream`: a cursor over what happens, in the place of documents.
-//!
-//! Owns where a stream may be opened: on a collection, which need not be there, on a database, and on the
-//! deployment.
+//! Opens change streams (`$changeStream`) on a collection, a database or the whole deployment. The
+//! collection need not exist.
 
 #[cfg(test)]
 mod tests;
@@ -21,7 +19,7 @@ use quire_query::pipeline::Pipeline;
 use quire_request::command::{AccessTarget, PrivilegeAction};
 use quire_request::namespaces::namespace;
 
-/// Opens a stream over what the command names.
+/// Opens a change stream on the namespace that `target` names.
 pub fn prepare(
     context: &Context<'_>,
     target: RawValue<'_>,
@@ -59,7 +57,7 @@ pub fn prepare(
     Ok(Planned { namespace: shown, prepared, sink: None, constants })
 }
 
-/// What is watched, and the name that the cursor has.
+/// Returns the stream's scope and its cursor namespace.
 fn scope(
     context: &Context<'_>,
     target: RawValue<'_>,
@@ -97,16 +95,17 @@ fn scope(
     Ok((scope, shown))
 }
 
-/// Who catches up hears of documents, in the order of one collection, and not of what was done to them.
+/// Rejects options that `catchUp` cannot support, since it returns the current documents of one
+/// collection rather than their individual changes.
 fn check_catch_up(scope: &StreamScope, options: &StreamOptions, pipeline: &Pipeline) -> Result<()> {
     let refused = if options.catch_up.is_none() {
         return Ok(());
     } else if !matches!(scope, StreamScope::Collection(_)) {
         "may only be opened on a collection"
     } else if options.pre_image == PreImage::Required {
-        "cannot require documents as they were before a change"
+        "cannot require pre-images"
     } else if pipeline.splits_events() {
-        "does not split its events"
+        "cannot split large events"
     } else {
         return Ok(());
     };

@@ -1,9 +1,8 @@
-//! A pipeline that writes, sent to a member that takes no writes.
+//! Forwards `$out` and `$merge` pipelines from a secondary to the primary.
 //!
-//! Owns handing it on to the primary and the answer back. MongoDB's secondaries read for such a
-//! pipeline and send what they write to the primary; here the primary does both. What is written is
-//! the same, because only what is committed can be read anywhere. The primary runs the pipeline as the
-//! client's user.
+//! A MongoDB secondary reads locally and sends only the writes to the primary; here the primary
+//! does both, as the client's user. The result is the same, because every member reads only
+//! committed data.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_context::Context;
@@ -15,26 +14,26 @@ use quire_request::reply::Reply;
 use quire_security::access::{IMPERSONATION_ARGUMENT, append_impersonation};
 use std::time::Duration;
 
-/// How long the client waits, once the work is done, for this member to see it.
+/// How long to wait for this member to apply the primary's writes before replying.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What every reply says for itself.
+/// Reply fields that this member adds itself, so they are not copied from the primary's reply.
 const OF_THE_REPLY: &[&str] =
     &["$clusterTime", "$configTime", "$topologyTime", "ok", "operationTime", "topologyVersion"];
 
-/// Lets the primary run the command.
+/// Runs the command on the primary and relays its reply.
 pub(super) async fn ask_primary(context: &Context<'_>) -> Result<Reply> {
     let not_primary = || CommandError::new(Code::NotWritablePrimary, "not primary");
     let set = context.server.replica_set().ok_or_else(not_primary)?;
     let local_status = set.local_status();
     if local_status.primary == local_status.own {
-        // It is this member, and it hands over just now.
+        // This member is the primary but is stepping down.
         return Err(not_primary());
     }
     let host = local_status.primary_host().ok_or_else(not_primary)?.to_string();
     context.operation.outlast_step_down();
     let answered = context.server.host().ask(host.clone(), command(context));
-    // A host that is paused, or gone without a word, answers nothing and closes nothing.
+    // A paused or partitioned primary neither replies nor closes the connection.
     let answer = match race(answered, set.await_deposition(&local_status)).await {
         Either::First(answer) => answer.map_err(|why| {
             CommandError::new(Code::HostUnreachable, format!("Error connecting to {host} :: {why}"))
@@ -50,24 +49,27 @@ pub(super) async fn ask_primary(context: &Context<'_>) -> Result<Reply> {
     Ok(reply)
 }
 
-/// What a primary's own clients are told when it steps down in the middle of their writes.
+/// Returns the error that clients get when a primary steps down during their write.
 fn deposed(host: &str) -> CommandError {
     CommandError::new(
         Code::InterruptedDueToReplStateChange,
-        format!("operation was interrupted :: caused by :: {host} is primary no more"),
+        format!("operation was interrupted :: caused by :: {host} is no longer primary"),
     )
 }
 
-/// What is said in another way there: the primary believes another member more than its client.
+/// Fields that are rewritten or dropped when forwarding, because the primary trusts a member more
+/// than a client.
 const SAID_ANEW: &[&str] =
     &[IMPERSONATION_ARGUMENT, "$clusterTime", "$readPreference", "lsid", "maxTimeMS"];
 
-/// The command with the time that is left for it. Whoever gets it and is not primary refuses it.
+/// Builds the forwarded command with the remaining `maxTimeMS`. A recipient that is not primary
+/// rejects it.
 fn command(context: &Context<'_>) -> DocBuf {
     let mut command = DocBuilder::new();
     append_but(&mut command, context.body(), SAID_ANEW);
     if let Some(lsid) = &context.generic.lsid {
-        // With its user, who is not the one that asks.
+        // This `lsid` includes the session's user, which differs from the forwarding member's
+        // identity.
         command.append_doc("lsid", lsid.as_raw());
     }
     append_impersonation(&mut command, context.client);
@@ -75,7 +77,7 @@ fn command(context: &Context<'_>) -> DocBuf {
         preference.append_str("mode", "primary");
     });
     if let Some(left) = context.operation.time_left() {
-        // Zero would be no limit at all.
+        // Zero would mean no limit.
         let millis = i64::try_from(left.as_millis()).unwrap_or(i64::MAX).max(1);
         command.append_i64("maxTimeMS", millis);
     }
@@ -88,8 +90,8 @@ fn append_but(builder: &mut DocBuilder, doc: RawDoc<'_>, left_out: &[&str]) {
     }
 }
 
-/// Waits until this member has what the primary wrote: the client goes on with the time of this
-/// reply, and may read here next.
+/// Waits until this member has applied the primary's writes, so that the client can read them here
+/// next.
 async fn catch_up(context: &Context<'_>, set: &ReplicaSet, answer: RawDoc<'_>) {
     let Some(RawValue::Timestamp { time, increment }) = answer.get("operationTime") else {
         return;
@@ -101,7 +103,7 @@ async fn catch_up(context: &Context<'_>, set: &ReplicaSet, answer: RawDoc<'_>) {
     }
 }
 
-/// The primary's error as that of this member's client.
+/// Converts the primary's error reply into an error for the client.
 fn refusal(answer: RawDoc<'_>) -> CommandError {
     let code = answer.get("code").and_then(integer).and_then(|code| i32::try_from(code).ok());
     let code = code.map_or(Code::InternalError, Code::from_number);

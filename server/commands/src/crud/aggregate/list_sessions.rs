@@ -1,6 +1,5 @@
-//! `$listSessions`: the sessions of all members, from the collection in which they stand.
-//!
-//! Owns turning the stage into the filter that it stands for.
+//! The `$listSessions` stage, rewritten as a `$match` on `config.system.sessions`, which holds the
+//! sessions of all members.
 
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
 use quire_context::Context;

@@ -1,4 +1,4 @@
-//! `$queryStats`: what queries have taken on this member, by their shape.
+//! The `$queryStats` stage: this member's query statistics by query shape.
 
 use quire_bson::{DocBuf, FieldReader, RawValue};
 use quire_context::Context;
@@ -39,7 +39,7 @@ mod tests {
     use quire_bson::{Binary, BinarySubtype, Document, doc};
     use quire_rig::{Rig, first_batch};
 
-    /// What is told of the queries on `db`.
+    /// Returns the `$queryStats` entries, excluding those of aggregations.
     fn told(rig: &Rig, options: Document) -> Vec<Document> {
         let stage = doc! {"$queryStats": options};
         let all = rig.ok("admin", doc! {"aggregate": 1, "pipeline": [stage], "cursor": {}});
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_of_a_shape_are_counted_together_with_all_their_batches() {
+    fn stats_accumulate_by_shape_across_batches() {
         let rig = Rig::new();
         let documents = (0..6).map(|n| doc! {"a": n}).collect::<Vec<_>>();
         rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -66,7 +66,7 @@ mod tests {
             let reply = rig.ok("db", find);
             let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
             if id != 0 {
-                assert_eq!(told(&rig, doc! {}), [], "it goes on");
+                assert_eq!(told(&rig, doc! {}), [], "the query is not recorded while its cursor is open");
                 rig.ok("db", doc! {"getMore": id, "collection": "c"});
             }
         }
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_disguised_on_request() {
+    fn transform_identifiers_hashes_names() {
         let rig = Rig::new();
         rig.ok("db", doc! {"find": "people", "filter": {"foo": "secret"}});
         let key = |subtype| {
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_counted_where_nobody_wants_it() {
+    fn zero_rate_limit_disables_query_stats() {
         let rig = Rig::new();
         rig.ok("admin", doc! {"setParameter": 1, "internalQueryStatsRateLimit": 0});
         rig.ok("db", doc! {"find": "c"});

@@ -1,7 +1,7 @@
-//! Pipelines that write what comes out of them: `$out` and `$merge`.
+//! Pipeline sinks: the `$out` and `$merge` stages.
 //!
-//! Owns the table of sinks, and how the documents get there: some at a time, all read from one state,
-//! so that a pipeline never meets what it wrote itself. Each sink has a file of its own.
+//! Output is written in batches. All input comes from one snapshot, so a pipeline never reads its
+//! own writes.
 
 mod merge;
 mod on;
@@ -24,20 +24,20 @@ use quire_query::pipeline::{Endpoint, Flow, Stopped};
 use quire_query::{Constants, PipelineRow};
 use std::sync::Arc;
 
-/// Documents and bytes that are read before they are written.
+/// Limits on the size of one write batch.
 const BATCH_DOCUMENTS_MAX: usize = 1000;
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
-/// What a sink is read with.
+/// The context for parsing and filling a sink.
 pub(super) struct SinkContext<'a> {
     pub(super) context: &'a Context<'a>,
     pub(super) constants: &'a Arc<Constants>,
     pub(super) bypass_validation: bool,
 }
 
-/// Where documents go.
+/// The destination of a pipeline's output.
 pub(super) trait Sink: Send + Sync {
-    /// Writes all documents.
+    /// Writes all output documents.
     fn fill<'a>(
         &'a self,
         asked: &'a SinkContext<'a>,
@@ -45,12 +45,12 @@ pub(super) trait Sink: Send + Sync {
     ) -> BoxedFuture<'a, Result<()>>;
 }
 
-/// Reads the options of a sink.
+/// Parses the options of a sink stage.
 type Parse = fn(&SinkContext<'_>, RawValue<'_>) -> Result<Box<dyn Sink>>;
 
 const SINKS: &[(&str, Parse)] = &[("$merge", merge::parse), ("$out", out::parse)];
 
-/// Reads a pipeline's last stage.
+/// Parses the final `$out` or `$merge` stage of a pipeline.
 pub(super) fn parse(asked: &SinkContext<'_>, endpoint: &Endpoint) -> Result<Box<dyn Sink>> {
     let name = endpoint.name();
     let persona = asked.context.server.facts().persona;
@@ -59,12 +59,12 @@ pub(super) fn parse(asked: &SinkContext<'_>, endpoint: &Endpoint) -> Result<Box<
         return Err(CommandError::location(40324, message));
     }
     let Some((_, parse)) = SINKS.iter().find(|(known, _)| *known == name) else {
-        return Err(CommandError::internal(format!("{name} leads nowhere")));
+        return Err(CommandError::internal(format!("no sink is registered for stage {name}")));
     };
     parse(asked, endpoint.options())
 }
 
-/// Runs a pipeline to its end and writes what comes out of it.
+/// Runs a pipeline to completion and writes its output to the sink.
 pub(super) async fn fill(
     asked: &SinkContext<'_>,
     sink: &dyn Sink,
@@ -77,7 +77,7 @@ pub(super) async fn fill(
     filled.map_err(|error| error.context("PlanExecutor error during aggregation"))
 }
 
-/// What comes out of a pipeline, read from one state to its end.
+/// The output of a pipeline, read in batches from a single snapshot.
 pub(crate) struct PipelineDocuments<'a> {
     context: &'a Context<'a>,
     query: Query,
@@ -91,7 +91,7 @@ impl<'a> PipelineDocuments<'a> {
         Ok(PipelineDocuments { context, query, view })
     }
 
-    /// All documents of a collection in the order in which they stand.
+    /// Reads all documents of a collection in natural order.
     pub(crate) fn of_collection(
         context: &'a Context<'a>,
         resolved: &Resolved,
@@ -103,7 +103,7 @@ impl<'a> PipelineDocuments<'a> {
         PipelineDocuments::of(context, prepared.query)
     }
 
-    /// The documents that follow; when there are none, it is the end.
+    /// Returns the next batch, which is empty at the end.
     pub(crate) async fn next_batch(&mut self) -> Result<Vec<DocBuf>> {
         let watch: &dyn Watch = self.context.operation.as_ref();
         let mut batch = Vec::new();
@@ -126,7 +126,7 @@ impl<'a> PipelineDocuments<'a> {
     }
 }
 
-/// The collection that a sink's options name. Without a database it is that of the command.
+/// Resolves a sink's target namespace. The database defaults to the command's.
 fn target(
     stage: &str,
     context: &Context<'_>,
@@ -135,7 +135,7 @@ fn target(
     let database = database.unwrap_or(context.database());
     Namespace::new(database, collection).map_err(|error| {
         let code = match error {
-            // What $out fills gets its name when it is whole.
+            // For `$out`, this failure belongs to the final rename of its temporary collection.
             NamespaceError::TooLong(_) if stage == "$out" => Code::IllegalOperation,
             _ => Code::InvalidNamespace,
         };
@@ -146,7 +146,7 @@ fn target(
     })
 }
 
-/// Refuses what the server keeps for itself, by the codes that the stage has for it.
+/// Rejects system collections and internal databases, using the stage's own error codes.
 fn refuse_special(
     stage: &str,
     namespace: &Namespace,

@@ -1,6 +1,7 @@
-//! Pipelines that begin with a source of their own instead of a collection's documents.
+//! Source stages such as `$collStats`, `$currentOp` and `$documents`, which generate documents
+//! instead of reading a collection.
 //!
-//! Owns the table of sources: where each may be read, and where its documents come from.
+//! Defines where each source may run and how it produces its documents.
 
 use super::query_stats;
 use crate::crud::query_settings::kept;
@@ -20,7 +21,7 @@ use quire_security::access::own_digest;
 use quire_transactions::sessions::{Listing, SessionEntry};
 use std::sync::Arc;
 
-/// What a source is read with.
+/// The context for evaluating a source stage.
 struct Reading<'a> {
     context: &'a Context<'a>,
     source: &'a Endpoint,
@@ -35,7 +36,7 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// What a source is about.
+/// The kind of namespace that a source runs on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum About {
     /// A collection, on which it requires this privilege.
@@ -44,7 +45,7 @@ enum About {
     Database,
 }
 
-/// Gives the documents of a source.
+/// Produces the documents of a source.
 type Documents = fn(&Reading<'_>) -> Result<Vec<DocBuf>>;
 
 const SOURCES: &[(&str, About, Documents)] = &[
@@ -59,16 +60,16 @@ const SOURCES: &[(&str, About, Documents)] = &[
     ("$queryStats", About::Database, query_statistics),
 ];
 
-/// What a member tells of itself as it is now, and nobody could have agreed on.
+/// Sources that report unreplicated state of this member, and so require read concern `local`.
 const LOCAL_ONLY: [&str; 4] =
     ["$currentOp", "$listLocalSessions", "$planCacheStats", "$queryStats"];
 
-/// Whether the first stage is one of the sources here.
+/// Returns whether the first stage is in `SOURCES`.
 pub fn starts_with_source(stages: RawDoc<'_>) -> bool {
     name_of(stages.nth(0)).is_some_and(|first| SOURCES.iter().any(|(name, ..)| *name == first))
 }
 
-/// Plans a pipeline that starts with a source and names a collection or view.
+/// Plans a pipeline that starts with a source stage, on a collection or view.
 pub fn prepare_on(
     context: &Context<'_>,
     catalog: &Catalog,
@@ -89,7 +90,8 @@ pub fn prepare_on(
     prepare(context, Some(&described), pipeline, constants)
 }
 
-/// Plans a pipeline that starts with a source. `resolved` is `None` for a pipeline over a database.
+/// Plans a pipeline that starts with a source stage. `resolved` is `None` for a database-level
+/// pipeline.
 pub fn prepare(
     context: &Context<'_>,
     resolved: Option<&DescribedNamespace>,
@@ -109,7 +111,8 @@ pub fn prepare(
     if name == "$planCacheStats"
         && reading.collection().is_some_and(|it| it.time_series().is_some())
     {
-        // MongoDB puts the stage in front that takes measurements out of their buckets.
+        // On a time series, MongoDB prepends a bucket unpacking stage, so this one is no longer
+        // first.
         let text = "$planCacheStats is only valid as the first stage in a pipeline";
         return Err(CommandError::location(40602, text));
     }
@@ -126,13 +129,14 @@ fn needs_collection(pipeline: &Pipeline) -> CommandError {
     )
 }
 
-/// Refuses a source that a view, which stands on a collection, cannot begin with.
+/// Rejects a source stage that cannot start a view's pipeline.
 pub fn check_in_view(server: &Server, source: &Endpoint) -> Result<()> {
     if source.name() == STAGE {
         return Err(refuse_changes_in_view(server));
     }
     let known = SOURCES.iter().find(|(name, ..)| *name == source.name());
-    // The sessions are read from one collection only, on which no view can stand.
+    // `$listSessions` is not in the table: it runs only on the sessions collection, which cannot
+    // back a view.
     let about = known.map_or(About::Database, |(_, about, _)| *about);
     check_target(source.name(), about, true)
 }
@@ -157,7 +161,7 @@ fn name_of(stage: Option<RawElement<'_>>) -> Option<&str> {
     Some(stage?.value().as_document()?.nth(0)?.key())
 }
 
-/// Refuses a read concern that a source or a sink cannot have.
+/// Rejects a read concern that the pipeline's source or sink does not support.
 pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<()> {
     let refuse = |why: String| Err(CommandError::new(Code::InvalidOptions, why));
     if let Some(sink) = name_of(stages.iter().last()).filter(|_| fills_sink(stages))
@@ -171,7 +175,7 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
     let first = name_of(stages.nth(0));
     let source = first.filter(|first| SOURCES.iter().any(|(name, ..)| name == first));
     match source {
-        // What is told of a collection was not kept, however long ago it was.
+        // Collection statistics have no history, so they cannot be read at a snapshot.
         Some(name)
             if LOCAL_ONLY.contains(&name) && level != ReadConcernLevel::Local
                 || level == ReadConcernLevel::Snapshot
@@ -185,7 +189,8 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
     }
 }
 
-/// Refuses what no transaction does: it reads documents alone, and writes what its client sends.
+/// Rejects explain, and stages that are not allowed in a transaction: sinks, `$unionWith`, and
+/// sources other than `$documents`.
 pub fn check_in_transaction(stages: RawDoc<'_>, is_explained: bool) -> Result<()> {
     let is_refused = |name: &&str| {
         *name == STAGE || *name != "$documents" && SOURCES.iter().any(|(known, ..)| known == name)
@@ -208,7 +213,7 @@ pub fn check_in_transaction(stages: RawDoc<'_>, is_explained: bool) -> Result<()
     ))
 }
 
-/// Only what is committed is told.
+/// Change streams report only committed writes, so the read concern must be `majority`.
 fn check_level_of_changes(level: ReadConcernLevel) -> Result<()> {
     match level {
         ReadConcernLevel::Majority => Ok(()),
@@ -221,7 +226,8 @@ fn check_level_of_changes(level: ReadConcernLevel) -> Result<()> {
     }
 }
 
-/// The refusal of a view that would stand on changes. MongoDB's standalones know none.
+/// Returns the error for `$changeStream` in a view definition. On a standalone, MongoDB reports the
+/// missing replica set instead.
 fn refuse_changes_in_view(server: &Server) -> CommandError {
     match server.replica_set() {
         Some(_) => CommandError::new(
@@ -232,7 +238,7 @@ fn refuse_changes_in_view(server: &Server) -> CommandError {
     }
 }
 
-/// The refusal of a standalone, which tells of no changes.
+/// Returns the error for `$changeStream` on a standalone.
 pub fn refuse_changes() -> CommandError {
     CommandError::location(40573, format!("The {STAGE} stage is only supported on replica sets"))
 }
@@ -272,7 +278,7 @@ fn collection_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     reading.resolved.map_or(Ok(Vec::new()), stats)
 }
 
-/// What operators have set for queries, by their shapes.
+/// `$querySettings`: the configured query settings, by query shape.
 fn query_settings(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     let name = reading.source.name();
     let RawValue::Document(options) = reading.source.options() else {
@@ -283,7 +289,7 @@ fn query_settings(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     let with_shapes = match arguments.take("showDebugQueryShape") {
         None => false,
         Some(RawValue::Boolean(shown)) => shown,
-        // Null is no absence here.
+        // Null is a type error here, not an omitted option.
         Some(other) => return Err(arguments.wrong_type("showDebugQueryShape", other, "bool")),
     };
     arguments.finish()?;
@@ -299,7 +305,7 @@ fn query_statistics(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     query_stats::documents(reading.context, reading.source.options())
 }
 
-/// What is remembered of the collection's queries.
+/// `$planCacheStats`: the collection's plan cache entries.
 fn plan_cache_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     let refuse = |why: &str| Err(CommandError::failed_to_parse(format!("$planCacheStats {why}")));
     let RawValue::Document(options) = reading.source.options() else {
@@ -333,7 +339,7 @@ fn plan_cache_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     Ok(plans_of(collection).list().iter().map(shown).collect())
 }
 
-/// How often this node has used each index, since it started or since the index was made.
+/// `$indexStats`: usage counts of each index on this member since startup or index creation.
 fn index_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
     if reading.source.options().as_document().is_none_or(|options| !options.is_empty()) {
         return Err(CommandError::location(

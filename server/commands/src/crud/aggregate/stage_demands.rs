@@ -1,10 +1,10 @@
-//! What the stages of a pipeline take.
+//! Required privileges of aggregation stages.
 //!
-//! Owns a word about every stage: whether it reads what comes to it, or other collections, or writes. A view
-//! takes `find` on itself, whatever its stages read: whoever defined it had to be allowed that.
+//! Every stage is classified by what it reads or writes. Reading a view requires only `find` on the
+//! view, since its pipeline was authorised when it was defined.
 //!
-//! This check precedes execution, so a pipeline is rejected even if it would never reach the stage. Each namespace is
-//! checked again when a stage opens it.
+//! This check precedes execution, so a pipeline is rejected even if it would never reach the stage.
+//! Each namespace is checked again when a stage opens it.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
@@ -13,7 +13,7 @@ use quire_request::arguments::is_true;
 use quire_request::command::{AccessRequest, AccessTarget, Demands, PrivilegeAction};
 use std::collections::HashSet;
 
-/// Stages that know nothing but the documents that come to them.
+/// Stages that access only their input documents.
 const PURE: &[&str] = &[
     "$addFields",
     "$bucket",
@@ -41,7 +41,7 @@ const PURE: &[&str] = &[
     "$unwind",
 ];
 
-/// Sources that show no documents of a collection, and the action on it that takes the place of `find`.
+/// Sources of collection metadata, with the action that they require instead of `find`.
 const ABOUT_COLLECTIONS: &[(&str, PrivilegeAction)] = &[
     ("$collStats", PrivilegeAction::CollStats),
     ("$indexStats", PrivilegeAction::IndexStats),
@@ -49,14 +49,14 @@ const ABOUT_COLLECTIONS: &[(&str, PrivilegeAction)] = &[
     ("$planCacheStats", PrivilegeAction::PlanCacheRead),
 ];
 
-/// Sources about the server, and what it takes to see more than one's own there.
+/// Sources of per-user server state, with the action required to see other users' entries.
 const ABOUT_SERVER: &[(&str, PrivilegeAction)] = &[
     ("$currentOp", PrivilegeAction::Inprog),
     ("$listLocalSessions", PrivilegeAction::ListSessions),
     ("$listSessions", PrivilegeAction::ListSessions),
 ];
 
-/// Sources about the server that have nothing of one's own.
+/// Administrative sources, with the action that they always require.
 const OF_OPERATORS: &[(&str, PrivilegeAction)] = &[
     ("$listClusterCatalog", PrivilegeAction::ListDatabases),
     ("$listSampledQueries", PrivilegeAction::ListSampledQueries),
@@ -65,10 +65,10 @@ const OF_OPERATORS: &[(&str, PrivilegeAction)] = &[
     ("$shardedDataDistribution", PrivilegeAction::ShardedDataDistribution),
 ];
 
-/// Sources and first stages that read the documents of the collection in a way of their own.
+/// First stages that read the collection's documents through their own access path.
 const READING: &[&str] = &["$geoNear", "$search", "$searchMeta", "$vectorSearch"];
 
-/// Adds what a pipeline over `source` takes.
+/// Adds the privileges required by a pipeline on `source`.
 pub fn demand(
     asked: &AccessRequest<'_>,
     source: &AccessTarget,
@@ -87,7 +87,7 @@ pub fn demand(
     Ok(())
 }
 
-/// Whether a pipeline that begins so reads no documents of its collection.
+/// Returns whether a pipeline with this first stage reads no documents from its collection.
 fn brings_its_own(first: &str) -> bool {
     let tables = [ABOUT_COLLECTIONS, ABOUT_SERVER, OF_OPERATORS];
     first == "$documents" || tables.iter().any(|table| table.iter().any(|(name, _)| *name == first))
@@ -116,7 +116,8 @@ fn demand_stage(
     } else if name == "$listClusterCatalog" && asked.database() != "admin" {
         demands.add(AccessTarget::database(asked.database()), &[PrivilegeAction::ListCollections]);
     } else if let Some(action) = find(OF_OPERATORS) {
-        // Who may only know how queries look does not hear the names of what is kept here.
+        // Output with hashed identifiers requires only the weaker `queryStatsReadTransformed`
+        // action.
         let disguise = fields.get("transformIdentifiers").and_then(RawValue::as_document);
         let is_disguised = name == "$queryStats" && disguise.is_some();
         let disguised = PrivilegeAction::QueryStatsReadTransformed;
@@ -150,14 +151,14 @@ fn demand_stage(
                 }
             }
             "$out" | "$merge" => demand_sink(asked, name, options, demands),
-            // It has no line here, so nobody has thought about what it may show.
+            // Fail closed: an unclassified stage requires every privilege.
             _ => demands.add(AccessTarget::Everything, &[PrivilegeAction::AnyAction]),
         }
     }
     Ok(())
 }
 
-/// Stages over the documents that come to the one which has them.
+/// Adds the privileges of a sub-pipeline that runs on the enclosing stage's input.
 fn demand_inner(
     asked: &AccessRequest<'_>,
     source: &AccessTarget,
@@ -171,8 +172,8 @@ fn demand_inner(
     Ok(())
 }
 
-/// Another collection of the database, read as it is or through stages. Those read what they read also where there
-/// is no name, which null says as well.
+/// Adds the privileges for reading another collection, directly or through a sub-pipeline. The
+/// sub-pipeline is checked even if the collection name is missing or null.
 fn demand_foreign(
     asked: &AccessRequest<'_>,
     other: Option<RawValue<'_>>,
@@ -209,7 +210,7 @@ fn demand_sink(
             let database = text("db").unwrap_or(asked.database());
             AccessTarget::collection(database, text("coll").unwrap_or_default())
         }
-        // The command is refused for it, if not here.
+        // A malformed target is rejected later, when the stage is parsed.
         _ => AccessTarget::database(asked.database()),
     };
     let mode = |field: &str| fields.get(field).and_then(RawValue::as_str);
@@ -228,13 +229,14 @@ fn demand_sink(
     }
 }
 
-/// Refuses options of which one stands twice: the stage might read the other one.
+/// Rejects duplicate options, since the stage might use a different occurrence than the one
+/// authorised.
 fn refuse_doubles(options: RawValue<'_>) -> Result<()> {
     let fields = options.as_document().unwrap_or(RawDoc::EMPTY);
     let mut seen = HashSet::new();
     for element in fields {
         if !seen.insert(element.key()) {
-            let message = format!("'{}' stands twice in the options of a stage", element.key());
+            let message = format!("Duplicate field '{}' in the options of a pipeline stage", element.key());
             return Err(CommandError::location(40413, message));
         }
         if matches!(element.key(), "from" | "input" | "into" | "pipelines") {
@@ -250,7 +252,7 @@ mod tests {
     use quire_query::pipeline::stage_names;
 
     #[test]
-    fn there_is_a_word_about_every_stage() {
+    fn every_stage_is_classified() {
         const OTHERS: &[&str] = &[
             "$changeStream",
             "$facet",

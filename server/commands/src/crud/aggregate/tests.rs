@@ -19,7 +19,7 @@ fn aggregated(rig: &Rig, pipeline: Vec<Document>) -> Vec<Document> {
 }
 
 #[test]
-fn documents_go_through_the_stages() {
+fn pipeline_transforms_documents() {
     let rig = rig();
     let totals = aggregated(
         &rig,
@@ -40,7 +40,7 @@ fn documents_go_through_the_stages() {
 }
 
 #[test]
-fn a_pipeline_is_read_in_batches() {
+fn results_are_returned_in_batches() {
     let rig = rig();
     let command = doc! {"aggregate": "c", "pipeline": [], "cursor": {"batchSize": 0}};
     let reply = rig.ok("db", command);
@@ -54,7 +54,7 @@ fn a_pipeline_is_read_in_batches() {
 }
 
 #[test]
-fn variables_of_the_command_reach_the_stages() {
+fn let_variables_are_visible_to_stages() {
     let reply = rig().ok(
         "db",
         doc! {
@@ -67,7 +67,7 @@ fn variables_of_the_command_reach_the_stages() {
 }
 
 #[test]
-fn a_variable_of_the_command_may_be_missing() {
+fn let_variable_can_be_missing() {
     let reply = rig().ok(
         "db",
         doc! {
@@ -84,7 +84,7 @@ fn a_variable_of_the_command_may_be_missing() {
 }
 
 #[test]
-fn the_command_may_bind_what_paths_start_from() {
+fn let_can_rebind_current() {
     let reply = rig().ok(
         "db",
         doc! {
@@ -101,7 +101,7 @@ fn the_command_may_bind_what_paths_start_from() {
 }
 
 #[test]
-fn what_a_source_is_told_is_checked() {
+fn source_stage_options_are_validated() {
     let rig = rig();
     for (stage, code) in [
         (doc! {"$indexStats": {"x": 1}}, 28803),
@@ -132,7 +132,7 @@ fn what_a_source_is_told_is_checked() {
 }
 
 #[test]
-fn sources_and_sinks_have_read_concerns_of_their_own() {
+fn sources_and_sinks_restrict_read_concern() {
     for rig in [Rig::primary(), Rig::new()] {
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
         let code = |database: &str, on: Bson, stage: &Document, level: &str| {
@@ -162,7 +162,7 @@ fn sources_and_sinks_have_read_concerns_of_their_own() {
 }
 
 #[test]
-fn a_database_has_sources_of_its_own() {
+fn database_pipeline_requires_source_stage() {
     let rig = rig();
     let reply =
         rig.ok("db", doc! {"aggregate": 1, "pipeline": [{"$documents": [{"a": 1}]}], "cursor": {}});
@@ -178,7 +178,7 @@ fn a_database_has_sources_of_its_own() {
 }
 
 #[test]
-fn what_cannot_run_is_refused() {
+fn invalid_aggregate_commands_are_rejected() {
     let rig = rig();
     for (command, code, part) in [
         (doc! {"aggregate": "c", "pipeline": []}, 9, "The 'cursor' option is required"),
@@ -203,7 +203,7 @@ fn what_cannot_run_is_refused() {
 }
 
 #[test]
-fn a_long_query_takes_turns_and_loses_nothing() {
+fn long_query_yields_without_losing_documents() {
     const COUNT: i32 = 5_000;
     let rig = Rig::new();
     let documents: Vec<Document> = (0..COUNT).map(|n| doc! {"_id": n, "k": n % 7}).collect();
@@ -218,7 +218,7 @@ fn a_long_query_takes_turns_and_loses_nothing() {
     );
     assert_eq!(sorted, [doc! {"_id": 6}, doc! {"_id": 13}, doc! {"_id": 20}]);
 
-    // Enough work for every document that no machine does it all in one turn.
+    // Enough work per document that no machine finishes within one time slice.
     let slow = doc! {"$expr": {"$gte": [{"$sum": {"$range": ["$k", 200]}}, 0]}};
     let body = doc! {"count": "c", "query": slow};
     let request = quire_rig::request("db", body, &[]);
@@ -232,11 +232,11 @@ fn a_long_query_takes_turns_and_loses_nothing() {
         }
     };
     assert_eq!(answer(response).body.as_raw().to_document(), doc! {"n": COUNT, "ok": 1.0});
-    assert!(turns > 1, "the thread was held all the time");
+    assert!(turns > 1, "the query never yielded its thread");
 }
 
 #[test]
-fn the_first_filter_may_ask_for_the_place_of_a_document() {
+fn initial_match_can_use_record_id() {
     let rig = rig();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"k": 1}, "name": "k"}]});
     let has_place = doc! {"$gt": [{"$meta": "recordId"}, 0]};
@@ -253,7 +253,7 @@ fn the_first_filter_may_ask_for_the_place_of_a_document() {
 }
 
 #[test]
-fn stages_know_where_documents_were_found() {
+fn meta_returns_record_id_index_and_sort_keys() {
     let rig = rig();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"k": 1, "v": 1}, "name": "kv"}]});
     let told = doc! {"$project": {"at": {"$meta": "recordId"}, "key": {"$meta": "indexKey"}}};
@@ -266,7 +266,7 @@ fn stages_know_where_documents_were_found() {
     let key = doc! {"$project": {"key": {"$meta": "indexKey"}}};
     let stages = vec![doc! {"$match": {"$text": {"$search": "words"}}}, key];
     let found = rig.ok("db", doc! {"aggregate": "t", "pipeline": stages, "cursor": {}});
-    assert_eq!(first_batch(&found), [doc! {"_id": 1}], "words are no key to show");
+    assert_eq!(first_batch(&found), [doc! {"_id": 1}], "a text index has no indexKey metadata");
     let command = doc! {"find": "c", "projection": {"_id": 1, "s": {"$meta": "sortKey"}}};
     for (sort, last) in [
         (doc! {"k": 1, "v": 1}, doc! {"_id": 5, "s": [1, 50]}),
@@ -281,7 +281,7 @@ fn stages_know_where_documents_were_found() {
 }
 
 #[test]
-fn a_document_that_grew_too_large_is_refused_unless_a_stage_makes_it_smaller() {
+fn oversized_result_fails_unless_reduced() {
     let rig = Rig::new();
     for n in 0..5 {
         let document = doc! {"_id": n, "text": "x".repeat(4 << 20)};
@@ -298,7 +298,7 @@ fn a_document_that_grew_too_large_is_refused_unless_a_stage_makes_it_smaller() {
 }
 
 #[test]
-fn what_an_inner_pipeline_begins_with_is_checked_without_a_document() {
+fn sub_pipeline_source_is_validated_eagerly() {
     let rig = Rig::new();
     for source in ["$currentOp", "$listLocalSessions"] {
         let inner = vec![doc! {source: {}}];

@@ -1,7 +1,5 @@
-//! `bulkWrite` as the client wrote it.
-//!
-//! Owns reading it, all of it before anything is carried out: the fields, each namespace, each
-//! operation, and which namespace it is for.
+//! Parsing of `bulkWrite` requests. All namespaces and operations are validated before any is
+//! executed.
 
 use super::results::ResultDetail;
 use crate::crud::write_batch::is_ordered;
@@ -14,7 +12,7 @@ use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_transactions::transactions;
 
-/// The whole command.
+/// A parsed `bulkWrite` command.
 pub struct BulkWriteRequest<'a> {
     pub operations: Vec<BulkOperation<'a>>,
     pub targets: Vec<Namespace>,
@@ -26,9 +24,9 @@ pub struct BulkWriteRequest<'a> {
     pub detail: ResultDetail,
 }
 
-/// One operation.
+/// One element of `ops`.
 pub struct BulkOperation<'a> {
-    /// The position of its namespace.
+    /// The index of the operation's namespace in `nsInfo`.
     pub target: usize,
     pub action: Action<'a>,
 }
@@ -63,8 +61,8 @@ impl<'a> BulkWriteRequest<'a> {
         for (operation, source) in operations.iter().zip(&sources) {
             let target = targets.get(operation.target).ok_or_else(|| no_namespace(*source))?;
             if context.server.groups().keeps_for_itself(target.database()) {
-                let message = "bulkWrite does not reach 'local', which each member has for itself: use insert, update \
-                               and delete";
+                let message = "bulkWrite is not supported on the unreplicated 'local' database; use insert, \
+                     update or delete";
                 return Err(CommandError::new(Code::IllegalOperation, message));
             }
             if context.generic.in_transaction {
@@ -86,7 +84,7 @@ impl<'a> BulkWriteRequest<'a> {
     }
 }
 
-/// The name in an entry of `nsInfo`.
+/// Returns the `ns` of an `nsInfo` entry.
 fn name(entry: RawDoc<'_>) -> Result<&str> {
     let mut arguments = FieldReader::arguments("bulkWrite.nsInfo", entry)?;
     let name = arguments.optional_str("ns")?;
@@ -97,7 +95,7 @@ fn name(entry: RawDoc<'_>) -> Result<&str> {
 
 fn namespace(name: &str) -> Result<Namespace> {
     Namespace::parse(name).map_err(|_| {
-        // What names no collection goes by its database.
+        // If the collection part is empty, report only the database name.
         let shown = name.split_once('.').filter(|(_, collection)| collection.is_empty());
         let shown = shown.map_or(name, |(database, _)| database);
         let message = format!("Invalid namespace specified for bulkWrite: '{shown}'");
@@ -105,16 +103,16 @@ fn namespace(name: &str) -> Result<Namespace> {
     })
 }
 
-/// The error for an operation whose namespace is not listed.
+/// Returns the error for an out-of-range `nsInfo` index.
 fn no_namespace(operation: RawDoc<'_>) -> CommandError {
     let shown = shell_text(operation);
     CommandError::bad_value(format!("BulkWrite ops entry {shown} has an invalid nsInfo index."))
 }
 
-/// How an operation of a kind is read, behind the field that names kind and namespace.
+/// Parses an operation's fields after the first, which gives its kind and namespace index.
 type Read = for<'a, 'd> fn(&'d mut FieldReader<'a>, RawDoc<'a>) -> Result<Action<'a>>;
 
-/// The kinds of operations by their first fields.
+/// Operation parsers, keyed by the name of the first field.
 const KINDS: &[(&str, Read)] = &[("insert", insert), ("update", update), ("delete", delete)];
 
 impl<'a> BulkOperation<'a> {
@@ -134,7 +132,7 @@ impl<'a> BulkOperation<'a> {
         Ok(BulkOperation { target, action })
     }
 
-    /// Whether it can be carried out before the writes in front of it can be read.
+    /// Returns whether the operation can run before the preceding writes are applied.
     pub fn needs_no_look(&self) -> bool {
         match &self.action {
             Action::Insert(_) => true,

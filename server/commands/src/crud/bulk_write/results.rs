@@ -1,17 +1,14 @@
-//! What `bulkWrite` tells.
-//!
-//! Owns one document for each operation that is told of, the counts over all operations, and how many
-//! bytes of results are kept.
+//! Results of `bulkWrite`: per-operation documents and total counts, subject to a size limit.
 
 use super::request::{Action, BulkOperation};
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_errors::{Code, CommandError};
 use quire_execution::writes::Updated;
 
-/// The bytes of results that a command may have; operations behind are not carried out.
+/// Maximum total size of the results. Operations beyond it are not executed.
 const RESULT_BYTES_MAX: usize = 100 << 20;
 
-/// Of which operations there are results.
+/// Which operations get a result document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResultDetail {
     Every,
@@ -29,7 +26,7 @@ impl ResultDetail {
     }
 }
 
-/// What the operations did together.
+/// Totals over all operations.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BulkCounts {
     errors: u64,
@@ -59,7 +56,7 @@ fn shown(n: u64) -> i32 {
     i32::try_from(n).unwrap_or(i32::MAX)
 }
 
-/// What became of the operations so far.
+/// The results of the operations executed so far.
 pub struct Results {
     detail: ResultDetail,
     documents: Vec<DocBuf>,
@@ -76,7 +73,8 @@ impl Results {
         self.counts.errors > 0
     }
 
-    /// True when there is no room for more results: the operation fails, and it is the last one.
+    /// If the result size limit is reached, fails the operation and returns true to end the
+    /// command.
     pub fn refuse_more(&mut self, position: usize, operation: &BulkOperation<'_>) -> bool {
         if self.bytes < RESULT_BYTES_MAX {
             return false;
@@ -146,7 +144,7 @@ impl Results {
         self.documents.push(result);
     }
 
-    /// The results in the order of their operations, and the counts.
+    /// Returns the results in operation order, and the totals.
     pub fn finish(self) -> (Vec<DocBuf>, BulkCounts) {
         (self.documents, self.counts)
     }

@@ -2,7 +2,7 @@ use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_rig::{Rig, first_batch, request};
 use std::sync::atomic::Ordering;
 
-/// Operations over `db.c` and `other.d`.
+/// Builds a `bulkWrite` command on `db.c` and `other.d`.
 fn bulk(operations: Vec<Document>) -> Document {
     let namespaces = vec![doc! {"ns": "db.c"}, doc! {"ns": "other.d"}];
     doc! {"bulkWrite": 1, "ops": operations, "nsInfo": namespaces}
@@ -30,7 +30,7 @@ fn numbered(command: &Document, number: i64) -> Document {
     with(command.clone(), doc! {"lsid": {"id": id}, "txnNumber": number})
 }
 
-/// The counts in the order of the reply: errors, inserted, matched, modified, upserted, deleted.
+/// Returns the reply's counts: errors, inserted, matched, modified, upserted, deleted.
 fn counts(reply: &Document) -> [i32; 6] {
     ["nErrors", "nInserted", "nMatched", "nModified", "nUpserted", "nDeleted"]
         .map(|name| reply.get_i32(name).unwrap_or_else(|_| panic!("no {name} in {reply}")))
@@ -42,7 +42,7 @@ fn ids(rig: &Rig, database: &str, collection: &str) -> Vec<i32> {
 }
 
 #[test]
-fn operations_of_every_kind_write_to_several_databases() {
+fn mixed_operations_write_to_multiple_databases() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "n": 1}, {"_id": 2}]});
     let upsert = with(increment(1, 7), doc! {"upsert": true});
@@ -71,7 +71,7 @@ fn operations_of_every_kind_write_to_several_databases() {
 }
 
 #[test]
-fn operations_and_namespaces_may_come_in_sequences() {
+fn ops_and_ns_info_accept_document_sequences() {
     let rig = Rig::new();
     let (operations, namespaces) = ([insert(0, 1), insert(1, 2)], bulk(vec![]));
     let namespaces: Vec<Document> = namespaces
@@ -90,7 +90,7 @@ fn operations_and_namespaces_may_come_in_sequences() {
 }
 
 #[test]
-fn an_error_ends_an_ordered_command_and_no_unordered_one() {
+fn error_stops_only_ordered_writes() {
     let table = [
         (true, vec![insert(0, 1), insert(0, 1), insert(0, 2)], [1, 1, 0, 0, 0, 0], vec![1.0, 0.0]),
         (
@@ -127,7 +127,7 @@ fn an_error_ends_an_ordered_command_and_no_unordered_one() {
 }
 
 #[test]
-fn a_failed_operation_is_told_with_all_that_is_known() {
+fn failed_operation_reports_error_details() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
     rig.create("other", "d", doc! {"viewOn": "c", "pipeline": []});
@@ -158,7 +158,7 @@ fn a_failed_operation_is_told_with_all_that_is_known() {
 }
 
 #[test]
-fn successes_are_counted_and_not_told_of_when_only_errors_are_asked_for() {
+fn errors_only_omits_successful_results() {
     let rig = Rig::new();
     let operations = vec![insert(0, 1), insert(0, 1)];
     let told = |options: Document| {
@@ -175,7 +175,7 @@ fn successes_are_counted_and_not_told_of_when_only_errors_are_asked_for() {
 }
 
 #[test]
-fn everything_is_read_before_anything_is_written() {
+fn all_operations_are_parsed_before_writing() {
     let missing = |field: &str| {
         (40414, format!("BSON field 'bulkWrite.ops.{field}' is missing but a required field"))
     };
@@ -230,7 +230,7 @@ fn everything_is_read_before_anything_is_written() {
 }
 
 #[test]
-fn the_command_itself_is_held_to_its_form() {
+fn malformed_command_is_rejected() {
     let (operation, namespace) = (vec![insert(0, 1)], vec![doc! {"ns": "db.c"}]);
     let command = |operations: Bson, namespaces: Bson| {
         doc! {"bulkWrite": 1, "ops": operations, "nsInfo": namespaces}
@@ -299,7 +299,7 @@ fn the_command_itself_is_held_to_its_form() {
 }
 
 #[test]
-fn a_write_to_a_collection_that_is_not_for_clients_fails_alone() {
+fn system_collection_write_fails_individually() {
     let rig = Rig::new();
     let command = |ordered: bool| {
         let operations = vec![
@@ -325,7 +325,7 @@ fn a_write_to_a_collection_that_is_not_for_clients_fails_alone() {
 }
 
 #[test]
-fn options_of_operations_and_of_the_command_have_their_effect() {
+fn operation_and_command_options_are_applied() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {"validator": {"n": {"$lt": 100}}});
     let documents = vec![doc! {"_id": 1, "s": "A", "n": 5, "l": [1, 5]}, doc! {"_id": 2, "n": 3}];
@@ -356,7 +356,7 @@ fn options_of_operations_and_of_the_command_have_their_effect() {
 }
 
 #[test]
-fn results_beyond_the_batch_are_read_from_a_cursor() {
+fn results_beyond_batch_size_use_cursor() {
     let table: [(Option<i32>, usize); 5] =
         [(None, 5), (Some(2), 2), (Some(0), 0), (Some(5), 5), (Some(9), 5)];
     for (size, first) in table {
@@ -382,7 +382,7 @@ fn results_beyond_the_batch_are_read_from_a_cursor() {
 }
 
 #[test]
-fn results_that_no_reply_can_hold_are_left_to_the_cursor() {
+fn oversized_results_use_cursor() {
     let rig = Rig::new();
     let index = doc! {"key": {"a": 1}, "name": "a_1", "unique": true};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
@@ -402,7 +402,7 @@ fn results_that_no_reply_can_hold_are_left_to_the_cursor() {
 }
 
 #[test]
-fn the_cursor_can_be_killed() {
+fn results_cursor_can_be_killed() {
     let rig = Rig::new();
     let command = bulk(vec![insert(0, 1), insert(0, 2)]);
     let reply = rig.ok("admin", with(command, doc! {"cursor": {"batchSize": 1}}));
@@ -414,7 +414,7 @@ fn the_cursor_can_be_killed() {
 }
 
 #[test]
-fn each_operation_counts_as_its_own_kind() {
+fn opcounters_count_each_operation_type() {
     let rig = Rig::new();
     let counters = rig.server.counters();
     let all = || {
@@ -430,7 +430,7 @@ fn each_operation_counts_as_its_own_kind() {
 }
 
 #[test]
-fn inserts_that_follow_each_other_share_an_entry_of_the_log() {
+fn consecutive_inserts_share_log_entry() {
     let rig = Rig::new();
     rig.ok("admin", bulk(vec![insert(0, -1), insert(1, -1)]));
     let entries = |operations: Vec<Document>| {
@@ -444,7 +444,7 @@ fn inserts_that_follow_each_other_share_an_entry_of_the_log() {
 }
 
 #[test]
-fn operations_see_what_those_before_them_wrote() {
+fn operations_see_preceding_writes() {
     let rig = Rig::new();
     let many = doc! {"update": 0, "filter": {"n": {"$gt": 0}}, "updateMods": {"$inc": {"n": 10}},
     "multi": true};
@@ -462,7 +462,7 @@ fn operations_see_what_those_before_them_wrote() {
 }
 
 #[test]
-fn a_retry_is_told_what_the_first_attempt_did() {
+fn retry_returns_original_results() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "n": 0}, {"_id": 2}]});
     let upsert = with(increment(1, 7), doc! {"upsert": true});
@@ -483,14 +483,14 @@ fn a_retry_is_told_what_the_first_attempt_did() {
     let again = rig.connect().ok("admin", numbered(&command, 1));
     assert_eq!(counts(&again), counts(&first));
     assert_eq!(first_batch(&again), first_batch(&first));
-    // The last one changed nothing, and so was evaluated again.
+    // The last operation was a no-op, so it was not recorded and ran again.
     let retried: Vec<Bson> = (0..7).map(Bson::Int32).collect();
     assert_eq!(again.get_array("retriedStmtIds").unwrap(), &retried);
     assert_eq!((rig.stored("db", "c"), rig.stored("other", "d")), stored);
 }
 
 #[test]
-fn a_retry_goes_on_where_the_first_attempt_ended() {
+fn retry_resumes_after_completed_operations() {
     let rig = Rig::primary();
     rig.ok("other", doc! {"insert": "d", "documents": [{"_id": 2}]});
     let command = bulk(vec![insert(0, 1), insert(1, 1), insert(1, 2), insert(0, 2)]);
@@ -505,7 +505,7 @@ fn a_retry_goes_on_where_the_first_attempt_ended() {
 }
 
 #[test]
-fn ids_of_operations_are_those_the_client_gives() {
+fn client_statement_ids_are_used() {
     let rig = Rig::primary();
     let command = bulk(vec![insert(0, 1), insert(1, 2)]);
     let given = with(command.clone(), doc! {"stmtIds": [9, 4]});
@@ -519,7 +519,7 @@ fn ids_of_operations_are_those_the_client_gives() {
 }
 
 #[test]
-fn a_numbered_operation_over_many_documents_is_refused() {
+fn retryable_multi_write_is_rejected() {
     let rig = Rig::primary();
     let refused = "Cannot use (or request) retryable writes with multi=true";
     for operation in [
@@ -534,20 +534,20 @@ fn a_numbered_operation_over_many_documents_is_refused() {
 }
 
 #[test]
-fn versions_before_it_do_not_have_the_command() {
+fn command_is_unknown_before_8_0() {
     let command = bulk(vec![insert(0, 1)]);
     assert_eq!(Rig::primary_as("7.0").refused("admin", command.clone()).0, 59);
     Rig::primary_as("8.0").ok("admin", command);
 }
 
 #[test]
-fn a_member_that_is_not_primary_refuses_the_command_as_a_whole() {
+fn secondary_rejects_whole_command() {
     let reply = Rig::secondary().run("admin", bulk(vec![insert(0, 1)]));
     assert_eq!(reply.get_i32("code").ok(), Some(10107));
 }
 
 #[test]
-fn a_running_command_is_shown_by_the_name_of_its_cursor() {
+fn profiler_reports_cursor_namespace() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"profile": 2});
     let asked = request("admin", bulk(vec![insert(0, 1)]), &[]);

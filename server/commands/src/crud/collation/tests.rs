@@ -1,4 +1,4 @@
-//! Commands with collations, from the reply's end.
+//! End-to-end tests of collations.
 
 use quire_bson::{Bson, Document, doc};
 use quire_rig::Rig;
@@ -7,7 +7,7 @@ fn base() -> Document {
     doc! {"locale": "en", "strength": 2}
 }
 
-/// Documents whose `a` differs in case and in nothing else by twos.
+/// Inserts documents whose `a` values include pairs that differ only in case.
 fn filled(rig: &Rig) {
     let words = ["b", "A", "B", "a", "c10", "C9"];
     let documents: Vec<Document> = words
@@ -32,7 +32,7 @@ fn find(filter: Document, sort: Document, collation: Document) -> Document {
 }
 
 #[test]
-fn finding_compares_and_sorts_by_the_collation() {
+fn find_filters_and_sorts_by_collation() {
     let rig = Rig::new();
     filled(&rig);
     let by_id = || doc! {"_id": 1};
@@ -59,7 +59,7 @@ fn finding_compares_and_sorts_by_the_collation() {
 }
 
 #[test]
-fn other_reading_commands_do_too() {
+fn count_distinct_and_aggregate_use_collation() {
     let rig = Rig::new();
     filled(&rig);
     let counted = rig.ok("db", doc! {"count": "c", "query": {"a": "B"}, "collation": base()});
@@ -88,7 +88,7 @@ fn other_reading_commands_do_too() {
 }
 
 #[test]
-fn each_statement_of_a_write_has_its_own() {
+fn write_statements_have_own_collation() {
     let rig = Rig::new();
     filled(&rig);
     let set = |filter: Document| doc! {"q": filter, "u": {"$set": {"x": 1}}, "multi": true};
@@ -126,7 +126,7 @@ fn each_statement_of_a_write_has_its_own() {
 }
 
 #[test]
-fn a_document_named_by_a_string_is_found_in_any_case() {
+fn id_lookup_uses_collation() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "Ann"}, {"_id": "Bob"}]});
     let found = rig.ok("db", find(doc! {"_id": "ANN"}, doc! {}, base()));
@@ -137,7 +137,7 @@ fn a_document_named_by_a_string_is_found_in_any_case() {
 }
 
 #[test]
-fn a_collection_hands_its_collation_on() {
+fn collection_collation_is_inherited() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "collation": base()});
     filled(&rig);
@@ -169,7 +169,7 @@ fn a_collection_hands_its_collation_on() {
 }
 
 #[test]
-fn names_of_a_collection_with_a_collation_are_unique_by_it() {
+fn id_uniqueness_uses_collection_collation() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "collation": base()});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "Ann"}, {"_id": 1}]});
@@ -183,7 +183,7 @@ fn names_of_a_collection_with_a_collation_are_unique_by_it() {
 }
 
 #[test]
-fn a_unique_index_refuses_what_is_equal_by_its_collation() {
+fn unique_index_uses_its_collation() {
     let rig = Rig::new();
     let index = doc! {"key": {"u": 1}, "name": "u_1", "unique": true, "collation": base()};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
@@ -202,7 +202,7 @@ fn a_unique_index_refuses_what_is_equal_by_its_collation() {
 }
 
 #[test]
-fn a_view_keeps_its_own() {
+fn view_collation_cannot_be_overridden() {
     let rig = Rig::new();
     filled(&rig);
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": [], "collation": base()});
@@ -218,7 +218,7 @@ fn a_view_keeps_its_own() {
 }
 
 #[test]
-fn partial_indexes_and_validators_compare_as_they_were_made() {
+fn partial_indexes_and_validators_use_collation() {
     let rig = Rig::new();
     let validator = doc! {"kind": {"$in": ["x", "y"]}};
     rig.ok("db", doc! {"create": "c", "collation": base(), "validator": validator});

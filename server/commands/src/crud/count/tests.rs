@@ -2,7 +2,7 @@ use quire_bson::doc;
 use quire_rig::Rig;
 
 #[test]
-fn documents_are_counted_within_their_window() {
+fn count_applies_query_skip_and_limit() {
     let rig = Rig::new();
     assert_eq!(rig.ok("db", doc! {"count": "c"}), doc! {"n": 0, "ok": 1.0});
     let documents: Vec<_> = (0..10).map(|n| doc! {"_id": n, "a": n % 2}).collect();
@@ -21,7 +21,7 @@ fn documents_are_counted_within_their_window() {
 }
 
 #[test]
-fn what_cannot_be_counted_is_refused() {
+fn invalid_count_arguments_are_rejected() {
     let rig = Rig::new();
     assert_eq!(rig.refused("db", doc! {"count": "c", "skip": -1}).0, 2);
     assert_eq!(rig.refused("db", doc! {"count": "c", "query": 1}).0, 14);

@@ -17,14 +17,14 @@ fn ids(rig: &Rig) -> Vec<i32> {
 }
 
 #[test]
-fn a_limit_of_one_deletes_the_first_match() {
+fn limit_one_deletes_first_match() {
     let rig = filled();
     assert_eq!(delete(&rig, doc! {"q": {"a": 1}, "limit": 1}), doc! {"n": 1, "ok": 1.0});
     assert_eq!(ids(&rig), [0, 2, 3, 4]);
 }
 
 #[test]
-fn a_limit_of_zero_deletes_every_match() {
+fn limit_zero_deletes_all_matches() {
     let rig = filled();
     assert_eq!(delete(&rig, doc! {"q": {"a": 0}, "limit": 0}), doc! {"n": 3, "ok": 1.0});
     assert_eq!(ids(&rig), [1, 3]);
@@ -33,7 +33,7 @@ fn a_limit_of_zero_deletes_every_match() {
 }
 
 #[test]
-fn a_document_is_deleted_by_its_id() {
+fn delete_by_id() {
     for limit in [0, 1] {
         let rig = filled();
         assert_eq!(delete(&rig, doc! {"q": {"_id": 3}, "limit": limit}), doc! {"n": 1, "ok": 1.0});
@@ -43,7 +43,7 @@ fn a_document_is_deleted_by_its_id() {
 }
 
 #[test]
-fn more_rows_than_one_entry_holds_are_deleted() {
+fn multi_delete_spans_log_entries() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..700).map(|n| doc! {"_id": n}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
@@ -52,12 +52,12 @@ fn more_rows_than_one_entry_holds_are_deleted() {
 }
 
 #[test]
-fn deleting_from_nothing_deletes_nothing() {
+fn delete_on_missing_collection_is_noop() {
     assert_eq!(delete(&Rig::new(), doc! {"q": {}, "limit": 0}), doc! {"n": 0, "ok": 1.0});
 }
 
 #[test]
-fn statements_are_counted_together_and_may_come_in_a_sequence() {
+fn statements_in_document_sequence_are_summed() {
     let rig = filled();
     let statements = [doc! {"q": {"_id": 0}, "limit": 1}, doc! {"q": {"a": 1}, "limit": 0}];
     let reply = rig.run_with("db", doc! {"delete": "c"}, &[("deletes", &statements)]);
@@ -66,7 +66,7 @@ fn statements_are_counted_together_and_may_come_in_a_sequence() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_statements_are_rejected() {
     let rig = filled();
     for (statement, code) in [
         (doc! {"q": {}, "limit": 2}, 9),
@@ -81,13 +81,13 @@ fn what_makes_no_sense_is_refused() {
         (doc! {"q": {}, "limit": 0, "collation": {"locale": "xx"}}, 2),
     ] {
         let refused = rig.refused("db", doc! {"delete": "c", "deletes": [statement.clone()]});
-        assert_eq!(refused.0, code, "{statement} gave {}", refused.1);
+        assert_eq!(refused.0, code, "{statement} failed with: {}", refused.1);
     }
     assert_eq!(ids(&rig).len(), 5);
 }
 
 #[test]
-fn documents_of_a_capped_collection_can_be_deleted() {
+fn capped_collection_allows_deletes() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {"capped": true, "size": 4096});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]});

@@ -2,7 +2,7 @@ use quire_bson::{Bson, doc};
 use quire_rig::Rig;
 
 #[test]
-fn values_come_once_and_in_their_order() {
+fn values_are_deduplicated_and_sorted() {
     let rig = Rig::new();
     let documents = [
         doc! {"_id": 1, "a": 3, "b": {"c": 1}},
@@ -27,7 +27,7 @@ fn values_come_once_and_in_their_order() {
 }
 
 #[test]
-fn a_key_is_required() {
+fn key_must_be_present_and_string() {
     let rig = Rig::new();
     assert_eq!(rig.refused("db", doc! {"distinct": "c"}).0, 40414);
     assert_eq!(rig.refused("db", doc! {"distinct": "c", "key": 1}).0, 14);

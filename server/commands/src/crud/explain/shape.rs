@@ -1,4 +1,4 @@
-//! The reply of `explain`, in the form that shells and graphical clients read.
+//! Formats the `explain` reply as shells and GUI clients expect it.
 
 use super::trials::TriedPlan;
 use super::window::MEMORY_LIMIT;
@@ -9,7 +9,7 @@ use quire_execution::{BY_ID, PlanNode, StageRole};
 use quire_query::QueryShape;
 use std::time::Duration;
 
-/// What MongoDB calls the limits that hold here too.
+/// MongoDB's parameter names for memory limits that Quire also enforces.
 const MEMORY_LIMITS: [&str; 7] = [
     "internalQueryFacetBufferSizeBytes",
     "internalQueryFacetMaxOutputDocSizeBytes",
@@ -20,14 +20,14 @@ const MEMORY_LIMITS: [&str; 7] = [
     "internalDocumentSourceSetWindowFieldsMaxMemoryBytes",
 ];
 
-/// The figures of a query that ran.
+/// Execution statistics of a query.
 pub struct Ran {
     pub returned: u64,
-    /// Documents that an update would change, and whether it would insert one.
+    /// The number of documents that an update would modify.
     pub modified: u64,
     pub upserts: bool,
     pub used_disk: bool,
-    /// Documents that the scan found, before pipeline and window.
+    /// Documents that the scan matched, before later stages, skip and limit.
     pub found: u64,
     pub keys: u64,
     pub docs: u64,
@@ -46,7 +46,7 @@ pub fn append(
         reply.append_str("queryShapeHash", shape.hash());
     }
     let stages = question.prepared.plan.stages();
-    // Documents that no plan has found are a stage themselves.
+    // Documents that do not come from a query plan are reported as a stage of their own.
     let is_given = question.prepared.plan.is_given();
     if question.is_pipeline && (is_given || !stages.is_empty()) {
         reply.append_array("stages", |list| {
@@ -72,7 +72,7 @@ pub fn append(
         for element in question.command {
             shown.append_element(element);
         }
-        // The explained command has none of its own where it stands within another.
+        // A command nested in `explain` has no `$db` of its own.
         if question.command.get("$db").is_none() {
             shown.append_str("$db", context.database());
         }
@@ -102,7 +102,7 @@ fn copy(builder: &mut DocBuilder, doc: &DocBuf) {
     }
 }
 
-/// What every stage of a pipeline that ran tells.
+/// Appends the execution statistics common to all pipeline stages.
 fn stage_figures(stage: &mut DocBuilder, figures: Option<(u64, i64)>) {
     if let Some((returned, millis)) = figures {
         append_count(stage, "nReturned", returned);
@@ -121,7 +121,7 @@ fn append_count(builder: &mut DocBuilder, key: &str, count: u64) {
     };
 }
 
-/// `queryPlanner` and, when the query ran, `executionStats`.
+/// Appends `queryPlanner` and, if the query ran, `executionStats`.
 fn plans(
     builder: &mut DocBuilder,
     context: &Context<'_>,
@@ -174,7 +174,7 @@ fn plans(
         });
         if let Some(others) = others {
             stats.append_array("allPlansExecution", |list| {
-                // Where there was no choice there is nothing to compare.
+                // The list is empty if there was only one candidate plan.
                 let chosen = (!others.is_empty()).then_some((&tree, ran, returned));
                 let others = others.iter().map(|tried| (&tried.tree, &tried.ran, tried.ran.found));
                 for (tree, ran, returned) in chosen.into_iter().chain(others) {
@@ -197,7 +197,7 @@ fn append_examined(builder: &mut DocBuilder, ran: &Ran) {
     append_count(builder, "totalDocsExamined", ran.docs);
 }
 
-/// The stages of a plan, with their figures if it ran.
+/// Appends the plan tree, with execution statistics if it ran.
 fn append_stages(
     builder: &mut DocBuilder,
     tree: &PlanNode,
@@ -211,7 +211,7 @@ fn append_stages(
     });
 }
 
-/// The stages that decide what the client gets.
+/// Root stages, whose `nReturned` is the number of documents that the client receives.
 const LAST: [&str; 5] =
     ["COUNT", "DELETE", "PROJECTION_DEFAULT", "RECORD_STORE_FAST_COUNT", "UPDATE"];
 

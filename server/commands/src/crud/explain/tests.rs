@@ -16,7 +16,7 @@ fn winner(rig: &Rig, command: Document) -> Document {
     planner.get_document("winningPlan").unwrap().clone()
 }
 
-/// The names of the stages, from the top.
+/// Returns the plan's stage names, starting at the root.
 fn stages(plan: &Document) -> Vec<String> {
     let mut names = vec![plan.get_str("stage").unwrap().to_owned()];
     if let Ok(input) = plan.get_document("inputStage") {
@@ -26,7 +26,7 @@ fn stages(plan: &Document) -> Vec<String> {
 }
 
 #[test]
-fn the_stages_tell_how_documents_are_found() {
+fn winning_plan_has_expected_stages() {
     let rig = rig();
     let cases: [(Document, &[&str]); 13] = [
         (doc! {"find": "c", "filter": {"_id": 1}}, &["EXPRESS_IXSCAN"]),
@@ -53,7 +53,7 @@ fn the_stages_tell_how_documents_are_found() {
 }
 
 #[test]
-fn the_command_is_shown_with_its_database() {
+fn explained_command_includes_database() {
     let rig = rig();
     let find = doc! {"find": "c", "filter": {"k": 1}};
     let reply = rig.ok("db", doc! {"explain": find});
@@ -66,7 +66,7 @@ fn the_command_is_shown_with_its_database() {
 }
 
 #[test]
-fn an_index_is_named_with_its_bounds() {
+fn index_scan_reports_name_and_bounds() {
     let rig = rig();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"k": 1}, "name": "k_1"}]});
     let plan = winner(&rig, doc! {"find": "c", "filter": {"k": 1}});
@@ -89,7 +89,7 @@ fn an_index_is_named_with_its_bounds() {
 }
 
 #[test]
-fn an_index_is_shown_with_the_collation_that_it_has_of_its_collection() {
+fn index_scan_reports_inherited_collation() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "collation": {"locale": "fr"}});
     let index = |name: &str, v: i32| doc! {"key": {name: 1}, "name": name, "v": v};
@@ -104,7 +104,7 @@ fn an_index_is_shown_with_the_collation_that_it_has_of_its_collection() {
 }
 
 #[test]
-fn a_query_that_ran_tells_what_it_examined() {
+fn execution_stats_count_examined_keys_and_documents() {
     let rig = rig();
     let command = doc! {"find": "c", "filter": {"k": 1}};
     let reply = rig.ok("db", doc! {"explain": command, "verbosity": "executionStats"});
@@ -116,13 +116,13 @@ fn a_query_that_ran_tells_what_it_examined() {
     assert_eq!(stage.get_str("stage").unwrap(), "COLLSCAN");
     assert_eq!(stage.get_i32("docsExamined").unwrap(), 6);
     assert_eq!(reply.get_document("command").unwrap().get_str("$db").unwrap(), "db");
-    // Rows are their own index on `_id`.
+    // Rows are clustered by `_id`, so each one counts as both a key and a document.
     let command = doc! {"find": "c", "filter": {"_id": {"$gt": 2}}};
     assert_eq!(looked_at(&rig, &command), (4, 4, vec!["FETCH".to_owned(), "IXSCAN".to_owned()]));
 }
 
 #[test]
-fn the_other_plans_are_told_and_tried() {
+fn rejected_plans_are_listed_and_tried() {
     let rig = Rig::new();
     let documents = (0..300).map(|n| doc! {"_id": n, "a": n % 2, "b": n / 3});
     rig.ok("db", doc! {"insert": "c", "documents": documents.collect::<Vec<_>>()});
@@ -147,7 +147,7 @@ fn the_other_plans_are_told_and_tried() {
     let tried = stats.get_array("allPlansExecution").unwrap().iter();
     let examined = |plan: &Bson| plan.as_document().unwrap().get_i32("totalDocsExamined").unwrap();
     assert_eq!(tried.map(examined).collect::<Vec<_>>(), [3, 150]);
-    assert_eq!(stats.get_i32("totalDocsExamined").unwrap(), 3, "trials are no part of it");
+    assert_eq!(stats.get_i32("totalDocsExamined").unwrap(), 3, "trial runs are not counted");
     for (filter, verbosity) in [(doc! {"a": 1}, "allPlansExecution"), (both(), "executionStats")] {
         let reply = explain(filter.clone(), verbosity);
         let stats = reply.get_document("executionStats").unwrap();
@@ -157,7 +157,7 @@ fn the_other_plans_are_told_and_tried() {
 }
 
 #[test]
-fn an_update_tells_what_it_would_do_and_does_not_do_it() {
+fn explain_update_reports_counts_without_writing() {
     let rig = rig();
     let update = |statement: Document| doc! {"update": "c", "updates": [statement]};
     let cases = [
@@ -184,7 +184,7 @@ fn an_update_tells_what_it_would_do_and_does_not_do_it() {
 }
 
 #[test]
-fn who_counts_or_writes_is_given_no_documents() {
+fn count_and_write_stats_report_n_returned() {
     let rig = rig();
     let delete = doc! {"delete": "c", "deletes": [{"q": {"k": 1}, "limit": 1}]};
     let modify = |more: Document| {
@@ -229,7 +229,7 @@ fn who_counts_or_writes_is_given_no_documents() {
 }
 
 #[test]
-fn a_pipeline_shows_what_runs_over_the_documents() {
+fn pipeline_stages_follow_cursor_stage() {
     let rig = rig();
     let pipeline = [doc! {"$match": {"k": 1}}, doc! {"$group": {"_id": "$k"}}];
     let command =
@@ -243,7 +243,7 @@ fn a_pipeline_shows_what_runs_over_the_documents() {
 }
 
 #[test]
-fn windows_take_documents_as_they_lie_where_that_is_their_order() {
+fn window_sort_uses_index_order() {
     let rig = rig();
     for (field, expected) in [("_id", &["FETCH", "IXSCAN"][..]), ("k", &["COLLSCAN"])] {
         let window = doc! {"documents": ["unbounded", "current"]};
@@ -258,7 +258,7 @@ fn windows_take_documents_as_they_lie_where_that_is_their_order() {
 }
 
 #[test]
-fn a_pipeline_that_only_sorts_and_limits_is_a_plan() {
+fn simple_pipeline_is_explained_as_plan() {
     let rig = rig();
     let sort = doc! {"$sort": {"k": 1}};
     for (pipeline, expected) in [
@@ -291,7 +291,7 @@ fn a_pipeline_that_only_sorts_and_limits_is_a_plan() {
 }
 
 #[test]
-fn a_question_to_a_view_reaches_an_index_past_stages_that_leave_its_fields_alone() {
+fn view_filter_is_pushed_down_to_index() {
     let rig = rig();
     let index = doc! {"key": {"k": 1}, "name": "k"};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
@@ -314,7 +314,7 @@ fn a_question_to_a_view_reaches_an_index_past_stages_that_leave_its_fields_alone
 }
 
 #[test]
-fn what_is_computed_is_explained_as_if_it_were_stored() {
+fn virtual_collection_is_explained_as_scan() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "c", "documents": [{}]});
     let plan = |command: Document| {
@@ -332,7 +332,7 @@ fn what_is_computed_is_explained_as_if_it_were_stored() {
     assert_eq!(plan(aggregate), ["LIMIT", "SKIP", "SORT", "COLLSCAN"]);
     let find = doc! {"find": "oplog.rs", "filter": inserts, "limit": 1, "projection": {"ts": 1}};
     assert_eq!(plan(find), ["PROJECTION_SIMPLE", "LIMIT", "COLLSCAN"]);
-    // No plan finds what a client brings along; what is done with it is a pipeline all the same.
+    // `$documents` has no query plan, so its later stages are always reported as a pipeline.
     let pipeline = [doc! {"$documents": [{"a": 2}, {"a": 1}]}, doc! {"$sort": {"a": 1}}];
     let given = doc! {"aggregate": 1, "pipeline": pipeline.to_vec(), "cursor": {}, "explain": true};
     let stages = rig.ok("db", given).get_array("stages").unwrap().clone();
@@ -346,7 +346,7 @@ fn what_is_computed_is_explained_as_if_it_were_stored() {
 }
 
 #[test]
-fn what_cannot_be_explained_is_refused() {
+fn invalid_explain_requests_are_rejected() {
     let rig = rig();
     assert_eq!(rig.refused("db", doc! {"explain": {"nonesuch": 1}}).0, 59);
     assert_eq!(rig.refused("db", doc! {"explain": {"ping": 1}}).0, 20);
@@ -362,7 +362,7 @@ fn what_cannot_be_explained_is_refused() {
     }
 }
 
-/// The index that finds the documents.
+/// Returns the name of the index that the plan scans.
 fn index_used(plan: &Document) -> String {
     match plan.get_document("inputStage") {
         Ok(input) => index_used(input),
@@ -371,7 +371,7 @@ fn index_used(plan: &Document) -> String {
 }
 
 #[test]
-fn a_key_is_enough_to_pass_a_document() {
+fn index_key_filter_avoids_fetches() {
     let rig = Rig::new();
     let documents = (0..20).map(|n| doc! {"a": n, "b": n % 5, "c": n % 4}).collect::<Vec<_>>();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -393,7 +393,7 @@ fn a_key_is_enough_to_pass_a_document() {
 }
 
 #[test]
-fn keys_between_the_places_that_are_wanted_are_passed_over() {
+fn index_scan_skips_keys_outside_bounds() {
     let rig = Rig::new();
     let documents = (0..900).map(|n| doc! {"kind": n % 3, "day": n / 3});
     rig.ok("db", doc! {"insert": "c", "documents": documents.collect::<Vec<_>>()});
@@ -411,14 +411,14 @@ fn keys_between_the_places_that_are_wanted_are_passed_over() {
         let counted = stats.get_document("executionStages").unwrap().get_i32("nCounted");
         let found = counted.unwrap_or(stats.get_i32("nReturned").unwrap());
         assert_eq!(found, 6, "{command}");
-        // Some are looked at before it is worth to seek the next place.
+        // The scan steps over a few keys before it seeks to the next bound.
         let keys = stats.get_i32("totalKeysExamined").unwrap();
         assert!((6..200).contains(&keys), "{command}: {keys}");
     }
 }
 
 #[test]
-fn documents_are_left_unread_where_keys_tell_enough() {
+fn count_and_distinct_avoid_fetches() {
     let rig = rig();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"k": 1}, "name": "k"}]});
     let group = |filter: Document| {
@@ -430,7 +430,7 @@ fn documents_are_left_unread_where_keys_tell_enough() {
         (doc! {"count": "c", "query": {}}, (0, 0)),
         (group(doc! {"k": {"$gte": 0, "$lt": 1}}), (3, 0)),
         (group(doc! {}), (0, 0)),
-        // Null may be missing, and what is no number is not greater than one.
+        // Null also matches missing fields, and numeric comparisons exclude other types.
         (doc! {"count": "c", "query": {"k": null}}, (0, 0)),
         (doc! {"count": "c", "query": {"k": 1, "_id": {"$ne": 1}}}, (3, 0)),
         (doc! {"count": "c", "query": {"k": 1, "other": null}}, (3, 3)),
@@ -455,7 +455,7 @@ fn documents_are_left_unread_where_keys_tell_enough() {
     );
 }
 
-/// How many keys and documents a command looks at, and the stages of its plan.
+/// Returns the numbers of keys and documents that a command examines, and its plan's stages.
 fn looked_at(rig: &Rig, command: &Document) -> (i32, i32, Vec<String>) {
     let reply = rig.ok("db", doc! {"explain": command, "verbosity": "executionStats"});
     let shown = match reply.get_array("stages") {
@@ -469,7 +469,7 @@ fn looked_at(rig: &Rig, command: &Document) -> (i32, i32, Vec<String>) {
 }
 
 #[test]
-fn a_covered_query_reads_the_index_alone() {
+fn covered_query_reads_only_index() {
     let rig = Rig::new();
     let documents = (0..12).map(|n| doc! {"_id": n, "a": n % 3, "b": {"c": n}, "d": "x".repeat(9)});
     rig.ok("db", doc! {"insert": "c", "documents": documents.collect::<Vec<_>>()});
@@ -487,12 +487,12 @@ fn a_covered_query_reads_the_index_alone() {
     let sum = doc! {"$group": {"_id": "$a", "sum": {"$sum": "$b.c"}}};
     for (command, keys, expected) in [
         (find(a(), doc! {"a": 1, "_id": 0}), 4, &covered[..]),
-        // The key of a row is its `_id`.
+        // Every index entry contains the row key, which is the `_id`.
         (find(a(), doc! {"_id": 1}), 4, &covered),
         (find(a(), doc! {"a": 1, "b.c": 1, "_id": 0}), 4, &["PROJECTION_DEFAULT", "IXSCAN"]),
         (find(doc! {"a": 1, "b.c": {"$mod": [2, 0]}}, doc! {"_id": 1}), 4, &covered),
         (pipeline(vec![doc! {"$match": {"a": 1}}, sum.clone()]), 4, &covered),
-        // Nobody sees in what order they are added.
+        // The order of summation is not observable, so an index scan is allowed.
         (pipeline(vec![sum.clone()]), 12, &covered),
         (pipeline(vec![doc! {"$match": {"b.c": {"$gt": 3}}}, sum]), 12, &covered),
     ] {
@@ -509,7 +509,7 @@ fn a_covered_query_reads_the_index_alone() {
 }
 
 #[test]
-fn a_key_that_does_not_tell_its_value_leads_to_the_document() {
+fn ambiguous_index_key_fetches_document() {
     let rig = Rig::new();
     let one: Bson = Bson::Decimal128("1.00".parse().unwrap());
     let values = [Bson::Int32(1), Bson::Int64(1), Bson::Double(1.0), one, Bson::Double(-0.0)];
@@ -525,7 +525,7 @@ fn a_key_that_does_not_tell_its_value_leads_to_the_document() {
     expected.extend(values[..4].iter().map(|value| doc! {"a": value}));
     assert_eq!(found, expected);
     assert!(found[2].get_f64("a").unwrap().is_sign_negative());
-    // What is written later under the same key has its own type.
+    // An update that changes only the numeric type is reflected in the index.
     let change = doc! {"q": {"a": 1}, "u": {"$set": {"a": 1_i64}}, "multi": true};
     rig.ok("db", doc! {"update": "c", "updates": [change]});
     let found =
@@ -534,7 +534,7 @@ fn a_key_that_does_not_tell_its_value_leads_to_the_document() {
 }
 
 #[test]
-fn a_list_with_a_sort_is_merged_from_one_scan_for_each_value() {
+fn in_list_with_sort_uses_sort_merge() {
     let rig = rig();
     let index = doc! {"key": {"k": 1, "n": 1}, "name": "k_n"};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
@@ -546,9 +546,9 @@ fn a_list_with_a_sort_is_merged_from_one_scan_for_each_value() {
 }
 
 #[test]
-fn the_values_tell_which_index_is_the_shorter_way() {
+fn planner_picks_index_by_selectivity() {
     let rig = Rig::new();
-    // Nearly all are `done`, and few are of the latest days.
+    // Almost all documents have state 0, and few are from the latest days.
     let documents =
         (0..600).map(|n| doc! {"_id": n, "state": i32::from(n % 100 == 0), "day": n / 2});
     rig.ok("db", doc! {"insert": "c", "documents": documents.collect::<Vec<_>>()});

@@ -1,4 +1,4 @@
-//! What the plans that were not taken would have cost: each is tried for a while.
+//! Trial runs of rejected plans, for the `allPlansExecution` verbosity of `explain`.
 
 use super::shape::Ran;
 use super::{Question, target};
@@ -15,21 +15,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// A trial ends with so many documents, as many as a first batch has.
+/// A trial ends after this many results, the default size of a first batch.
 const FOUND_MAX: u64 = 101;
 
-/// It ends at the first pause after so many keys and documents were looked at.
+/// A trial also ends at the first yield after examining this many keys and documents.
 const EXAMINED_MAX: u64 = 10_000;
 
-/// A plan that was tried.
+/// A rejected plan with the statistics of its trial run.
 pub struct TriedPlan {
     pub tree: PlanNode,
     pub ran: Ran,
 }
 
-/// What there is to try for a query.
+/// The rejected plans of a query, ready for trial runs.
 pub struct Trials {
-    /// `None` where there is none: then no plan was rejected either.
+    /// `None` if the collection does not exist or no plan was rejected.
     collection: Option<Arc<Collection>>,
     filter: Arc<Filter>,
     rejected: Vec<RejectedPlan>,
@@ -98,7 +98,7 @@ async fn try_one(
     }
 }
 
-/// Counts what a trial looks at, which is no part of what the query took.
+/// Counts the keys and documents that a trial examines, separately from the query's own statistics.
 struct TrialWatch<'o> {
     operation: &'o Operation,
     keys: AtomicU64,

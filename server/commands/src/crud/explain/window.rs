@@ -1,5 +1,5 @@
-//! Pipelines of which the plan does everything: what sorts, skips and limits is shown as of a find, over the
-//! stages that reach the documents.
+//! Reports find-like pipelines in `explain` as a single plan tree, with `SORT`, `SKIP`, `LIMIT` and
+//! projection nodes above the scan.
 
 use crate::crud::find::{self, FindRequest};
 use crate::crud::reading::Explained;
@@ -8,10 +8,10 @@ use quire_execution::{BY_ID, PlanNode};
 use quire_query::pipeline::StageSpec;
 use quire_request::arguments::is_true;
 
-/// What a sort or a group may take of memory before it goes to a file, and what others may take at all.
+/// The memory at which a sort or group spills to disk, and the hard limit for other stages.
 pub(super) const MEMORY_LIMIT: i32 = 104_857_600;
 
-/// Puts the stages of a pipeline into its plan, if they all belong there.
+/// Moves the pipeline's stages into the plan tree, if all of them can be moved.
 pub fn take_in(plan: &mut Explained) {
     if plan.is_given() {
         return;
@@ -34,9 +34,9 @@ pub fn take_in(plan: &mut Explained) {
                 find::put_through(tree, operand.as_document().unwrap_or(RawDoc::EMPTY))
             }
             ("$skip", _) => amount("SKIP", "skipAmount", tree, operand),
-            // The sort gives no more than these.
+            // The preceding sort has absorbed the limit.
             (_, "$sort") => tree,
-            // Nor does it find more by an `_id`.
+            // A lookup by `_id` returns at most one document.
             _ if tree.stage == BY_ID => tree,
             _ => amount("LIMIT", "limitAmount", tree, operand),
         });
@@ -46,7 +46,8 @@ pub fn take_in(plan: &mut Explained) {
     }
 }
 
-/// Whether a find could ask for the same: after what selects fields, nothing looks at them any more.
+/// Returns whether a `find` could express these stages: only sort, skip, limit and one inclusion
+/// projection, with no sort after it.
 fn is_as_of_find(stages: &[StageSpec]) -> bool {
     let mut is_projected = false;
     stages.iter().all(|stage| match stage.name() {
@@ -57,7 +58,7 @@ fn is_as_of_find(stages: &[StageSpec]) -> bool {
     })
 }
 
-/// True for a `$project` that names what stays, and not what goes.
+/// Returns whether a `$project` is an inclusion projection.
 fn selects(project: &StageSpec) -> bool {
     let shown = project.explained();
     let operand = shown.as_raw().nth(0).and_then(|operand| operand.value().as_document());
@@ -66,7 +67,7 @@ fn selects(project: &StageSpec) -> bool {
     decisive.is_some_and(|field| stays(field.value()))
 }
 
-/// Whether a field with such a projection is in what comes out.
+/// Returns whether a projection value includes its field.
 fn stays(projection: RawValue<'_>) -> bool {
     match projection {
         RawValue::Document(below) => {
@@ -76,7 +77,7 @@ fn stays(projection: RawValue<'_>) -> bool {
     }
 }
 
-/// The same for a find, with what it shows of the documents.
+/// Moves a find's sort, skip and limit into the plan tree, and adds its projection.
 pub fn take_in_find(plan: &mut Explained, request: &FindRequest<'_>) {
     take_in(plan);
     if !plan.finds_nothing() {

@@ -1,4 +1,5 @@
-//! Explaining commands that change documents: which documents they would find. Nothing is changed.
+//! `explain` for `update`, `delete` and `findAndModify`. Finds the matching documents without
+//! changing them.
 
 use super::window::take_in_find;
 use super::{Given, Question, target};
@@ -16,11 +17,11 @@ use quire_request::arguments::integer;
 use quire_request::command::PrivilegeAction;
 use std::sync::Arc;
 
-/// An update that is tried on each document that it finds.
+/// An update that is evaluated on each matching document but not written.
 pub struct TriedUpdate {
     update: Update,
     filter: Arc<Filter>,
-    /// It would insert a document if there were none to change.
+    /// The update inserts a document if none matches.
     pub upserts: bool,
 }
 
@@ -51,7 +52,7 @@ impl TriedUpdate {
     }
 }
 
-/// Plans the search of a write.
+/// Plans the query part of a write command.
 pub fn ask<'a>(
     context: &Context<'_>,
     command: RawDoc<'a>,
@@ -99,7 +100,7 @@ pub fn ask<'a>(
     Ok(Question { update, written: Some(resolved), given, ..question })
 }
 
-/// A write that is for one document stops by itself.
+/// Removes the top `LIMIT` node, since a single-document write stops by itself.
 fn without_limit(mut tree: PlanNode) -> PlanNode {
     match tree.inputs.pop() {
         Some(input) if tree.stage == "LIMIT" => input,
@@ -110,7 +111,7 @@ fn without_limit(mut tree: PlanNode) -> PlanNode {
     }
 }
 
-/// The find that finds what the write would change.
+/// Builds the `find` command that matches the documents the write would change.
 fn search(command: RawDoc<'_>, name: &str) -> Result<DocBuf> {
     let mut find = DocBuilder::new();
     find.append_i32("find", 1);
@@ -128,7 +129,7 @@ fn search(command: RawDoc<'_>, name: &str) -> Result<DocBuf> {
     let same = ["sort", "hint", "collation"].map(|name| (name, name));
     for (from, to) in [(filter, "filter")].into_iter().chain(same) {
         match statement.get(from) {
-            // What these may leave open by a null, a find may not.
+            // Writes accept null for these options, but `find` does not.
             Some(RawValue::Null) if matches!(from, "query" | "sort" | "collation") => (),
             Some(value) => {
                 find.append(to, value);

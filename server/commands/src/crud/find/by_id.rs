@@ -1,7 +1,7 @@
-//! Finding one document by its `_id`: the shortest way through the server.
+//! Fast path for `find` by `_id`, the most common read.
 //!
-//! Owns the case that is read more than all others together. It makes no view, no plan and no
-//! cursor: one look at the body, one lookup, and the row's bytes go into the reply.
+//! It needs no read view, plan or cursor: one pass over the request, one point lookup, and the row
+//! is copied into the reply.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_context::Context;
@@ -14,10 +14,11 @@ use quire_request::generic::is_generic;
 use quire_request::reply::Reply;
 use std::sync::atomic::Ordering;
 
-/// What stands behind the document in a reply, about.
+/// Estimated size of the reply fields after the document.
 const BYTES_BEHIND: usize = 256;
 
-/// The reply, if the command is nothing but `{find: …, filter: {_id: value}}` on a collection.
+/// Returns the reply if the command is a plain `{find: …, filter: {_id: value}}` on a collection,
+/// otherwise `None`.
 pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
     if context.concerns.snapshot().is_some() || context.transaction.is_some() {
         return None;
@@ -52,7 +53,7 @@ pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
     Some(context.operation.check().map(|()| reply))
 }
 
-/// Counts what was read, as every other read does.
+/// Records the same metrics as the general read path.
 fn note(context: &Context<'_>, found: bool) {
     let (figures, returned) = (&context.operation.figures, u64::from(found));
     context.operation.examined(returned, returned);
@@ -61,7 +62,7 @@ fn note(context: &Context<'_>, found: bool) {
     figures.note_plan(EXPRESS);
 }
 
-/// The `_id` that is asked for; `None` when the command says anything that needs a closer look.
+/// Returns the requested `_id`, or `None` if the command needs the general path.
 fn wanted_id(body: RawDoc<'_>) -> Option<RawValue<'_>> {
     let mut id = None;
     for element in body.iter().skip(1) {
@@ -83,7 +84,7 @@ fn wanted_id(body: RawDoc<'_>) -> Option<RawValue<'_>> {
     id
 }
 
-/// True for values that equal exactly one `_id`.
+/// Returns whether a filter value matches by simple equality.
 fn is_plain(value: RawValue<'_>) -> bool {
     match value {
         RawValue::Regex { .. } | RawValue::Array(_) | RawValue::Undefined => false,

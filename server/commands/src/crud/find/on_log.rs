@@ -1,4 +1,4 @@
-//! A find on a collection that is computed and reads like a capped one: the oplog.
+//! `find` on the oplog, a virtual collection that behaves like a capped one.
 
 use super::super::reading::{PreparedQuery, hint};
 use super::{FindRequest, append_window, check_natural, projection};
@@ -12,7 +12,7 @@ use quire_query::pipeline::Pipeline;
 use quire_query::sort::SortPattern;
 use std::sync::Arc;
 
-/// By which the documents are in order.
+/// The field by which oplog entries are ordered.
 const ORDERED_BY: &str = "ts";
 
 pub fn prepare(
@@ -58,14 +58,14 @@ pub fn prepare(
     Ok(prepared)
 }
 
-/// Whether a sort by the time alone goes against the order.
+/// If the sort is on `ts` alone, returns whether it is descending.
 fn by_time(sort: RawDoc<'_>) -> Option<bool> {
     let only = sort.nth(0).filter(|only| sort.count() == 1 && only.key() == ORDERED_BY)?;
     let is = |direction| quire_bson::compare(only.value(), RawValue::Int32(direction)).is_eq();
     (is(1) || is(-1)).then(|| is(-1))
 }
 
-/// Refuses what is about rows and indexes, which there are none of.
+/// Rejects options that need stored rows or indexes, which the oplog lacks.
 fn check(request: &FindRequest<'_>) -> Result<()> {
     let unsupported = [
         ("showRecordId", request.show_record_id),

@@ -1,4 +1,4 @@
-//! A find on a view, which is an aggregation of the collection below.
+//! `find` on a view, executed as an aggregation on the underlying collection.
 
 use super::super::reading::{PreparedQuery, hint, prepare_pipeline};
 use super::{FindRequest, append_window};
@@ -34,7 +34,7 @@ pub fn prepare(
     prepare_pipeline(context, resolved, stages.finish().as_raw(), hint.as_ref(), constants)
 }
 
-/// Refuses what has no meaning in an aggregation.
+/// Rejects options that have no aggregation equivalent.
 fn check(request: &FindRequest<'_>) -> Result<()> {
     let unsupported = [
         ("tailable", request.tailable),

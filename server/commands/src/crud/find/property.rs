@@ -1,4 +1,4 @@
-//! Finds over random documents and indexes, held against a scan that looks at everything.
+//! Property tests that compare queries on random documents and indexes with a full scan.
 
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, DocBuilder, Document, RawValue, doc};
@@ -94,8 +94,7 @@ fn indexes() -> impl Strategy<Value = Vec<Document>> {
     prop::sample::subsequence(all, 0..=4)
 }
 
-/// Everything that matches, in the order of the sort; `None` when a document has two arrays and
-/// cannot be sorted.
+/// Returns all matching documents in sort order, or `None` if parallel arrays prevent sorting.
 fn expected(documents: &[Document], filter: &Document, sort: &Document) -> Option<Vec<Document>> {
     let constants = Arc::new(Constants::default());
     let filter = Filter::parse(DocBuf::from(filter).as_raw(), &constants).unwrap();
@@ -117,7 +116,7 @@ fn keys(documents: &[Document], sort: &Document) -> Vec<Vec<u8>> {
     documents.iter().map(|doc| sort.key(DocBuf::from(doc).as_raw()).unwrap()).collect()
 }
 
-/// All batches of a find.
+/// Runs a cursor command and returns the documents of all batches.
 fn found(rig: &Rig, find: Document) -> Vec<Document> {
     let mut reply = rig.ok("db", find);
     let mut all = Vec::new();
@@ -134,7 +133,7 @@ fn found(rig: &Rig, find: Document) -> Vec<Document> {
     }
 }
 
-/// The keys of the different values that a field has.
+/// Returns the sort keys of a field's distinct values.
 fn values(rig: &Rig, path: &str, filter: &Document, options: Document) -> Vec<Vec<u8>> {
     let mut distinct = doc! {"distinct": "c", "key": path, "query": filter};
     distinct.extend(options);
@@ -143,7 +142,8 @@ fn values(rig: &Rig, path: &str, filter: &Document, options: Document) -> Vec<Ve
     keys(&values.map(|value| doc! {"v": value}).collect::<Vec<_>>(), &doc! {"v": 1})
 }
 
-/// Documents in any order, whose fields are in any order too. `bytes` tells values apart.
+/// Normalises documents so that document and field order do not matter. `bytes` encodes values for
+/// comparison.
 fn unordered(
     documents: &[Document],
     bytes: fn(RawValue<'_>) -> Vec<u8>,
@@ -158,7 +158,7 @@ fn unordered(
     all
 }
 
-/// Numbers of different types are different.
+/// Encodes a value so that different numeric types are unequal.
 fn exactly(value: RawValue<'_>) -> Vec<u8> {
     let mut builder = DocBuilder::new();
     builder.append("", value);
@@ -171,7 +171,7 @@ fn as_key(value: RawValue<'_>) -> Vec<u8> {
     key
 }
 
-/// What comes of a command when an index may tell it, and when every document is looked at.
+/// Returns the results of a command with indexes allowed, and with a forced collection scan.
 fn both_ways(rig: &Rig, command: &Document) -> [Vec<Document>; 2] {
     [doc! {}, doc! {"hint": {"$natural": 1}}].map(|options| {
         let mut command = command.clone();
@@ -190,7 +190,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_find_is_a_scan_and_a_sort_whatever_the_indexes(
+    fn find_matches_full_scan_with_any_indexes(
         bodies in prop::collection::vec(fields(), 0..14),
         indexes in indexes(),
         queries in prop::collection::vec((filter(), sort(), 0..4_i32, 0..4_i32), 6),
@@ -200,7 +200,7 @@ proptest! {
         for (n, body) in bodies.into_iter().enumerate() {
             let mut document = doc! {"_id": i32::try_from(n).unwrap()};
             document.extend(body);
-            // Documents with two arrays that an index would have to multiply are refused.
+            // Documents with parallel arrays in a compound index are rejected.
             if !indexes.is_empty() && stored.is_empty() {
                 rig.ok("db", doc! {"createIndexes": "c", "indexes": indexes.clone()});
             }

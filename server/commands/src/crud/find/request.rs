@@ -1,4 +1,4 @@
-//! A find as the client wrote it.
+//! Parsing of `find` requests.
 
 use super::super::collation;
 use quire_bson::{FieldReader, RawDoc, RawValue};
@@ -6,7 +6,7 @@ use quire_errors::{CommandError, Result};
 use quire_query::ValueOrder;
 use quire_request::arguments::{number, read_arguments};
 
-/// The options of `find`.
+/// A parsed `find` command.
 #[derive(Clone, Debug)]
 pub struct FindRequest<'a> {
     pub filter: RawDoc<'a>,
@@ -14,7 +14,7 @@ pub struct FindRequest<'a> {
     pub sort: RawDoc<'a>,
     pub hint: Option<RawValue<'a>>,
     pub skip: u64,
-    /// `None` for all.
+    /// `None` means no limit.
     pub limit: Option<u64>,
     pub batch_size: Option<u64>,
     pub single_batch: bool,
@@ -25,12 +25,12 @@ pub struct FindRequest<'a> {
     pub tailable: bool,
     pub await_data: bool,
     pub no_cursor_timeout: bool,
-    /// The client will not read the same again soon, which changes nothing here.
+    /// `readOnce`, a caching hint that has no effect in Quire.
     pub read_once: bool,
-    /// Whether a sort may use the disk, where it is said.
+    /// `allowDiskUse`, if specified.
     pub allow_disk_use: Option<bool>,
     pub variables: Option<RawDoc<'a>>,
-    /// The order asked for.
+    /// The requested collation.
     pub collation: Option<ValueOrder>,
 }
 
@@ -58,7 +58,7 @@ impl<'a> FindRequest<'a> {
             variables: arguments.optional_doc("let")?,
             collation: collation::read(document(&mut arguments, "collation")?)?,
         };
-        // One node holds all data.
+        // Partial results apply only to sharded clusters.
         arguments.flag("allowPartialResults")?;
         arguments.flag("mirrored")?;
         arguments.flag("allowSpeculativeMajorityRead")?;
@@ -70,7 +70,7 @@ impl<'a> FindRequest<'a> {
         Ok(request)
     }
 
-    /// Refuses options that contradict each other.
+    /// Rejects conflicting options.
     fn check(&self) -> Result<()> {
         if let (Some(min), Some(max)) = (self.min, self.max)
             && !min.iter().map(|field| field.key()).eq(max.iter().map(|field| field.key()))
@@ -106,14 +106,16 @@ impl<'a> FindRequest<'a> {
     }
 }
 
-/// Whether the order of the rows is asked for in another way than `{$natural: 1}` or `{$natural: -1}`.
+/// Returns whether the sort uses `$natural` in any form other than `{$natural: 1}` or `{$natural:
+/// -1}`.
 fn has_wrong_natural(sort: RawDoc<'_>) -> bool {
     sort.get("$natural").is_some_and(|direction| {
         sort.count() > 1 || number(direction).is_none_or(|direction| direction.abs() != 1.0)
     })
 }
 
-/// Unlike in other commands a null is not as good as none: who loses a filter would get everything.
+/// Parses an optional document. Unlike in other commands null is rejected, since an accidentally
+/// null filter would match everything.
 fn document<'a>(arguments: &mut FieldReader<'a>, name: &str) -> Result<Option<RawDoc<'a>>> {
     match arguments.take(name) {
         None => Ok(None),
@@ -122,7 +124,7 @@ fn document<'a>(arguments: &mut FieldReader<'a>, name: &str) -> Result<Option<Ra
     }
 }
 
-/// An empty document is as good as none.
+/// Treats an empty document as absent.
 fn present(doc: Option<RawDoc<'_>>) -> Option<RawDoc<'_>> {
     doc.filter(|doc| !doc.is_empty())
 }

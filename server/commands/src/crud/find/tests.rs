@@ -1,7 +1,7 @@
 use quire_bson::{Document, doc};
 use quire_rig::Rig;
 
-/// A collection of these documents.
+/// Returns a test server with these documents in `db.c`.
 fn with(documents: Vec<Document>) -> Rig {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -12,7 +12,7 @@ fn numbered(count: i32) -> Rig {
     with((1..=count).map(|n| doc! {"_id": n, "a": n % 3}).collect())
 }
 
-/// The first batch and the cursor's id.
+/// Returns the first batch and the cursor id.
 fn found(rig: &Rig, command: Document) -> (Vec<Document>, i64) {
     let reply = rig.ok("db", command);
     let cursor = reply.get_document("cursor").unwrap();
@@ -27,7 +27,7 @@ fn ids(rig: &Rig, command: Document) -> Vec<i32> {
 }
 
 #[test]
-fn an_id_finds_its_document_by_itself_or_with_options() {
+fn find_by_id_with_and_without_options() {
     let rig = with(vec![doc! {"_id": 1, "a": 1}, doc! {"_id": {"x": 1}}, doc! {"_id": null}]);
     for (command, expected) in [
         (doc! {"find": "c", "filter": {"_id": 1}}, vec![doc! {"_id": 1, "a": 1}]),
@@ -47,14 +47,14 @@ fn an_id_finds_its_document_by_itself_or_with_options() {
 }
 
 #[test]
-fn a_name_that_stands_for_nothing_is_empty() {
+fn missing_collection_returns_no_documents() {
     let rig = Rig::new();
     assert_eq!(found(&rig, doc! {"find": "c"}), (vec![], 0));
     assert_eq!(found(&rig, doc! {"find": "c", "filter": {"_id": 1}}), (vec![], 0));
 }
 
 #[test]
-fn sort_skip_and_limit_work_together() {
+fn sort_skip_and_limit_combine() {
     let rig = numbered(9);
     for (command, expected) in [
         (doc! {"find": "c", "sort": {"_id": -1}, "limit": 2}, vec![9, 8]),
@@ -69,7 +69,7 @@ fn sort_skip_and_limit_work_together() {
 }
 
 #[test]
-fn several_values_come_in_the_order_with_which_their_indexes_go_on() {
+fn merged_index_scans_preserve_sort_order() {
     let documents =
         (0..300).map(|n| doc! {"_id": n, "a": n % 5, "b": [n % 2, 7], "at": n * 37 % 300});
     let rig = with(documents.collect());
@@ -93,7 +93,7 @@ fn several_values_come_in_the_order_with_which_their_indexes_go_on() {
 }
 
 #[test]
-fn a_first_batch_is_as_long_as_asked_and_keeps_a_cursor() {
+fn first_batch_honours_batch_size() {
     let rig = numbered(200);
     for (command, length, open) in [
         (doc! {"find": "c"}, 101, true),
@@ -109,7 +109,7 @@ fn a_first_batch_is_as_long_as_asked_and_keeps_a_cursor() {
 }
 
 #[test]
-fn a_batch_ends_before_it_is_too_large() {
+fn batch_is_limited_by_bytes() {
     let large = "x".repeat(6 << 20);
     let rig = Rig::new();
     for n in 0..4 {
@@ -123,18 +123,18 @@ fn a_batch_ends_before_it_is_too_large() {
 }
 
 #[test]
-fn record_ids_and_keys_are_shown_on_request() {
+fn show_record_id_and_return_key() {
     let rig = with(vec![doc! {"_id": 1, "a": 5}]);
     let (batch, _) = found(&rig, doc! {"find": "c", "showRecordId": true, "projection": {"a": 1}});
     assert_eq!(batch[0].keys().collect::<Vec<_>>(), ["_id", "a", "$recordId"]);
     let command = doc! {"find": "c", "filter": {"_id": 1}, "returnKey": true};
     assert_eq!(found(&rig, command).0, [doc! {"_id": 1}]);
     let command = doc! {"find": "c", "sort": {"_id": 1}, "returnKey": true, "showRecordId": true};
-    assert_eq!(found(&rig, command).0, [doc! {"_id": 1}], "keys go alone");
+    assert_eq!(found(&rig, command).0, [doc! {"_id": 1}], "returnKey suppresses showRecordId");
 }
 
 #[test]
-fn options_that_make_no_sense_are_refused() {
+fn invalid_find_options_are_rejected() {
     let rig = numbered(1);
     for (command, code, part) in [
         (doc! {"find": "c", "limit": -1}, 2, "BSON field 'limit' value must be >= 0"),
@@ -166,7 +166,7 @@ fn options_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn a_hinted_index_is_walked_from_min_to_max() {
+fn min_and_max_bound_hinted_index() {
     let rig = with((0..6).map(|n| doc! {"_id": n, "a": 10 - n}).collect());
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a_1"}]});
     for (command, expected) in [

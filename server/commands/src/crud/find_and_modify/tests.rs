@@ -9,7 +9,7 @@ fn filled() -> Rig {
 }
 
 #[test]
-fn the_document_before_is_shown() {
+fn returns_original_document_by_default() {
     let rig = filled();
     let command = doc! {"findAndModify": "c", "query": {"_id": 1}, "update": {"$inc": {"n": 1}}};
     let expected = doc! {
@@ -22,7 +22,7 @@ fn the_document_before_is_shown() {
 }
 
 #[test]
-fn the_document_after_is_shown_when_asked() {
+fn new_returns_updated_document() {
     let rig = filled();
     let command = doc! {
         "findandmodify": "c",
@@ -37,7 +37,7 @@ fn the_document_after_is_shown_when_asked() {
 }
 
 #[test]
-fn the_deleted_document_is_shown() {
+fn remove_returns_deleted_document() {
     let rig = filled();
     let command =
         doc! {"findAndModify": "c", "query": {"a": 1}, "sort": {"_id": -1}, "remove": true};
@@ -51,7 +51,7 @@ fn the_deleted_document_is_shown() {
 }
 
 #[test]
-fn nothing_found_is_shown_as_null() {
+fn no_match_returns_null() {
     for rig in [Rig::new(), filled()] {
         let query = doc! {"_id": 77};
         let command =
@@ -69,7 +69,7 @@ fn nothing_found_is_shown_as_null() {
 }
 
 #[test]
-fn an_upsert_shows_the_new_document_only_when_asked() {
+fn upsert_returns_document_only_with_new() {
     for (new, value) in [(false, Bson::Null), (true, Bson::from(doc! {"_id": 7, "n": 1}))] {
         let rig = filled();
         let command = doc! {
@@ -89,7 +89,7 @@ fn an_upsert_shows_the_new_document_only_when_asked() {
 }
 
 #[test]
-fn the_matched_element_can_be_shown() {
+fn positional_projection_returns_matched_element() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "v": [1, 5, 9]}]});
     let command = doc! {
@@ -104,7 +104,7 @@ fn the_matched_element_can_be_shown() {
 }
 
 #[test]
-fn array_filters_and_pipelines_are_known() {
+fn supports_array_filters_and_pipeline_updates() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "v": [1, 5]}]});
     let command = doc! {
@@ -127,7 +127,7 @@ fn array_filters_and_pipelines_are_known() {
 }
 
 #[test]
-fn what_contradicts_itself_is_refused() {
+fn conflicting_options_are_rejected() {
     let rig = filled();
     for (arguments, code) in [
         (doc! {}, 9),
@@ -143,13 +143,13 @@ fn what_contradicts_itself_is_refused() {
         let mut command = doc! {"findAndModify": "c"};
         command.extend(arguments.clone());
         let reply = rig.run("db", command);
-        assert_eq!(reply.get_i32("code").ok(), Some(code), "{arguments} gave {reply}");
+        assert_eq!(reply.get_i32("code").ok(), Some(code), "{arguments} returned {reply}");
     }
     assert_eq!(rig.stored("db", "c").len(), 5);
 }
 
 #[test]
-fn a_duplicate_fails_the_command() {
+fn duplicate_key_fails_command() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {});
     rig.index("db", "c", doc! {"v": 2, "key": {"u": 1}, "name": "u_1", "unique": true});

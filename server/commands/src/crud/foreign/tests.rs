@@ -1,7 +1,8 @@
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// Orders that name their customers, of whom every tenth has none.
+/// Returns a test server with orders that reference customers; every tenth order has no matching
+/// customer.
 fn rig() -> Rig {
     let rig = Rig::new();
     let orders: Vec<Document> = (0..300).map(|n| doc! {"_id": n, "customer": n % 10}).collect();
@@ -20,7 +21,7 @@ fn aggregate(from: &str, stages: Vec<Document>) -> Document {
     doc! {"aggregate": from, "pipeline": stages, "cursor": {}}
 }
 
-/// Documents that were looked at since the start.
+/// Returns the number of documents examined since startup.
 fn examined(rig: &Rig) -> i64 {
     let status = rig.ok("admin", doc! {"serverStatus": 1});
     let metrics = status.get_document("metrics").unwrap();
@@ -28,7 +29,7 @@ fn examined(rig: &Rig) -> i64 {
 }
 
 #[test]
-fn a_join_reads_what_its_index_leads_to() {
+fn lookup_uses_foreign_index() {
     let rig = rig();
     let looks_at = |field: &str| {
         let before = examined(&rig);
@@ -37,15 +38,15 @@ fn a_join_reads_what_its_index_leads_to() {
         assert_eq!(first_batch(&rig.ok("db", command)), [doc! {"_id": null, "n": 270}]);
         examined(&rig) - before - 300
     };
-    assert!(looks_at("_id") <= 9 * 3, "nine customers for each part of the orders");
-    assert_eq!(looks_at("number"), 999, "all customers, but once for all orders");
+    assert!(looks_at("_id") <= 9 * 3, "expected nine customers per batch of orders");
+    assert_eq!(looks_at("number"), 999, "expected one full scan for all orders");
     let index = doc! {"name": "number", "key": {"number": 1}};
     rig.ok("db", doc! {"createIndexes": "customers", "indexes": [index]});
-    assert!(looks_at("number") <= 9 * 3, "nine customers again");
+    assert!(looks_at("number") <= 9 * 3, "expected nine customers per batch with the new index");
 }
 
 #[test]
-fn documents_of_a_join_may_come_from_its_variables() {
+fn lookup_documents_can_come_from_variables() {
     let rig = Rig::new();
     let documents = vec![doc! {"_id": 1, "l": [{"a": 1}, {"a": 2}]}, doc! {"_id": 2, "l": []}];
     rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -57,7 +58,7 @@ fn documents_of_a_join_may_come_from_its_variables() {
 }
 
 #[test]
-fn a_join_reads_no_documents_where_an_index_tells_what_is_looked_at() {
+fn covered_lookup_fetches_no_documents() {
     let rig = rig();
     let index = doc! {"name": "number", "key": {"number": 1, "name": 1}};
     rig.ok("db", doc! {"createIndexes": "customers", "indexes": [index]});
@@ -69,13 +70,13 @@ fn a_join_reads_no_documents_where_an_index_tells_what_is_looked_at() {
         (found[0].get_array("all").unwrap().len(), examined(&rig) - before - 300)
     };
     assert_eq!(names_of("$found.name"), (10, 0));
-    // Nobody knows which fields there are in all.
+    // Using the whole document requires a fetch.
     let (all, read) = names_of("$found");
     assert!(all == 10 && (9..=9 * 3).contains(&read), "{read}");
 }
 
 #[test]
-fn a_way_through_a_collection_reads_what_its_index_leads_to() {
+fn graph_lookup_uses_index() {
     let rig = rig();
     let parts: Vec<Document> = (1..1000).map(|n| doc! {"_id": n, "of": n / 10}).collect();
     rig.ok("db", doc! {"insert": "parts", "documents": parts});
@@ -97,7 +98,7 @@ fn a_way_through_a_collection_reads_what_its_index_leads_to() {
 }
 
 #[test]
-fn a_variable_that_a_field_must_equal_leads_to_it_by_an_index() {
+fn correlated_expr_equality_uses_index() {
     let rig = rig();
     let before = examined(&rig);
     let equal = doc! {"$match": {"$expr": {"$eq": ["$_id", "$$customer"]}}};
@@ -118,7 +119,7 @@ fn a_variable_that_a_field_must_equal_leads_to_it_by_an_index() {
 }
 
 #[test]
-fn a_cursor_goes_on_joining() {
+fn lookup_continues_across_batches() {
     let rig = rig();
     let command = doc! {
         "aggregate": "orders",
@@ -147,7 +148,7 @@ fn a_cursor_goes_on_joining() {
 }
 
 #[test]
-fn a_name_leads_through_views_and_to_nothing() {
+fn lookup_resolves_views_and_missing_collections() {
     let rig = rig();
     let few = vec![doc! {"$match": {"_id": {"$lt": 3}}}, doc! {"$project": {"name": 1}}];
     rig.ok("db", doc! {"create": "few", "viewOn": "customers", "pipeline": few});
@@ -161,7 +162,7 @@ fn a_name_leads_through_views_and_to_nothing() {
 }
 
 #[test]
-fn a_view_with_variables_of_its_own_is_joined_within_others() {
+fn view_variables_do_not_clash_with_lookup() {
     let rig = rig();
     let equal = doc! {"$match": {"$expr": {"$eq": ["$_id", "$$own"]}}};
     let own = doc! {"$lookup": {
@@ -187,7 +188,7 @@ fn a_view_with_variables_of_its_own_is_joined_within_others() {
 }
 
 #[test]
-fn a_view_that_reads_itself_is_refused_and_one_that_joins_is_read() {
+fn view_cycles_through_lookup_are_rejected() {
     let rig = rig();
     let create = |name: &str, on: &str, stage: Document| {
         doc! {"create": name, "viewOn": on, "pipeline": [stage]}
@@ -206,7 +207,7 @@ fn a_view_that_reads_itself_is_refused_and_one_that_joins_is_read() {
 }
 
 #[test]
-fn a_view_keeps_its_order_of_strings_for_stages_too() {
+fn foreign_view_collation_must_match() {
     let rig = rig();
     let collation = doc! {"locale": "en", "strength": 1};
     rig.ok("db", doc! {"create": "v", "viewOn": "customers", "collation": collation});
@@ -215,7 +216,7 @@ fn a_view_keeps_its_order_of_strings_for_stages_too() {
 }
 
 #[test]
-fn an_optimised_pipeline_reads_less_and_gives_the_same() {
+fn optimised_pipeline_reads_less_with_same_results() {
     let rig = rig();
     let found = lookup("customers", "_id");
     let cases: [(Vec<Document>, i64); 6] = [
@@ -230,8 +231,8 @@ fn an_optimised_pipeline_reads_less_and_gives_the_same() {
         let before = examined(&rig);
         let given = first_batch(&rig.ok("db", aggregate("orders", stages.clone())));
         let looked = examined(&rig) - before;
-        assert!(!given.is_empty() && looked <= most, "{stages:?} looks at {looked}");
-        // Nothing passes a limit.
+        assert!(!given.is_empty() && looked <= most, "{stages:?} examined {looked} documents");
+        // A `$limit` after each stage prevents the optimiser from reordering them.
         let walled = stages.into_iter().flat_map(|stage| [stage, doc! {"$limit": 1_000_000}]);
         let plain = aggregate("orders", walled.collect());
         assert_eq!(first_batch(&rig.ok("db", plain)), given);
@@ -239,7 +240,7 @@ fn an_optimised_pipeline_reads_less_and_gives_the_same() {
 }
 
 #[test]
-fn an_index_answers_the_inner_pipeline_about_what_belongs_to_a_document() {
+fn lookup_pipeline_uses_geo_and_text_indexes() {
     let rig = Rig::new();
     let place = |n: i32| {
         let name = if n < 4 { "tower" } else { "castle" };

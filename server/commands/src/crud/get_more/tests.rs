@@ -10,7 +10,7 @@ fn numbered(count: i32) -> Rig {
     rig
 }
 
-/// The ids in a reply's batch, and the cursor's id.
+/// Returns the `_id`s in a reply's batch, and the cursor id.
 fn batch(reply: &Document) -> (Vec<i32>, i64) {
     let cursor = reply.get_document("cursor").unwrap();
     let list = cursor.get_array("nextBatch").or_else(|_| cursor.get_array("firstBatch")).unwrap();
@@ -23,7 +23,7 @@ fn open(rig: &Rig, find: Document) -> i64 {
 }
 
 #[test]
-fn batches_follow_each_other_to_the_end() {
+fn get_more_drains_cursor() {
     let rig = numbered(5);
     let id = open(&rig, doc! {"find": "c", "batchSize": 2});
     let next = doc! {"getMore": id, "collection": "c", "batchSize": 2};
@@ -33,7 +33,7 @@ fn batches_follow_each_other_to_the_end() {
 }
 
 #[test]
-fn a_limit_holds_over_all_batches() {
+fn limit_applies_across_batches() {
     let rig = numbered(9);
     let id = open(&rig, doc! {"find": "c", "batchSize": 2, "limit": 5});
     let reply = rig.ok("db", doc! {"getMore": id, "collection": "c"});
@@ -41,7 +41,7 @@ fn a_limit_holds_over_all_batches() {
 }
 
 #[test]
-fn a_cursor_sees_what_changed_behind_its_place_only() {
+fn cursor_sees_only_changes_after_its_position() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 2});
     rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {"_id": 4}, "limit": 1}]});
@@ -51,7 +51,7 @@ fn a_cursor_sees_what_changed_behind_its_place_only() {
 }
 
 #[test]
-fn a_cursor_is_refused_to_others() {
+fn wrong_namespace_or_session_is_rejected() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     assert_eq!(rig.refused("db", doc! {"getMore": id, "collection": "d"}).0, 13);
@@ -62,7 +62,7 @@ fn a_cursor_is_refused_to_others() {
 }
 
 #[test]
-fn arguments_that_make_no_sense_are_refused() {
+fn invalid_arguments_are_rejected() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     assert_eq!(rig.refused("db", doc! {"getMore": 5, "collection": "c"}).0, 14);
@@ -82,7 +82,7 @@ fn arguments_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn a_cursor_ends_with_its_collection() {
+fn collection_drop_kills_cursor() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     rig.ok("db", doc! {"drop": "c"});
@@ -93,7 +93,7 @@ fn a_cursor_ends_with_its_collection() {
 }
 
 #[test]
-fn a_cursor_ends_with_its_index() {
+fn index_drop_kills_cursor() {
     let rig = numbered(4);
     let index = doc! {"key": {"a": 1}, "name": "a_1"};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
@@ -103,7 +103,7 @@ fn a_cursor_ends_with_its_index() {
     assert_eq!(refused, (175, "index 'a_1' dropped".to_owned()));
 }
 
-/// A capped collection of five documents at most, holding two.
+/// Returns a test server with a capped collection that holds two of at most five documents.
 fn capped() -> Rig {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "capped": true, "size": 100_000, "max": 5});
@@ -112,7 +112,7 @@ fn capped() -> Rig {
 }
 
 #[test]
-fn a_tailing_cursor_stays_open_and_finds_what_is_added() {
+fn tailable_cursor_returns_new_documents() {
     let rig = capped();
     let reply = rig.ok("db", doc! {"find": "c", "tailable": true});
     let (ids, id) = batch(&reply);
@@ -125,7 +125,7 @@ fn a_tailing_cursor_stays_open_and_finds_what_is_added() {
 }
 
 #[test]
-fn a_tailing_cursor_that_was_overtaken_is_lost() {
+fn overtaken_tailable_cursor_fails() {
     let rig = capped();
     let id = open(&rig, doc! {"find": "c", "tailable": true, "batchSize": 1});
     rig.ok("db", doc! {"getMore": id, "collection": "c"});
@@ -135,14 +135,14 @@ fn a_tailing_cursor_that_was_overtaken_is_lost() {
 }
 
 #[test]
-fn an_empty_capped_collection_cannot_be_tailed_yet() {
+fn tailable_cursor_on_empty_collection_closes() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "capped": true, "size": 100_000});
     assert_eq!(batch(&rig.ok("db", doc! {"find": "c", "tailable": true})), (vec![], 0));
 }
 
 #[test]
-fn an_awaiting_cursor_waits_for_the_time_it_is_given() {
+fn await_data_waits_for_max_time() {
     let rig = capped();
     let id = open(&rig, doc! {"find": "c", "tailable": true, "awaitData": true});
     let began = Instant::now();
@@ -152,13 +152,13 @@ fn an_awaiting_cursor_waits_for_the_time_it_is_given() {
 }
 
 #[test]
-fn an_awaiting_cursor_is_woken_by_an_insert() {
+fn insert_wakes_await_data_cursor() {
     let rig = capped();
     let id = open(&rig, doc! {"find": "c", "tailable": true, "awaitData": true});
     let other = rig.connect();
     let reply = std::thread::scope(|scope| {
         scope.spawn(|| {
-            // The other connection inserts once this one waits, or right before: both must do.
+            // The insert may happen just before or during the wait; both must work.
             while other.server.operations().count() == 0 {
                 std::thread::yield_now();
             }
@@ -170,7 +170,7 @@ fn an_awaiting_cursor_is_woken_by_an_insert() {
 }
 
 #[test]
-fn an_exhaust_cursor_answers_until_it_ends() {
+fn exhaust_cursor_streams_until_end() {
     let rig = numbered(3);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     let next = doc! {"getMore": id, "collection": "c", "batchSize": 1};
@@ -185,7 +185,7 @@ fn an_exhaust_cursor_answers_until_it_ends() {
 }
 
 #[test]
-fn killed_cursors_are_gone() {
+fn kill_cursors_removes_cursors() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     let reply = rig.ok("db", doc! {"killCursors": "c", "cursors": [id, 77_i64]});
@@ -201,7 +201,7 @@ fn killed_cursors_are_gone() {
 }
 
 #[test]
-fn a_cursor_is_killed_whatever_collection_is_named() {
+fn kill_cursors_ignores_named_collection() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     let reply = rig.ok("other", doc! {"killCursors": "elsewhere", "cursors": [id]});
@@ -210,7 +210,7 @@ fn a_cursor_is_killed_whatever_collection_is_named() {
 }
 
 #[test]
-fn a_tailable_cursor_stays_when_its_limit_is_reached() {
+fn tailable_cursor_survives_limit() {
     let rig = capped();
     let found = rig.ok("db", doc! {"find": "c", "tailable": true, "limit": 1});
     let id = found.get_document("cursor").unwrap().get_i64("id").unwrap();
@@ -223,7 +223,7 @@ fn a_tailable_cursor_stays_when_its_limit_is_reached() {
 }
 
 #[test]
-fn the_time_limit_of_a_find_holds_over_its_batches() {
+fn max_time_applies_across_batches() {
     let rig = numbered(4).for_tests();
     let limited = open(&rig, doc! {"find": "c", "batchSize": 1, "maxTimeMS": 60_000});
     let endless = open(&rig, doc! {"find": "c", "batchSize": 1});
@@ -236,7 +236,7 @@ fn the_time_limit_of_a_find_holds_over_its_batches() {
 }
 
 #[test]
-fn a_waiting_cursor_that_is_killed_stops_waiting() {
+fn kill_interrupts_waiting_cursor() {
     let rig = capped();
     let id = open(&rig, doc! {"find": "c", "tailable": true, "awaitData": true});
     let other = rig.connect();

@@ -1,7 +1,7 @@
 use quire_bson::{Bson, Document, ObjectId, RawValue, Timestamp, doc};
 use quire_rig::Rig;
 
-/// The codes of `writeErrors` with their positions.
+/// Returns the index and code of each write error.
 fn errors(reply: &Document) -> Vec<(i32, i32)> {
     let Ok(list) = reply.get_array("writeErrors") else { return Vec::new() };
     let error = |error: &Bson| {
@@ -12,7 +12,7 @@ fn errors(reply: &Document) -> Vec<(i32, i32)> {
 }
 
 #[test]
-fn documents_are_stored_and_counted() {
+fn insert_stores_and_counts_documents() {
     let rig = Rig::new();
     let reply = rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 2}, {"_id": 2}]});
     assert_eq!(reply, doc! {"n": 2, "ok": 1.0});
@@ -20,7 +20,7 @@ fn documents_are_stored_and_counted() {
 }
 
 #[test]
-fn documents_may_come_in_a_sequence() {
+fn documents_can_be_document_sequence() {
     let rig = Rig::new();
     let documents = [doc! {"_id": 1}, doc! {"_id": 2}];
     let reply = rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
@@ -28,7 +28,7 @@ fn documents_may_come_in_a_sequence() {
 }
 
 #[test]
-fn a_sequence_that_is_not_known_is_refused() {
+fn unknown_document_sequence_is_rejected() {
     let rig = Rig::new();
     let command = doc! {"insert": "c", "documents": [{"_id": 1}]};
     let reply = rig.run_with("db", command, &[("others", &[doc! {"_id": 2}])]);
@@ -36,7 +36,7 @@ fn a_sequence_that_is_not_known_is_refused() {
 }
 
 #[test]
-fn an_id_is_made_when_there_is_none_and_moved_to_the_front() {
+fn id_is_generated_and_moved_first() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"a": 1}, {"a": 2, "_id": 1, "b": 3}]});
     let stored = rig.stored("db", "c");
@@ -46,7 +46,7 @@ fn an_id_is_made_when_there_is_none_and_moved_to_the_front() {
 }
 
 #[test]
-fn an_id_that_cannot_identify_is_a_write_error() {
+fn invalid_id_is_write_error() {
     let rig = Rig::new();
     let pattern = RawValue::Regex { pattern: "a", options: "" }.to_bson();
     for (id, code, message) in [
@@ -65,14 +65,14 @@ fn an_id_that_cannot_identify_is_a_write_error() {
 }
 
 #[test]
-fn names_with_a_dollar_are_stored_at_the_top() {
+fn top_level_dollar_fields_are_allowed() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "$a": 1, "b.c": {"$d": 2}}]});
     assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "$a": 1, "b.c": {"$d": 2}}]);
 }
 
 #[test]
-fn an_ordered_insert_stops_at_the_first_error() {
+fn ordered_insert_stops_at_first_error() {
     let rig = Rig::new();
     let documents = [doc! {"_id": 1}, doc! {"_id": 1}, doc! {"_id": 2}];
     let reply = rig.run("db", doc! {"insert": "c", "documents": documents.to_vec()});
@@ -81,7 +81,7 @@ fn an_ordered_insert_stops_at_the_first_error() {
 }
 
 #[test]
-fn an_unordered_insert_tries_every_document() {
+fn unordered_insert_tries_every_document() {
     let rig = Rig::new();
     let documents =
         vec![doc! {"_id": 1}, doc! {"_id": 1}, doc! {"_id": []}, doc! {"_id": 2}, doc! {"_id": 2}];
@@ -92,7 +92,7 @@ fn an_unordered_insert_tries_every_document() {
 }
 
 #[test]
-fn a_bad_document_does_not_stop_those_before_it() {
+fn documents_before_invalid_one_are_inserted() {
     let rig = Rig::new();
     let documents = vec![doc! {"_id": 1}, doc! {"_id": []}, doc! {"_id": 2}];
     let reply = rig.run("db", doc! {"insert": "c", "documents": documents});
@@ -101,7 +101,7 @@ fn a_bad_document_does_not_stop_those_before_it() {
 }
 
 #[test]
-fn a_duplicate_names_index_pattern_and_value() {
+fn duplicate_key_error_has_pattern_and_value() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "x"}]});
     let reply = rig.run("db", doc! {"insert": "c", "documents": [{"_id": "x"}]});
@@ -116,7 +116,7 @@ fn a_duplicate_names_index_pattern_and_value() {
 }
 
 #[test]
-fn batches_larger_than_one_entry_are_stored_whole() {
+fn large_batch_spans_log_entries() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..2_500).map(|n| doc! {"_id": n}).collect();
     let reply = rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
@@ -125,7 +125,7 @@ fn batches_larger_than_one_entry_are_stored_whole() {
 }
 
 #[test]
-fn the_number_of_documents_is_bounded() {
+fn batch_size_is_limited() {
     let rig = Rig::new();
     let refused = rig.refused("db", doc! {"insert": "c", "documents": []});
     let message = "Write batch sizes must be between 1 and 100000. Got 0 operations.";
@@ -136,7 +136,7 @@ fn the_number_of_documents_is_bounded() {
 }
 
 #[test]
-fn a_document_too_large_or_too_deep_is_a_write_error() {
+fn oversized_or_deep_document_is_write_error() {
     let rig = Rig::new();
     let large = doc! {"_id": 1, "a": "x".repeat(16 * 1024 * 1024)};
     let reply = rig.run_with("db", doc! {"insert": "c"}, &[("documents", &[large])]);
@@ -147,7 +147,7 @@ fn a_document_too_large_or_too_deep_is_a_write_error() {
 }
 
 #[test]
-fn empty_timestamps_are_filled_unless_told_otherwise() {
+fn empty_timestamps_are_replaced_unless_bypassed() {
     let rig = Rig::new();
     let empty = Bson::Timestamp(Timestamp { time: 0, increment: 0 });
     rig.host.advance(std::time::Duration::from_secs(5));
@@ -164,7 +164,7 @@ fn empty_timestamps_are_filled_unless_told_otherwise() {
 }
 
 #[test]
-fn collections_of_the_system_cannot_be_written() {
+fn system_collections_reject_inserts() {
     let rig = Rig::new();
     for (collection, message) in [
         ("system.profile", "cannot write to db.system.profile"),
@@ -177,14 +177,14 @@ fn collections_of_the_system_cannot_be_written() {
 }
 
 #[test]
-fn a_database_may_not_differ_from_another_in_case_only() {
+fn database_names_cannot_differ_only_by_case() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"a": 1}]});
     assert_eq!(rig.refused("DB", doc! {"insert": "c", "documents": [{"a": 1}]}).0, 13297);
 }
 
 #[test]
-fn inserts_are_counted_by_the_document() {
+fn opcounters_count_each_document() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"a": 1}, {"a": 2}]});
     assert_eq!(rig.server.counters().insert.load(std::sync::atomic::Ordering::Relaxed), 2);

@@ -1,4 +1,4 @@
-//! The command as the client wrote it.
+//! Parsing of `mapReduce` requests.
 
 use crate::crud::collation;
 use quire_bson::{FieldReader, Number, RawDoc, RawValue};
@@ -6,16 +6,16 @@ use quire_errors::{Code, CommandError, Result};
 use quire_query::ValueOrder;
 use quire_request::arguments::read_arguments;
 
-/// What becomes of a result whose key is there already.
+/// How results are combined with an existing output collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OutputAction {
-    /// All that is there goes before.
+    /// Replace the whole collection.
     Replace,
     Merge,
     Reduce,
 }
 
-/// Where the results go.
+/// The destination of the results (`out`).
 pub(super) enum MapReduceTarget<'a> {
     Reply,
     Collection { database: Option<&'a str>, name: &'a str, meeting: OutputAction },
@@ -25,7 +25,7 @@ pub(super) struct MapReduceRequest<'a> {
     pub(super) map: &'a str,
     pub(super) reduce: &'a str,
     pub(super) finalize: Option<&'a str>,
-    /// Variables that the scripts know.
+    /// Global variables for the scripts.
     pub(super) scope: RawDoc<'a>,
     pub(super) query: RawDoc<'a>,
     pub(super) sort: RawDoc<'a>,
@@ -55,7 +55,7 @@ impl<'a> MapReduceRequest<'a> {
                 .optional_bool("bypassDocumentValidation")?
                 .unwrap_or(false),
         };
-        // They say how MongoDB's first engine worked, and how much was told of it.
+        // Options of MongoDB's legacy map-reduce engine; accepted and ignored.
         arguments.optional_bool("jsMode")?;
         arguments.optional_bool("verbose")?;
         arguments.finish()?;
@@ -63,7 +63,7 @@ impl<'a> MapReduceRequest<'a> {
     }
 }
 
-/// The source of a function. `finalize` alone may be null.
+/// Parses the source of a JavaScript function. Only `finalize` may be null.
 fn script<'a>(arguments: &mut FieldReader<'a>, name: &str) -> Result<Option<&'a str>> {
     match arguments.take(name) {
         None => Ok(None),
@@ -107,7 +107,7 @@ fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
         return refused("'out' requires 'replace', 'merge' or 'reduce'");
     };
     let Some(name) = collection.as_str() else {
-        return refused(format!("'{field}' has to be the name of a collection"));
+        return refused(format!("'out.{field}' must be a collection name"));
     };
     let database = match out.get("db") {
         None => None,
@@ -120,12 +120,13 @@ fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
     };
     for option in out.iter().filter(|option| ![field, "db"].contains(&option.key())) {
         match (option.key(), option.value()) {
-            // They are about sharded clusters, and about a lock that nobody holds.
+            // These concern sharding and locking, and have no effect in Quire.
             ("sharded" | "nonAtomic", RawValue::Boolean(true)) => {}
             (name @ ("sharded" | "nonAtomic"), _) => {
                 return refused(format!("{name} field value must be true"));
             }
-            _ => return refused("'out' takes one collection, 'db', 'sharded' and 'nonAtomic'"),
+            _ => return refused("'out' accepts only one of 'replace', 'merge' or 'reduce', plus 'db', 'sharded' \
+                 and 'nonAtomic'"),
         }
     }
     Ok(MapReduceTarget::Collection { database, name, meeting })

@@ -1,9 +1,10 @@
-//! The pipeline that does what `mapReduce` asks for.
+//! Translates a `mapReduce` request into an aggregation pipeline.
 
 use super::request::{MapReduceRequest, MapReduceTarget, OutputAction};
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawValue};
 
-/// Gives the scripts their variables. All of an operation share them, so once is enough.
+/// JavaScript that installs `scope` as globals. It runs once, since an operation's scripts share
+/// one context.
 const SCOPE: &str = "if (!globalThis.$scope) Object.assign(globalThis, { $scope: true }, scope);";
 
 pub(super) fn of(request: &MapReduceRequest<'_>) -> DocBuf {
@@ -46,7 +47,8 @@ pub(super) fn of(request: &MapReduceRequest<'_>) -> DocBuf {
     stages.finish()
 }
 
-/// A function of a document that gives what the client's function emits for it.
+/// Returns a JavaScript function that calls the client's `map` on a document and returns the
+/// emitted pairs.
 fn map(request: &MapReduceRequest<'_>) -> String {
     let map = request.map.trim().trim_end_matches(';');
     format!(
@@ -103,7 +105,7 @@ fn push_target(stages: &mut ArrayBuilder, request: &MapReduceRequest<'_>) {
     });
 }
 
-/// The stages that make one value of that which is there and the new one.
+/// Appends the `whenMatched` stages that reduce the existing value together with the new one.
 fn reduce_again(stages: &mut ArrayBuilder, request: &MapReduceRequest<'_>) {
     let mut values = ArrayBuilder::detached();
     values.push(RawValue::String("$value")).push(RawValue::String("$$new.value"));
@@ -119,7 +121,7 @@ fn reduce_again(stages: &mut ArrayBuilder, request: &MapReduceRequest<'_>) {
     push_finalize(stages, request);
 }
 
-/// Appends the expression that calls a script. Behind its own arguments it is given the scope.
+/// Appends a `$function` call, passing the scope as an extra last argument.
 fn append_call(
     b: &mut DocBuilder,
     body: &str,

@@ -20,7 +20,7 @@ fn command(more: Document) -> Document {
     command
 }
 
-/// The values by their keys.
+/// Returns the (key, value) pairs of the results, sorted by key.
 fn values(results: &[Bson]) -> Vec<(String, f64)> {
     let one = |result: &Bson| {
         let result = result.as_document().unwrap();
@@ -46,7 +46,7 @@ fn pairs(pairs: &[(&str, f64)]) -> Vec<(String, f64)> {
 }
 
 #[test]
-fn values_are_reduced_by_their_keys() {
+fn values_are_reduced_by_key() {
     let rig = rig();
     assert_eq!(inline(&rig, doc! {}), pairs(&[("a", 30.0), ("b", 3.0), ("c", 5.0)]));
     let some = doc! {"query": {"value": {"$lt": 20}}, "sort": {"_id": -1}, "limit": 2};
@@ -57,7 +57,7 @@ fn values_are_reduced_by_their_keys() {
 }
 
 #[test]
-fn many_values_of_a_key_are_reduced_some_at_a_time() {
+fn many_values_are_reduced_incrementally() {
     let rig = Rig::with_scripts();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
     let map = "function() { for (let n = 0; n < 5000; n++) emit('all', 1); }";
@@ -67,7 +67,7 @@ fn many_values_of_a_key_are_reduced_some_at_a_time() {
 }
 
 #[test]
-fn results_go_where_they_are_wanted() {
+fn out_supports_reduce_merge_and_replace() {
     let rig = rig();
     rig.ok(
         "db",
@@ -85,7 +85,7 @@ fn results_go_where_they_are_wanted() {
 }
 
 #[test]
-fn it_is_told_how_it_would_be_done() {
+fn explain_shows_pipeline() {
     let rig = rig();
     let explain =
         |more: Document, verbosity: &str| doc! {"explain": command(more), "verbosity": verbosity};
@@ -104,7 +104,7 @@ fn it_is_told_how_it_would_be_done() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_requests_are_rejected() {
     let rig = rig();
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": []});
     for (more, code) in [

@@ -6,7 +6,7 @@ use quire_query::{DiskUse, Workspace};
 use quire_rig::{Rig, first_batch};
 use std::sync::Arc;
 
-/// A disk of the test's own.
+/// An in-memory spill store.
 #[derive(Debug)]
 struct Disk;
 
@@ -26,13 +26,13 @@ impl SpillFile for File {
 
     fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()> {
         let at = usize::try_from(at).expect("small");
-        let there = self.0.get(at..at + count).ok_or_else(|| CommandError::internal("the end"))?;
+        let there = self.0.get(at..at + count).ok_or_else(|| CommandError::internal("read past the end of the spill file"))?;
         out.extend_from_slice(there);
         Ok(())
     }
 }
 
-/// A server with memory for a handful of sorts of all its documents.
+/// Returns a test server with enough memory for only a few sorts of all its documents.
 fn rig(disk: DiskUse) -> Rig {
     let rig = Rig::with(Workspace { memory: Arc::new(MemoryBudget::new(1 << 20)), disk });
     let document = |n: i32| doc! {"_id": n, "n": n * 37 % 100, "text": "x".repeat(1000)};
@@ -46,7 +46,7 @@ fn open(rig: &Rig, stages: &[Document]) -> Document {
     rig.run("db", doc! {"aggregate": "c", "pipeline": stages.to_vec(), "cursor": cursor})
 }
 
-/// All values of a field, and the code with which they end.
+/// Drains a cursor and returns all values of a field, with the final error code (0 for success).
 fn rest(rig: &Rig, first: &Document, field: &str) -> (Vec<Bson>, i32) {
     let value = |document: &Document| document.get(field).cloned().unwrap_or(Bson::Null);
     let mut found: Vec<Bson> = first_batch(first).iter().map(value).collect();
@@ -64,7 +64,7 @@ fn rest(rig: &Rig, first: &Document, field: &str) -> (Vec<Bson>, i32) {
 }
 
 #[test]
-fn many_cursors_rest_behind_sorts_and_groups_and_give_all_they_have() {
+fn spilled_cursors_return_all_results() {
     let rig = rig(DiskUse::Allowed(Arc::new(Disk)));
     let sort = [doc! {"$sort": {"n": 1}}, doc! {"$addFields": {"m": "$n"}}];
     let group = [doc! {"$group": {"_id": "$_id", "m": {"$first": "$n"}, "t": {"$first": "$text"}}}];
@@ -82,7 +82,7 @@ fn many_cursors_rest_behind_sorts_and_groups_and_give_all_they_have() {
 }
 
 #[test]
-fn what_fails_behind_a_sort_fails_where_it_would_have() {
+fn spilled_error_surfaces_at_same_position() {
     let rig = rig(DiskUse::Allowed(Arc::new(Disk)));
     let fails = doc! {"$addFields": {"m": {"$divide": [1, {"$subtract": [50, "$n"]}]}}};
     let stages = [doc! {"$sort": {"n": 1}}, fails];
@@ -92,13 +92,13 @@ fn what_fails_behind_a_sort_fails_where_it_would_have() {
         .map(|first| rest(&rig, first, "m"))
         .map(|(found, code)| (found.len(), code))
         .collect();
-    // A batch is lost with what fails in it, whether or not it was put aside.
+    // An error discards its whole batch, whether or not the cursor was spilled.
     assert!(ends.iter().all(|(found, code)| *found == 31 && *code == ends[0].1), "{ends:?}");
     assert_ne!(ends[0].1, 0);
 }
 
 #[test]
-fn without_a_disk_the_newest_cursor_is_refused() {
+fn new_cursors_are_rejected_without_disk() {
     let rig = rig(DiskUse::NoDisk);
     let stages = [doc! {"$sort": {"n": 1}}];
     let opened: Vec<Document> = (0..30).map(|_| open(&rig, &stages)).collect();
@@ -106,6 +106,6 @@ fn without_a_disk_the_newest_cursor_is_refused() {
         opened.iter().filter(|reply| reply.get_i32("code").is_ok_and(|code| code == 462)).count();
     assert!((15..28).contains(&refused), "{refused} of 30");
     let first = &opened[0];
-    assert_eq!(rest(&rig, first, "n").0.len(), 100, "the older ones go on");
-    assert!(open(&rig, &stages).get_document("cursor").is_ok(), "and make room by their end");
+    assert_eq!(rest(&rig, first, "n").0.len(), 100, "older cursors keep working");
+    assert!(open(&rig, &stages).get_document("cursor").is_ok(), "an exhausted cursor frees memory for a new one");
 }

@@ -1,4 +1,4 @@
-//! Settings of queries where all members have them: a document for each shape, by its hash.
+//! Replicated storage for query settings: one document per query shape hash.
 
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, validate};
 use quire_context::{Context, Server};
@@ -10,20 +10,20 @@ use std::sync::Arc;
 
 const COLLECTION: &str = "querySettings";
 
-/// So many shapes can have settings: all of them fit into one reply.
+/// Maximum number of query shapes with settings, so that all fit in one reply.
 const SHAPES_MAX: usize = 200;
 
-/// What a query may take that stands for those of its shape, with its settings.
+/// Maximum size of a representative query plus its settings.
 const BYTES_MAX: usize = 64 << 10;
 
-// Names of operators stand in both, which no field of a document may have: they are kept as bytes.
+// Both are stored as binary data, because they can contain `$`-prefixed field names.
 const QUERY: &str = "query";
 const SETTINGS: &str = "settings";
 
-/// What is kept for one shape.
+/// The stored settings of one query shape.
 #[derive(Clone, Debug)]
 pub struct KeptSettings {
-    /// A query of the shape.
+    /// The representative query.
     pub query: DocBuf,
     pub settings: QuerySettings,
 }
@@ -40,13 +40,13 @@ impl KeptSettings {
         Some(KeptSettings { query: part(QUERY)?, settings })
     }
 
-    /// Appends what is told of it.
+    /// Appends the fields that `$querySettings` reports.
     pub fn show(&self, hash: &str, shown: &mut DocBuilder) {
         shown.append_str("queryShapeHash", hash).append_doc("settings", self.settings.as_raw());
         shown.append_doc("representativeQuery", self.query.as_raw());
     }
 
-    /// Its shape. The query names its database itself.
+    /// Returns the shape of the representative query, using its own `$db`.
     fn shape(&self) -> Option<QueryShape> {
         let query = self.query.as_raw();
         QueryShape::of(query, query.get("$db")?.as_str()?)
@@ -57,12 +57,12 @@ fn setting(hash: &str) -> SharedSetting<'_> {
     SharedSetting { collection: COLLECTION, id: hash }
 }
 
-/// What is set for a shape.
+/// Returns the settings for a query shape hash.
 pub fn find(server: &Server, hash: &str) -> Result<Option<KeptSettings>> {
     Ok(setting(hash).look(server.groups(), KeptSettings::read)?.flatten())
 }
 
-/// The settings of all shapes, by their hashes.
+/// Returns the settings of all query shapes, with their hashes.
 pub fn all(server: &Server) -> Result<Vec<(String, KeptSettings)>> {
     let mut all = Vec::new();
     for_each_setting(server.groups(), COLLECTION, |setting| {
@@ -72,7 +72,7 @@ pub fn all(server: &Server) -> Result<Vec<(String, KeptSettings)>> {
     Ok(all)
 }
 
-/// The same as `$querySettings` tells it.
+/// Returns the output of `$querySettings`.
 pub fn documents(server: &Server, with_shapes: bool) -> Result<Vec<DocBuf>> {
     let shown = |(hash, kept): (String, KeptSettings)| {
         let mut shown = DocBuilder::new();
@@ -85,16 +85,17 @@ pub fn documents(server: &Server, with_shapes: bool) -> Result<Vec<DocBuf>> {
     Ok(all(server)?.into_iter().map(shown).collect())
 }
 
-/// Puts settings in the place of those before.
+/// Stores the settings for a query shape, replacing any earlier ones.
 pub async fn keep(context: &Context<'_>, hash: &str, kept: &KeptSettings) -> Result<()> {
     let refuse = |why: String| Err(CommandError::new(Code::BSONObjectTooLarge, why));
     let (query, settings) = (kept.query.as_bytes(), kept.settings.as_raw().as_bytes());
     if query.len().saturating_add(settings.len()) > BYTES_MAX {
-        return refuse(format!("A query and its settings take at most {BYTES_MAX} bytes"));
+        return refuse(format!("A representative query and its settings must not exceed {BYTES_MAX} bytes"));
     }
     let others = all(context.server)?;
     if others.len() >= SHAPES_MAX && !others.iter().any(|(other, _)| other == hash) {
-        return refuse(format!("At most {SHAPES_MAX} shapes of queries can have settings"));
+        return refuse(format!("At most {SHAPES_MAX} query shapes can have settings; remove some with \
+             removeQuerySettings"));
     }
     let mut document = DocBuilder::new();
     document.append(QUERY, RawValue::Binary { subtype: 0, bytes: query });
@@ -102,15 +103,15 @@ pub async fn keep(context: &Context<'_>, hash: &str, kept: &KeptSettings) -> Res
     context.store_setting(&setting(hash), document.finish().as_raw()).await
 }
 
-/// Forgets what is set for a shape.
+/// Removes the settings for a query shape.
 pub async fn forget(context: &Context<'_>, hash: &str) -> Result<()> {
     context.remove_setting(&setting(hash)).await
 }
 
-/// Has a query go by what is set for its shape, and refuses it where that is set; not so where it is only explained.
+/// Applies the settings for a query's shape. `reject` fails the query, but not its `explain`.
 pub fn heed(context: &Context<'_>, command: RawDoc<'_>, is_explained: bool) -> Result<()> {
     let server = context.server;
-    // Hardly anybody sets anything, and every query asks.
+    // Fast path: this runs for every query, and settings are rarely used.
     if !is_any_set(server.groups(), COLLECTION) {
         return Ok(());
     }

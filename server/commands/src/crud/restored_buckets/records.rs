@@ -74,7 +74,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         }
     }
 
-    /// A document with nothing but the `_id` of a record.
+    /// Starts a document that contains only the record's `_id`.
     fn key(&self, bucket_id: RawValue<'_>) -> DocBuilder {
         let mut b = DocBuilder::new();
         b.append_with("_id", |id| {
@@ -84,7 +84,8 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         b
     }
 
-    /// Buckets are stored as bytes, because their field names and nesting need not be valid in a document.
+    /// Builds a record. Buckets are stored as binary, because their field names and nesting need
+    /// not be valid in a document.
     fn document(
         &self,
         bucket_id: RawValue<'_>,
@@ -141,7 +142,8 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         }))
     }
 
-    /// Fails if the time series has measurements but no records. An unknown bucket may then be one of its own.
+    /// Fails if the time series has measurements but no bucket records, since an unknown bucket
+    /// might then refer to those measurements.
     pub(super) fn check_tracked(&self, series: &Collection) -> Result<()> {
         let view = self.context.server.groups().replicated().documents.view();
         let first_row =
@@ -181,7 +183,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         ))
     }
 
-    /// Stores a record, or deletes it.
+    /// Upserts a record, or deletes it if `record` is `None`.
     pub(super) async fn replace(
         &self,
         bucket_id: RawValue<'_>,

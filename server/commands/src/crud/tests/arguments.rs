@@ -1,10 +1,10 @@
-//! What commands on documents do not take, and to whom they answer.
+//! Tests of argument type checks and unacknowledged writes.
 
 use quire_bson::{Bson, doc};
 use quire_rig::Rig;
 
 #[test]
-fn arguments_of_the_wrong_kind_are_refused() {
+fn wrong_argument_types_are_rejected() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1}]});
     let modify = doc! {"findAndModify": "c", "query": {"a": 1}, "remove": true};
@@ -23,7 +23,7 @@ fn arguments_of_the_wrong_kind_are_refused() {
 }
 
 #[test]
-fn who_asks_for_no_acknowledgement_is_told_nothing() {
+fn unacknowledged_write_reports_no_errors() {
     let rig = Rig::new();
     let insert = doc! {"insert": "c", "documents": [{"_id": 1}], "writeConcern": {"w": 0}};
     for _ in 0..2 {

@@ -1,11 +1,11 @@
-//! Joins of stored documents by the `_id`s that others name.
+//! Tests of `$lookup` on `_id`.
 
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// Documents and those that they name come in the same order, but for what a view makes of them.
+/// The local keys and the foreign `_id`s are in the same order, unless a view transforms them.
 #[test]
-fn documents_are_found_by_the_ids_that_others_name_in_their_order() {
+fn lookup_by_ascending_id_respects_views() {
     let rig = Rig::new();
     let rows: Vec<Document> = (0..300).map(|n| doc! {"_id": n, "of": n}).collect();
     rig.ok("db", doc! {"insert": "c", "documents": rows});

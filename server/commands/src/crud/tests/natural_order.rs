@@ -1,9 +1,9 @@
-//! What clients see of the order of insertion, with `_id`s of their own.
+//! Tests that natural order is insertion order, with client-supplied `_id`s.
 
 use quire_bson::{Bson, Document, doc};
 use quire_rig::Rig;
 
-/// In an order that is neither that of their `_id`s nor the opposite.
+/// The insertion order, which is neither ascending nor descending by `_id`.
 const FRUIT: [&str; 5] = ["pear", "apple", "quince", "fig", "cherry"];
 
 fn fruit() -> Rig {
@@ -26,7 +26,7 @@ fn ids(rig: &Rig, command: Document) -> Vec<String> {
 }
 
 #[test]
-fn documents_come_as_they_were_inserted() {
+fn reads_return_insertion_order() {
     let rig = fruit();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"kind": 1}, "name": "kind_1"}]});
     let pipeline =
@@ -68,12 +68,12 @@ fn documents_come_as_they_were_inserted() {
 }
 
 #[test]
-fn a_cursor_goes_on_in_the_same_order() {
+fn cursor_preserves_insertion_order() {
     let rig = fruit();
     let reply = rig.ok("db", doc! {"find": "c", "batchSize": 2});
     let mut found = batch(&reply, "firstBatch");
     let cursor = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
-    // neither an update nor a later document changes what is still to come
+    // Neither an update nor a later insert reorders the remaining documents.
     let update = doc! {"q": {"_id": "fig"}, "u": {"$set": {"ripe": true}}};
     rig.ok("db", doc! {"update": "c", "updates": [update]});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "banana"}]});
@@ -84,7 +84,7 @@ fn a_cursor_goes_on_in_the_same_order() {
 }
 
 #[test]
-fn who_writes_one_document_means_the_first() {
+fn single_writes_pick_first_inserted() {
     let rig = fruit();
     let marked = |rig: &Rig| ids(rig, doc! {"find": "c", "filter": {"mark": 1}});
     let update = doc! {"q": {"n": {"$gte": 0}}, "u": {"$set": {"mark": 1}}};
@@ -94,7 +94,7 @@ fn who_writes_one_document_means_the_first() {
     assert_eq!(reply.get_document("value").unwrap().get_str("_id").unwrap(), "pear");
     rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {}, "limit": 1}]});
     assert_eq!(ids(&rig, doc! {"find": "c"}), FRUIT[2..]);
-    // what comes again comes last
+    // A reinserted document moves to the end.
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "apple"}]});
     let upsert = doc! {"q": {"_id": "date"}, "u": {"$set": {"n": 7}}, "upsert": true};
     rig.ok("db", doc! {"update": "c", "updates": [upsert]});
@@ -102,7 +102,7 @@ fn who_writes_one_document_means_the_first() {
 }
 
 #[test]
-fn a_clustered_collection_is_in_the_order_of_its_ids() {
+fn clustered_collection_is_ordered_by_id() {
     let rig = Rig::new();
     let index = doc! {"key": {"_id": 1}, "unique": true};
     rig.ok("db", doc! {"create": "c", "clusteredIndex": index});
@@ -117,7 +117,7 @@ fn a_clustered_collection_is_in_the_order_of_its_ids() {
 }
 
 #[test]
-fn record_ids_are_numbers_that_rise_with_each_insert_and_stay() {
+fn record_ids_are_increasing_and_stable() {
     let rig = fruit();
     let numbers = |rig: &Rig| -> Vec<i64> {
         let found = batch(&rig.ok("db", doc! {"find": "c", "showRecordId": true}), "firstBatch");

@@ -1,4 +1,4 @@
-//! Places through the commands: what lies in an area, what is near, and what is refused.
+//! End-to-end tests of geospatial queries: `$geoWithin`, `$geoIntersects`, `$near` and `$geoNear`.
 
 use super::{ids, sorted_ids};
 use proptest::prelude::*;
@@ -18,7 +18,8 @@ fn point(x: impl Into<Bson>, y: impl Into<Bson>) -> Document {
     doc! {"type": "Point", "coordinates": [x, y]}
 }
 
-/// Documents with these places, numbered from one, and an index on them.
+/// Returns a test server with one document per geometry, with ids from 1, and a geospatial index of
+/// type `kind`.
 fn places(kind: &str, places: impl IntoIterator<Item = impl Into<Bson>>) -> Rig {
     let rig = Rig::new();
     index(&rig, doc! {"loc": kind});
@@ -37,7 +38,7 @@ fn square(half: f64) -> Document {
 }
 
 #[test]
-fn an_index_finds_what_lies_in_an_area() {
+fn geo_index_answers_area_queries() {
     let sphere = places("2dsphere", [point(0, 0), point(5, 5), point(50, 50), point(180, 0)]);
     for (asked, found) in [
         (doc! {"$geoWithin": square(10.0)}, &[1, 2][..]),
@@ -67,9 +68,9 @@ fn an_index_finds_what_lies_in_an_area() {
     }
 }
 
-/// The cells in which a search looks have more than a circle, and each entry tells where its place is.
+/// The cell covering is larger than the circle, but each index entry holds its point's coordinates.
 #[test]
-fn documents_beyond_a_circle_are_not_read() {
+fn points_outside_circle_are_not_fetched() {
     let grid = || (0..1600).map(|n| bson!([f64::from(n % 40) / 7.0, f64::from(n / 40) / 7.0]));
     let radius = 1.5_f64;
     for (kind, circle) in [
@@ -88,7 +89,7 @@ fn documents_beyond_a_circle_are_not_read() {
 }
 
 #[test]
-fn what_is_near_comes_in_the_order_of_its_distance() {
+fn near_sorts_by_distance() {
     let rig = places("2dsphere", [point(5, 5), point(0, 0), point(1, 1)]);
     let near = |options: Document| {
         let mut operand = doc! {"$geometry": point(0, 0)};
@@ -119,7 +120,7 @@ fn what_is_near_comes_in_the_order_of_its_distance() {
 }
 
 #[test]
-fn a_document_with_several_places_is_as_near_as_the_nearest_of_them() {
+fn multi_location_document_uses_nearest_point() {
     let plane = places("2d", [bson!([[0.5, 0], [50, 50]]), bson!([[10, 10], [20, 20]])]);
     let sphere = Rig::new();
     index(&sphere, doc! {"loc.at": "2dsphere"});
@@ -145,7 +146,7 @@ fn a_document_with_several_places_is_as_near_as_the_nearest_of_them() {
 }
 
 #[test]
-fn geo_near_shows_the_distance_and_the_place() {
+fn geo_near_returns_distance_and_location() {
     let rig = places("2dsphere", [point(1, 0), point(0, 0), point(50, 50)]);
     let run = |options: Document, after: Vec<Document>| {
         let mut stage = doc! {"near": point(0, 0), "distanceField": "at.d"};
@@ -169,7 +170,7 @@ fn geo_near_shows_the_distance_and_the_place() {
 }
 
 #[test]
-fn what_cannot_be_asked_of_places_is_refused_with_its_code() {
+fn invalid_geo_queries_are_rejected() {
     let rig = places("2dsphere", [point(0, 0)]);
     rig.ok("db", doc! {"insert": "other", "documents": [{"_id": 1}]});
     let loc = |asked: Document| find(doc! {"loc": asked});
@@ -235,7 +236,7 @@ fn what_cannot_be_asked_of_places_is_refused_with_its_code() {
 }
 
 #[test]
-fn an_index_may_have_other_fields_beside_the_place() {
+fn compound_geo_index_is_used() {
     let rig = Rig::new();
     index(&rig, doc! {"a": 1, "loc": "2dsphere", "b": -1});
     let documents = (0..20).map(|n| doc! {"_id": n, "loc": [n, 0], "a": n % 2, "b": [n, n + 1]});
@@ -280,9 +281,9 @@ fn asked() -> impl Strategy<Value = Document> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
-    /// The index finds what looking at each document finds.
+    /// An index scan returns the same documents as evaluating the filter on each one.
     #[test]
-    fn an_area_is_a_scan_by_its_rules(
+    fn geo_index_matches_full_scan(
         sphere in prop::collection::vec((place(), 0..2_i32), 1..12),
         plane in prop::collection::vec((-30..30_i32, -30..30_i32), 1..12),
         questions in prop::collection::vec((asked(), asked(), any::<bool>()), 6),
@@ -321,7 +322,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_near_may_be_told_by_the_documents_of_another_collection() {
+fn geo_near_accepts_lookup_variable() {
     let rig = places("2dsphere", [point(5, 5), point(0, 0), point(1, 1)]);
     let homes = [doc! {"_id": 1, "home": point(0, 0)}, doc! {"_id": 2, "home": point(6, 6)}];
     rig.ok("db", doc! {"insert": "people", "documents": homes.to_vec()});
@@ -346,7 +347,7 @@ fn what_is_near_may_be_told_by_the_documents_of_another_collection() {
 }
 
 #[test]
-fn what_is_near_may_be_told_by_a_document_that_names_the_others_too() {
+fn geo_near_combines_with_lookup_join_fields() {
     let rig = places("2dsphere", [point(5, 5), point(0, 0), point(1, 1)]);
     let person = doc! {"_id": 1, "home": point(6, 6), "known": [2, 3]};
     rig.ok("db", doc! {"insert": "people", "documents": [person]});

@@ -1,9 +1,11 @@
-//! The plan that is chosen, held against every other one by what it has to look at.
+//! Tests of plan quality: the chosen plan is compared with all others by keys and documents
+//! examined.
 
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// Few are open and hardly any has failed; some owners have most of all.
+/// Returns a test server with skewed data: few documents are open, very few have failed, and some
+/// owners dominate.
 fn rig() -> Rig {
     let rig = Rig::new();
     let documents = (0..4000_i64).map(|n| {
@@ -33,7 +35,7 @@ fn rig() -> Rig {
     rig
 }
 
-/// How many keys and documents a query looks at.
+/// Returns the total number of keys and documents that a query examines.
 fn work(rig: &Rig, find: &Document, hint: Option<String>) -> i32 {
     let mut find = find.clone();
     find.extend(hint.map(|hint| ("hint".to_owned(), hint.into())));
@@ -43,7 +45,7 @@ fn work(rig: &Rig, find: &Document, hint: Option<String>) -> i32 {
 }
 
 #[test]
-fn no_chosen_plan_takes_much_more_work_than_the_best_one() {
+fn chosen_plan_is_near_optimal() {
     let rig = rig();
     let mut filters = Vec::new();
     for state in ["done", "open", "failed"] {
@@ -59,7 +61,7 @@ fn no_chosen_plan_takes_much_more_work_than_the_best_one() {
             finds.push(doc! {"find": "c", "filter": filter, "sort": sort, "limit": limit});
         }
     }
-    // An index that has all that is shown leads to no documents.
+    // A covering index avoids fetches.
     for filter in [doc! {"state": "done"}, doc! {"state": "open", "score": {"$gt": 99}}] {
         finds.push(doc! {"find": "c", "filter": filter, "projection": {"score": 1, "_id": 0}});
     }
@@ -71,9 +73,9 @@ fn no_chosen_plan_takes_much_more_work_than_the_best_one() {
     }
 }
 
-/// Its keys lie in several ranges, which are walked together.
+/// The document's keys fall in several ranges of one index scan.
 #[test]
-fn a_document_with_several_of_the_values_is_read_once() {
+fn multikey_match_is_fetched_once() {
     let rig = Rig::new();
     let documents: Vec<Document> =
         (0..40).map(|n| doc! {"_id": n, "a": [n, n + 1, n + 2]}).collect();
@@ -88,7 +90,7 @@ fn a_document_with_several_of_the_values_is_read_once() {
 }
 
 #[test]
-fn two_indexes_are_read_together_where_few_documents_are_in_both() {
+fn selective_filters_use_index_intersection() {
     let rig = Rig::new();
     let documents: Vec<Document> =
         (0..12_000).map(|n| doc! {"_id": n, "a": n % 8, "b": n / 8 % 8, "c": n % 5}).collect();
@@ -130,9 +132,9 @@ fn two_indexes_are_read_together_where_few_documents_are_in_both() {
 }
 
 #[test]
-fn documents_that_only_a_trial_comes_to_fail_no_query() {
+fn errors_in_plan_trials_are_ignored() {
     let rig = rig();
-    // Among the first that are done are some of day 1, and the query wants none of them.
+    // Some early `done` documents have day 1, which divides by zero, but the query excludes them.
     let quotient = doc! {"$divide": [60, {"$subtract": ["$day", 1]}]};
     let filter = doc! {"$expr": {"$gt": [quotient, 0]}, "state": "done", "day": {"$gte": 20}};
     let found = rig.ok("db", doc! {"find": "c", "filter": filter, "limit": 10});

@@ -1,4 +1,4 @@
-//! `$text` through the commands: what is found, in which order, and what is refused.
+//! End-to-end tests of full-text search (`$text`): matching, scoring and errors.
 
 use super::{ids, sorted_ids};
 use proptest::prelude::*;
@@ -37,7 +37,7 @@ fn search(words: &str) -> Document {
 }
 
 #[test]
-fn a_search_finds_by_words_phrases_and_what_must_not_be_there() {
+fn search_supports_terms_phrases_and_negation() {
     let rig = articles();
     for (filter, found) in [
         (search("coffee"), &[1, 2, 7][..]),
@@ -62,7 +62,7 @@ fn a_search_finds_by_words_phrases_and_what_must_not_be_there() {
 }
 
 #[test]
-fn documents_come_with_their_scores_and_in_their_order() {
+fn text_score_projects_and_sorts() {
     let rig = articles();
     let score = doc! {"$meta": "textScore"};
     let find = doc! {
@@ -84,7 +84,7 @@ fn documents_come_with_their_scores_and_in_their_order() {
 }
 
 #[test]
-fn what_a_search_cannot_be_is_refused_with_its_code() {
+fn invalid_text_queries_are_rejected() {
     let rig = articles();
     rig.ok("db", doc! {"insert": "other", "documents": [{"_id": 1}]});
     let find = |filter: Document| doc! {"find": "c", "filter": filter};
@@ -121,7 +121,7 @@ fn what_a_search_cannot_be_is_refused_with_its_code() {
 }
 
 #[test]
-fn writes_search_too_and_the_index_follows_them() {
+fn writes_use_and_maintain_text_index() {
     let rig = articles();
     let update = doc! {"q": search("cake"), "u": {"$set": {"subject": "tea"}}, "multi": true};
     let reply = rig.ok("db", doc! {"update": "c", "updates": [update]});
@@ -135,7 +135,7 @@ fn writes_search_too_and_the_index_follows_them() {
 }
 
 #[test]
-fn fields_in_front_of_the_words_have_to_equal_something() {
+fn compound_text_index_requires_prefix_equality() {
     let rig = Rig::new();
     index(&rig, doc! {"key": {"a": 1, "t": "text"}, "name": "a_t"});
     let documents = [
@@ -155,7 +155,7 @@ fn fields_in_front_of_the_words_have_to_equal_something() {
 }
 
 #[test]
-fn explain_tells_what_a_search_comes_to() {
+fn explain_shows_parsed_text_query() {
     let rig = articles();
     let find = doc! {"find": "c", "filter": search("coffee -cream \"a b\"")};
     let reply = rig.ok("db", doc! {"explain": find, "verbosity": "queryPlanner"});
@@ -194,9 +194,9 @@ fn question() -> impl Strategy<Value = Document> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
 
-    /// The index finds what looking at each document finds.
+    /// An index scan returns the same documents as evaluating the filter on each one.
     #[test]
-    fn a_search_is_a_scan_by_its_rules(
+    fn text_index_matches_full_scan(
         texts in prop::collection::vec((text(), text(), 0..3_i32), 0..10),
         questions in prop::collection::vec((question(), prop::option::of(0..3_i32)), 6),
     ) {

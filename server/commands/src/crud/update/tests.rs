@@ -12,13 +12,13 @@ fn update(rig: &Rig, statement: Document) -> Document {
     rig.run("db", doc! {"update": "c", "updates": [statement]})
 }
 
-/// The `n` of every stored document.
+/// Returns the `n` field of every stored document.
 fn numbers(rig: &Rig) -> Vec<i32> {
     rig.stored("db", "c").iter().map(|doc| doc.get_i32("n").unwrap()).collect()
 }
 
 #[test]
-fn the_first_match_is_updated() {
+fn updates_first_match_by_default() {
     let rig = filled();
     let reply = update(&rig, doc! {"q": {"a": 1}, "u": {"$set": {"n": 1}}});
     assert_eq!(reply, doc! {"n": 1, "nModified": 1, "ok": 1.0});
@@ -26,7 +26,7 @@ fn the_first_match_is_updated() {
 }
 
 #[test]
-fn every_match_is_updated_when_asked() {
+fn multi_updates_every_match() {
     let rig = filled();
     let reply = update(&rig, doc! {"q": {"a": 0}, "u": {"$inc": {"n": 1}}, "multi": true});
     assert_eq!(reply, doc! {"n": 3, "nModified": 3, "ok": 1.0});
@@ -34,7 +34,7 @@ fn every_match_is_updated_when_asked() {
 }
 
 #[test]
-fn a_document_that_stays_what_it_is_counts_as_matched_only() {
+fn noop_update_is_matched_not_modified() {
     let rig = filled();
     let statement = doc! {"q": {"a": 0}, "u": {"$max": {"n": 20}}, "multi": true};
     assert_eq!(update(&rig, statement), doc! {"n": 3, "nModified": 1, "ok": 1.0});
@@ -43,21 +43,21 @@ fn a_document_that_stays_what_it_is_counts_as_matched_only() {
 }
 
 #[test]
-fn an_id_is_not_enough_when_the_filter_says_more() {
+fn id_filter_checks_other_conditions() {
     let rig = filled();
     let reply = update(&rig, doc! {"q": {"_id": 1, "a": 0}, "u": {"$set": {"n": 1}}});
     assert_eq!(reply, doc! {"n": 0, "nModified": 0, "ok": 1.0});
 }
 
 #[test]
-fn a_replacement_keeps_the_id() {
+fn replacement_keeps_id() {
     let rig = filled();
     update(&rig, doc! {"q": {"_id": 1}, "u": {"n": 7}});
     assert_eq!(rig.stored("db", "c")[1], doc! {"_id": 1, "n": 7});
 }
 
 #[test]
-fn a_pipeline_computes_with_the_document_and_its_constants() {
+fn pipeline_update_uses_statement_constants() {
     let rig = filled();
     let pipeline = [doc! {"$set": {"n": {"$add": ["$n", "$$by"]}}}];
     let statement = doc! {"q": {"_id": 1}, "u": pipeline.to_vec(), "c": {"by": 5}};
@@ -66,7 +66,7 @@ fn a_pipeline_computes_with_the_document_and_its_constants() {
 }
 
 #[test]
-fn variables_of_the_command_reach_filter_and_update() {
+fn let_variables_apply_to_filter_and_update() {
     let rig = filled();
     let statement = doc! {
         "q": {"$expr": {"$eq": ["$n", "$$wanted"]}},
@@ -78,7 +78,7 @@ fn variables_of_the_command_reach_filter_and_update() {
 }
 
 #[test]
-fn the_matched_element_and_filtered_elements_are_updated() {
+fn positional_and_filtered_array_updates() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "v": [1, 5, 9]}]});
     update(&rig, doc! {"q": {"v": 5}, "u": {"$set": {"v.$": 50}}});
@@ -93,14 +93,14 @@ fn the_matched_element_and_filtered_elements_are_updated() {
 }
 
 #[test]
-fn the_first_in_the_order_of_the_sort_is_updated() {
+fn sort_selects_updated_document() {
     let rig = filled();
     update(&rig, doc! {"q": {"a": 0}, "u": {"$set": {"n": 1}}, "sort": {"n": -1}});
     assert_eq!(numbers(&rig), [0, 10, 20, 30, 1]);
 }
 
 #[test]
-fn an_upsert_inserts_what_filter_and_update_say() {
+fn upsert_combines_filter_and_update() {
     let rig = filled();
     let statement = doc! {"q": {"_id": 9, "b": "x"}, "u": {"$inc": {"n": 3}}, "upsert": true};
     let upserted = doc! {"index": 0, "_id": 9};
@@ -110,7 +110,7 @@ fn an_upsert_inserts_what_filter_and_update_say() {
 }
 
 #[test]
-fn an_upsert_makes_the_collection_and_an_id() {
+fn upsert_creates_collection_and_id() {
     let rig = Rig::new();
     let reply = update(&rig, doc! {"q": {"a": 1}, "u": {"$set": {"b": 2}}, "upsert": true});
     let id = reply.get_array("upserted").unwrap()[0].as_document().unwrap()["_id"].clone();
@@ -119,7 +119,7 @@ fn an_upsert_makes_the_collection_and_an_id() {
 }
 
 #[test]
-fn an_upsert_that_finds_something_inserts_nothing() {
+fn matching_upsert_does_not_insert() {
     let rig = filled();
     let statement = doc! {"q": {"a": 1}, "u": {"$inc": {"n": 1}}, "upsert": true, "multi": true};
     assert_eq!(update(&rig, statement), doc! {"n": 2, "nModified": 2, "ok": 1.0});
@@ -127,7 +127,7 @@ fn an_upsert_that_finds_something_inserts_nothing() {
 }
 
 #[test]
-fn an_update_without_upsert_makes_no_collection() {
+fn plain_update_does_not_create_collection() {
     let rig = Rig::new();
     let reply = update(&rig, doc! {"q": {}, "u": {"$set": {"a": 1}}});
     assert_eq!(reply, doc! {"n": 0, "nModified": 0, "ok": 1.0});
@@ -135,7 +135,7 @@ fn an_update_without_upsert_makes_no_collection() {
 }
 
 #[test]
-fn an_ordered_update_stops_at_the_first_error_and_an_unordered_one_goes_on() {
+fn error_stops_only_ordered_updates() {
     for (ordered, n, expected) in [(true, 1, [1, 10]), (false, 2, [1, 11])] {
         let rig = filled();
         let updates = vec![
@@ -152,7 +152,7 @@ fn an_ordered_update_stops_at_the_first_error_and_an_unordered_one_goes_on() {
 }
 
 #[test]
-fn rows_before_a_failing_row_of_a_multi_update_are_written() {
+fn failed_multi_update_keeps_earlier_changes() {
     let rig = Rig::new();
     let documents = [doc! {"_id": 1, "n": 1}, doc! {"_id": 2, "n": "x"}, doc! {"_id": 3, "n": 3}];
     rig.ok("db", doc! {"insert": "c", "documents": documents.to_vec()});
@@ -165,7 +165,7 @@ fn rows_before_a_failing_row_of_a_multi_update_are_written() {
 }
 
 #[test]
-fn what_contradicts_itself_is_refused() {
+fn invalid_statements_are_rejected() {
     let rig = filled();
     for (statement, code) in [
         (doc! {"q": {}, "u": {"a": 1}, "multi": true}, 9),
@@ -186,13 +186,13 @@ fn what_contradicts_itself_is_refused() {
         (doc! {"q": {"_id": 1}, "u": {"$set": {"_id": 2}}}, 66),
     ] {
         let refused = rig.refused("db", doc! {"update": "c", "updates": [statement.clone()]});
-        assert_eq!(refused.0, code, "{statement} gave {}", refused.1);
+        assert_eq!(refused.0, code, "{statement} failed with: {}", refused.1);
     }
     assert_eq!(numbers(&rig), [0, 10, 20, 30, 40]);
 }
 
 #[test]
-fn a_unique_value_that_is_taken_is_a_write_error() {
+fn unique_violation_is_write_error() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {});
     rig.index("db", "c", doc! {"v": 2, "key": {"u": 1}, "name": "u_1", "unique": true});
@@ -203,20 +203,20 @@ fn a_unique_value_that_is_taken_is_a_write_error() {
     );
     assert_eq!(code, 11000);
     assert_eq!(message, "E11000 duplicate key error collection: db.c index: u_1 dup key: { u: 1 }");
-    // A row may keep the value that is its own.
+    // A row's own value does not count as a duplicate.
     update(&rig, doc! {"q": {"_id": 2}, "u": {"$set": {"u": 2, "x": 1}}});
     assert_eq!(rig.stored("db", "c")[1], doc! {"_id": 2, "u": 2, "x": 1});
 }
 
 #[test]
-fn an_upsert_in_the_way_of_another_document_is_a_duplicate() {
+fn upsert_with_existing_id_is_duplicate() {
     let rig = filled();
     let statement = doc! {"q": {"_id": 1, "n": 99}, "u": {"$set": {"b": 1}}, "upsert": true};
     assert_eq!(rig.refused("db", doc! {"update": "c", "updates": [statement]}).0, 11000);
 }
 
 #[test]
-fn a_unique_partial_index_holds_only_its_own() {
+fn partial_unique_index_checks_only_members() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {});
     let spec = doc! {
@@ -241,7 +241,7 @@ fn a_unique_partial_index_holds_only_its_own() {
 }
 
 #[test]
-fn what_grew_in_a_capped_collection_goes_when_the_next_document_comes() {
+fn capped_growth_is_evicted_on_next_insert() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {"capped": true, "size": 4096});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "n": 1}, {"_id": 2, "n": 2}]});
@@ -252,7 +252,7 @@ fn what_grew_in_a_capped_collection_goes_when_the_next_document_comes() {
 }
 
 #[test]
-fn an_unknown_stage_fails_the_whole_command_before_anything_is_done() {
+fn unknown_stage_fails_command_before_writing() {
     let rig = filled();
     let before = rig.stored("db", "c");
     let good = doc! { "q": {}, "u": { "$set": { "b": 1 } } };

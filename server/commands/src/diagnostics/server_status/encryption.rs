@@ -1,4 +1,4 @@
-//! The sections about encryption, on a server that has any.
+//! The TLS sections of `serverStatus`: `security` and `transportSecurity`.
 
 use super::shown;
 use quire_bson::{DocBuilder, RawValue};
@@ -7,7 +7,7 @@ use quire_context::Context;
 pub(super) const SECURITY: &str = "security";
 pub(super) const VERSIONS: &str = "transportSecurity";
 
-/// The certificate that the server shows.
+/// Appends details of the server's certificate.
 pub(super) fn security(b: &mut DocBuilder, context: &Context<'_>) {
     let Some(tls) = context.server.host().tls() else { return };
     let status = tls.status();
@@ -16,7 +16,7 @@ pub(super) fn security(b: &mut DocBuilder, context: &Context<'_>) {
     b.append("SSLServerCertificateExpirationDate", RawValue::DateTime(status.expires_millis));
 }
 
-/// Connections since the start by their version of TLS; the oldest ones are never taken.
+/// Appends connection counts by TLS version since startup. TLS 1.0 and 1.1 are never accepted.
 pub(super) fn versions(b: &mut DocBuilder, context: &Context<'_>) {
     let Some(tls) = context.server.host().tls() else { return };
     let [with_1_2, with_1_3] = tls.status().connections;

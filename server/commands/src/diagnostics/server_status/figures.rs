@@ -1,4 +1,5 @@
-//! The sections about the process, its connections and what it holds.
+//! `serverStatus` sections about the process: asserts, catalog, connections, sessions, network and
+//! memory.
 
 use super::shown;
 use quire_bson::{DocBuilder, RawValue};
@@ -12,12 +13,12 @@ pub(super) fn asserts(b: &mut DocBuilder, context: &Context<'_>) {
     let counters = context.server.counters();
     let count = |counter: &AtomicU64| shown(counter.load(Ordering::Relaxed));
     b.append_i64("regular", shown(context.server.host().defects()));
-    // Always nothing in MongoDB, too: warnings are lines of the log.
+    // Always zero in MongoDB too, where warnings are only logged.
     b.append_i32("warning", 0);
     b.append_i64("msg", count(&counters.asserts_internal));
     b.append_i64("user", count(&counters.asserts_user));
     b.append_i64("tripwire", count(&counters.asserts_tripwire));
-    // None of these counters is so short that it begins anew.
+    // The counters are 64-bit and never roll over.
     b.append_i32("rollovers", 0);
 }
 
@@ -35,7 +36,7 @@ pub(super) fn catalog(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_i32("internalViews", count(|c| is_internal(c) && c.layout == Layout::View));
 }
 
-/// Kept by the server for itself.
+/// Returns whether a collection is a system collection or in an internal database.
 fn is_internal(collection: &Collection) -> bool {
     let namespace = &collection.namespace;
     namespace.collection().starts_with("system.")
@@ -56,7 +57,7 @@ pub(super) fn connections(b: &mut DocBuilder, context: &Context<'_>) {
     context.server.ingress().append_to_connections(b);
 }
 
-/// What waits to be let in.
+/// Appends the admission control queues.
 pub(super) fn queues(b: &mut DocBuilder, context: &Context<'_>) {
     context.server.ingress().append_queues(b, context.server.parameters());
 }
@@ -87,7 +88,8 @@ pub(super) fn feature_version(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_bool("transitioning", false);
 }
 
-/// There is no such lock; the fields tell what runs.
+/// Appends `globalLock`. Quire has no global lock, so the fields report active and queued
+/// operations.
 pub(super) fn global_lock(b: &mut DocBuilder, context: &Context<'_>) {
     let uptime = context.server.facts().started.elapsed().as_micros();
     let (mut readers, mut writers) = (0, 0);
@@ -99,7 +101,8 @@ pub(super) fn global_lock(b: &mut DocBuilder, context: &Context<'_>) {
         }
     }
     let count = |n: u64| i32::try_from(n).unwrap_or(i32::MAX);
-    // Writes wait for their turn at the log, requests that may take long for a thread.
+    // Queued writers are waiting for the log; queued readers are long-running requests waiting for
+    // a thread.
     let queued_writes = count(context.server.groups().replicated().replica().stats().queued);
     let queued_reads = count(context.server.counters().queued.load(Ordering::Relaxed));
     b.append_i64("totalTime", i64::try_from(uptime).unwrap_or(i64::MAX));
@@ -134,7 +137,7 @@ pub(super) fn sessions(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_i32("sessionCatalogSize", count(context.server.transactions().checkouts().count()));
 }
 
-/// What requests take together, and of whom more was refused.
+/// Appends the request memory budget, with usage and rejected allocations per consumer.
 pub(super) fn request_memory(b: &mut DocBuilder, context: &Context<'_>) {
     let budget = &context.server.workspace().memory;
     b.append_i64("bytesMax", shown(budget.bytes_max() as u64));
@@ -182,7 +185,7 @@ pub(super) fn storage_engine(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_str("name", name);
     b.append_bool("supportsCommittedReads", true);
     b.append_bool("supportsPendingDrops", false);
-    // A standalone has no time by which a moment could be named.
+    // A standalone has no cluster time to identify a snapshot.
     b.append_bool("supportsSnapshotReadConcern", context.server.replica_set().is_some());
     b.append_bool("readOnly", context.server.facts().read_only);
     b.append_bool("persistent", !matches!(name, "inMemory" | "ephemeralForTest"));

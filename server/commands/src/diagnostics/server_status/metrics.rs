@@ -1,4 +1,4 @@
-//! The sections about what was done: operations, their latencies, documents and cursors.
+//! `serverStatus` sections with operation counters, latencies, and document and cursor metrics.
 
 use super::shown;
 use quire_bson::DocBuilder;
@@ -26,10 +26,10 @@ pub(super) fn operations(b: &mut DocBuilder, context: &Context<'_>) {
     }
 }
 
-/// What a secondary applied, which nobody counts.
+/// The section for operations applied by a secondary, which Quire does not count.
 pub(super) const REPLICATED: &str = "opcountersRepl";
 
-/// On a standalone it is nothing.
+/// Appends all-zero counters, which are accurate for a server with no other members.
 pub(super) fn replicated_operations(b: &mut DocBuilder, _: &Context<'_>) {
     for name in ["insert", "query", "update", "delete", "getmore", "command"] {
         b.append_i64(name, 0);
@@ -78,7 +78,7 @@ pub(super) fn metrics(b: &mut DocBuilder, context: &Context<'_>) {
     });
 }
 
-/// What stages have put into files for want of memory.
+/// Appends spill-to-disk statistics per stage.
 fn spills(b: &mut DocBuilder, context: &Context<'_>) {
     let spilled = |stage| context.server.workspace().memory.spilled.of(stage);
     b.append_with("group", |b| {
@@ -95,7 +95,8 @@ fn spills(b: &mut DocBuilder, context: &Context<'_>) {
     });
 }
 
-/// Every command there is: who watches a figure grow needs it before the first call.
+/// Appends counters for every command, even unused ones, so that monitoring has a baseline before
+/// the first call.
 fn commands(b: &mut DocBuilder, context: &Context<'_>) {
     let server = context.server;
     let counted = server.counters().by_command.lock().clone();

@@ -1,4 +1,4 @@
-//! The sections of members of a set: what `hello` says of it, and what the log forgets.
+//! The replica set sections of `serverStatus`: `repl` (the `hello` fields) and `oplogTruncation`.
 
 use crate::handshake;
 use crate::replica_set::ROLLBACK_ID;
@@ -22,7 +22,7 @@ pub(super) fn member(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_i32("rbid", ROLLBACK_ID);
 }
 
-/// What the log forgets.
+/// Appends log retention and truncation statistics.
 pub(super) fn truncation(b: &mut DocBuilder, context: &Context<'_>) {
     let replica = context.server.groups().replicated().replica();
     if let Retention::Size { seconds: seconds @ 1.., .. } = replica.retention() {

@@ -1,4 +1,4 @@
-//! The section about what sessions number: commands that clients sent again, and transactions.
+//! The `transactions` section of `serverStatus`: retryable writes and multi-document transactions.
 
 use super::metrics::append_counter;
 use super::shown;
@@ -15,7 +15,7 @@ pub(super) fn transactions(b: &mut DocBuilder, context: &Context<'_>) {
     append_counter(b, "transactionsCollectionWriteCount", &counters.session_records);
     let stats = &context.server.transactions().checkouts().transactions;
     let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-    // Read in this order, none is open or committed that was not started.
+    // Read `started` last, so that it includes every transaction counted as open or committed.
     let (active, open) = (count(&stats.active), count(&stats.open));
     let (committed, started) = (count(&stats.committed), count(&stats.started));
     for (name, n) in [
@@ -28,7 +28,7 @@ pub(super) fn transactions(b: &mut DocBuilder, context: &Context<'_>) {
     ] {
         b.append_i64(name, shown(n));
     }
-    // Only a transaction over several shards is prepared before it commits.
+    // Only cross-shard transactions are prepared.
     for name in [
         "totalPrepared",
         "totalPreparedThenCommitted",

@@ -1,4 +1,4 @@
-//! A server that was started without a set, and has all that a set of one has.
+//! Tests of a server started without `--replSet`, which runs as a single-node replica set.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_replset::set::Advertised;
@@ -19,7 +19,7 @@ fn assert_is_standalone(told: &Document) {
 }
 
 #[test]
-fn clients_are_sent_only_where_they_find_it_again() {
+fn hello_advertises_only_reachable_addresses() {
     let cases = [
         (Advertised::AsReached, "127.0.0.2:27018", Some("127.0.0.2:27018")),
         (Advertised::AsReached, "[::1]:27018", Some("[::1]:27018")),
@@ -30,7 +30,7 @@ fn clients_are_sent_only_where_they_find_it_again() {
     for (advertised, reached, host) in cases {
         let rig = Rig::lone(advertised);
         let told = rig.connect_at(address(reached)).ok("admin", doc! {"hello": 1});
-        // Whoever came by a socket file may know it by another path.
+        // Unix socket clients see a standalone, since they may know the socket by another path.
         assert_is_standalone(&rig.ok("admin", doc! {"hello": 1}));
         let Some(host) = host else {
             assert_is_standalone(&told);
@@ -42,7 +42,7 @@ fn clients_are_sent_only_where_they_find_it_again() {
         }
         assert_eq!(told.get_str("setName").ok(), Some("rs"), "{told}");
         assert_eq!(told.get_bool("isWritablePrimary").ok(), Some(true), "{told}");
-        // By these a driver would take the primary of a new directory for one that is over.
+        // With these fields, a driver would consider the primary of a fresh data directory stale.
         assert!(!told.contains_key("setVersion") && !told.contains_key("electionId"), "{told}");
         let status = rig.connect_at(address(reached)).ok("admin", doc! {"serverStatus": 1});
         assert_eq!(status.get_document("repl").unwrap().get_str("me").ok(), Some(host));
@@ -50,7 +50,7 @@ fn clients_are_sent_only_where_they_find_it_again() {
     }
 }
 
-/// A command of a client's session, by its number there.
+/// Adds a session id and `txnNumber` to a command.
 fn numbered(mut command: Document, number: i64) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     command.extend(doc! {"lsid": {"id": id}, "txnNumber": number});
@@ -58,7 +58,7 @@ fn numbered(mut command: Document, number: i64) -> Document {
 }
 
 #[test]
-fn everything_that_needs_a_set_is_there_from_the_first_request_on() {
+fn replica_set_features_work_immediately() {
     for advertised in [Advertised::AsReached, Advertised::Nowhere] {
         let rig = Rig::lone(advertised);
         let first = rig.ok("db", doc! {"find": "c", "readConcern": {"level": "snapshot"}});
@@ -66,7 +66,7 @@ fn everything_that_needs_a_set_is_there_from_the_first_request_on() {
         let insert = |id: i32| doc! {"insert": "c", "documents": [{"_id": id}]};
         rig.ok("db", numbered(insert(1), 1));
         let again = rig.ok("db", numbered(insert(1), 1));
-        assert_eq!(again.get_i32("n").ok(), Some(1), "it is answered from the record: {again}");
+        assert_eq!(again.get_i32("n").ok(), Some(1), "the retry returns the recorded result: {again}");
 
         let mut begins = numbered(insert(2), 2);
         begins.extend(doc! {"startTransaction": true, "autocommit": false});
@@ -87,13 +87,13 @@ fn everything_that_needs_a_set_is_there_from_the_first_request_on() {
         write.insert("writeConcern", doc! {"w": 2});
         let reply = rig.ok("db", write);
         let error = reply.get_document("writeConcernError").unwrap();
-        assert_eq!(error.get_i32("code").ok(), Some(100), "as a set of one says it: {reply}");
+        assert_eq!(error.get_i32("code").ok(), Some(100), "expected the error of a one-member replica set: {reply}");
         assert!(rig.ok("local", doc! {"count": "oplog.rs"}).get_i32("n").unwrap() > 0);
     }
 }
 
 #[test]
-fn its_writes_wait_for_nobody_once_they_are_committed() {
+fn commit_satisfies_majority_write_concern() {
     let waits_for_others = |rig: &Rig, w: W| {
         let concern = WriteConcern { w: Some(w), ..WriteConcern::default() };
         !rig.server.replica_set().unwrap().gives_by_commit(&concern)
@@ -108,7 +108,7 @@ fn its_writes_wait_for_nobody_once_they_are_committed() {
 }
 
 #[test]
-fn it_tells_of_itself_as_of_a_set_that_cannot_be_changed() {
+fn single_node_set_cannot_be_reconfigured() {
     let rig = Rig::lone(Advertised::AsFounded);
     let status = rig.ok("admin", doc! {"replSetGetStatus": 1});
     let member = status.get_array("members").unwrap()[0].as_document().unwrap();
@@ -117,7 +117,7 @@ fn it_tells_of_itself_as_of_a_set_that_cannot_be_changed() {
     let config = rig.ok("admin", doc! {"replSetGetConfig": 1});
     let config = config.get_document("config").unwrap();
     assert_eq!(config.get_str("_id").ok(), Some("rs"), "{config}");
-    // Scripts that make sure of a set take this for done.
+    // Setup scripts treat `AlreadyInitialized` as success.
     assert_eq!(rig.refused("admin", doc! {"replSetInitiate": {}}).0, 23);
     let mut next = config.clone();
     next.insert("version", 2);

@@ -2,16 +2,16 @@ use super::super::unpacking::Allowance;
 use super::expanded;
 use quire_bson::{Bson, DateTime, Document, ObjectId, bson, doc};
 
-/// Stands for a value that is missing among numbers of 20 bits.
+/// The missing-value marker for 20-bit slots.
 const MISSING: u64 = 0xF_FFFF;
 
-/// A word with three numbers of 20 bits.
+/// Builds a Simple-8b word with three 20-bit slots.
 fn word(numbers: [u64; 3]) -> Vec<u8> {
     let [first, second, third] = numbers;
     (12 | first << 4 | second << 24 | third << 44).to_le_bytes().to_vec()
 }
 
-/// A value as it stands in a column.
+/// Encodes a literal column value.
 fn value(value: impl Into<Bson>) -> Vec<u8> {
     let holder = quire_bson::DocBuf::of_value(&value.into());
     let bytes = holder.as_bytes();
@@ -24,12 +24,12 @@ fn read(parts: &[Vec<u8>]) -> Document {
     expanded(&column, &mut Allowance::default()).unwrap().as_raw().to_document()
 }
 
-/// Steps have their sign in the lowest bit: 2 is one more, 1 is one less.
+/// Deltas are zigzag-encoded: 2 means +1, 1 means -1.
 #[test]
-fn values_are_told_by_what_they_are_more_than_those_before() {
+fn decodes_deltas() {
     let steps = |control: u8, numbers| [vec![control], word(numbers)].concat();
     let at = |millis: i64| DateTime::from_millis(1_766_000_000_000 + millis);
-    // Of dates and ids it is told by how much the step is another one.
+    // Dates and ObjectIds use delta-of-delta encoding.
     let dates = read(&[value(at(0)), steps(0x80, [2000, 0, 1])]);
     assert_eq!(dates, doc! {"0": at(0), "1": at(1000), "2": at(2000), "3": at(2999)});
     let id = |last| ObjectId::from_bytes([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, last]);
@@ -48,30 +48,30 @@ fn values_are_told_by_what_they_are_more_than_those_before() {
 }
 
 #[test]
-fn what_comes_again_and_again_is_told_once() {
+fn decodes_run_length_and_extended_selectors() {
     let repeated = [vec![0x80], 15_u64.to_le_bytes().to_vec()].concat();
     let all = read(&[value(true), repeated.clone()]);
     assert_eq!(all.len(), 121);
     assert!(all.values().all(|value| *value == Bson::Boolean(true)));
-    // Seven numbers, each with four bits that count its zeros: 3 with four of them is 48, that is 24 more.
+    // Seven slots, each with a 4-bit trailing-zero count: 3 shifted by 4 is 48, a delta of +24.
     let shifted = (7_u64 | 3 << 4 | 0x34 << 8).to_le_bytes().to_vec();
     let all = read(&[value(0_i64), vec![0x80], shifted]);
     assert_eq!((all.len(), all.get("1")), (8, Some(&Bson::Int64(24))));
-    // Few bytes do not make many measurements.
+    // A small input must not expand to too many measurements.
     let endless = [value(true), repeated.repeat(600), vec![0]].concat();
     assert!(expanded(&endless, &mut Allowance::default()).is_err());
-    // Nor do many columns of values that take nothing themselves.
+    // Columns of empty values also count against the limit.
     let mut allowance = Allowance::default();
     let nothing = [value(Bson::Null), repeated.repeat(500), vec![0]].concat();
     assert!((0..1000).any(|_| expanded(&nothing, &mut allowance).is_err()));
 }
 
 #[test]
-fn documents_that_are_alike_are_told_field_by_field() {
+fn decodes_interleaved_documents() {
     let fields = value(bson!({"a": 1, "b": {"c": "x"}, "d": [1]}));
     let steps = |numbers| [vec![0x80], word(numbers)].concat();
     let objects = [
-        // Behind the type and the empty name.
+        // Skip the type byte and the empty field name.
         [vec![0xF0], fields[2..].to_vec()].concat(),
         steps([0, 2, MISSING]),
         steps([0, MISSING, MISSING]),
@@ -86,17 +86,17 @@ fn documents_that_are_alike_are_told_field_by_field() {
 }
 
 #[test]
-fn bytes_that_are_no_column_are_refused() {
+fn malformed_column_is_rejected() {
     let whole = [value("ab"), vec![0x81], word([2, 0, 1]), word([0; 3]), vec![0]].concat();
     assert!(expanded(&whole, &mut Allowance::default()).is_ok());
     for end in 0..whole.len() {
-        assert!(expanded(&whole[..end], &mut Allowance::default()).is_err(), "cut at {end}");
+        assert!(expanded(&whole[..end], &mut Allowance::default()).is_err(), "truncated at {end}");
     }
     for place in 0..whole.len() {
         for change in [1, 0x80, 0xFF] {
             let mut damaged = whole.clone();
             damaged[place] ^= change;
-            // Whatever comes of it, it is not a panic.
+            // Any result is acceptable except a panic.
             let _ = expanded(&damaged, &mut Allowance::default());
         }
     }

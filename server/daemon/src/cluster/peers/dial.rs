@@ -1,7 +1,7 @@
-//! Reaching another member's host.
+//! Connects to another member: name resolution, TCP, TLS and error classification.
 //!
-//! Owns resolving, connecting, encrypting and the kinds of failure. A host that refuses is told from one that is
-//! silent: the first says that its process is gone, the second says nothing.
+//! A refused connection is distinguished from a timeout, because it proves that the member's
+//! process is not running.
 
 use super::Timing;
 use crate::transport::tls::{MaybeTlsStream, TlsContext};
@@ -16,18 +16,18 @@ use tokio::time::timeout;
 /// A connection to another member.
 pub(super) type MemberStream = MaybeTlsStream<TcpStream>;
 
-/// Why there is no link to a host.
+/// The reason a link could not be established.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DialError {
-    /// The host answers, and nobody listens there.
+    /// The host is up, but nothing listens on the port.
     Refused,
-    /// The name does not resolve, or nothing comes back.
+    /// The name does not resolve, or the host does not respond.
     Unreachable(String),
-    /// The connection broke, or what came over it was no answer.
+    /// The connection failed, or the reply was malformed.
     Broken(String),
-    /// The other side said no.
+    /// The peer rejected the handshake.
     Rejected { code: i32, message: String },
-    /// Whoever answers is not who was looked for, or has not proven it.
+    /// The peer is not the expected member, or failed to prove its identity.
     Stranger(String),
 }
 
@@ -44,12 +44,12 @@ impl fmt::Display for DialError {
 }
 
 impl DialError {
-    /// A test wants no connection.
+    /// Returns the error for a connection that a fail point blocks.
     pub(super) fn cut() -> DialError {
         DialError::Broken("cut off by a fail point".to_owned())
     }
 
-    /// The kind in a word, for the log.
+    /// Returns a one-word category for the log.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             DialError::Refused => "refused",
@@ -61,8 +61,8 @@ impl DialError {
     }
 }
 
-/// The name of a host, and its lookup while that is running. A lookup cannot be called off: while a
-/// name service is silent, asking again each time would use up the threads that wait for it.
+/// A host name with its pending DNS lookup. Lookups cannot be cancelled, so a pending one is
+/// reused; otherwise an unresponsive resolver would exhaust the blocking threads.
 pub(super) struct Name {
     host: String,
     running: Option<JoinHandle<io::Result<Vec<SocketAddr>>>>,
@@ -93,20 +93,20 @@ impl Name {
                     Err(error) => error.to_string(),
                 }
             }
-            Err(_) => "no answer".to_owned(),
+            Err(_) => "timed out waiting for a handshake reply".to_owned(),
         };
         Err(DialError::Unreachable(format!("cannot resolve {}: {why}", self.host)))
     }
 }
 
-/// Connects to `host:port`, resolving the name anew.
+/// Resolves `host:port` again and connects to it.
 pub(super) async fn reach(name: &mut Name, timing: &Timing) -> Result<TcpStream, DialError> {
     let resolved = name.addresses(timing.connect_max).await?;
     reach_any(resolved, timing).await
 }
 
-/// The same, but only where somebody is who has called from `caller`. Whoever names another host gets
-/// [`DialError::Stranger`].
+/// Connects back to a peer, using only resolved addresses that match `caller`, its source address.
+/// Fails if the host it claims resolves elsewhere.
 pub(super) async fn reach_back(
     name: &mut Name,
     caller: Option<IpAddr>,
@@ -115,7 +115,7 @@ pub(super) async fn reach_back(
     let mut resolved = name.addresses(timing.connect_max).await?;
     resolved.retain(|address| caller.is_some_and(|caller| is_one_host(address.ip(), caller)));
     if resolved.is_empty() {
-        let text = "it has not called from the address that it names";
+        let text = "the peer's source address does not match the host it claims";
         return Err(DialError::Stranger(text.to_owned()));
     }
     reach_any(resolved, timing).await
@@ -132,15 +132,15 @@ async fn reach_any(resolved: Vec<SocketAddr>, timing: &Timing) -> Result<TcpStre
     for address in resolved {
         match reach_address(address, timing.connect_max / share, timing).await {
             Ok(stream) => return Ok(stream),
-            // Refused counts only when every address refuses.
+            // Report `Refused` only if every address refuses.
             Err(DialError::Refused) if failure.is_some() => {}
             Err(other) => failure = Some(other),
         }
     }
-    Err(failure.unwrap_or_else(|| DialError::Unreachable("the name has no address".to_owned())))
+    Err(failure.unwrap_or_else(|| DialError::Unreachable("the host name resolved to no addresses".to_owned())))
 }
 
-/// Connects to an address that was resolved before.
+/// Connects to an already resolved address.
 pub(super) async fn reach_address(
     address: SocketAddr,
     patience: Duration,
@@ -155,11 +155,11 @@ pub(super) async fn reach_address(
             Err(DialError::Refused)
         }
         Ok(Err(error)) => Err(DialError::Unreachable(error.to_string())),
-        Err(_) => Err(DialError::Unreachable("no answer".to_owned())),
+        Err(_) => Err(DialError::Unreachable("timed out waiting for a handshake reply".to_owned())),
     }
 }
 
-/// Encrypts a connection, where members do that.
+/// Performs the TLS handshake if TLS is enabled.
 pub(super) async fn encrypt(
     tls: Option<&TlsContext>,
     host: &str,
@@ -169,35 +169,36 @@ pub(super) async fn encrypt(
     let Some(tls) = tls else { return Ok(MaybeTlsStream::Plain(stream)) };
     match timeout(timing.answer_max, tls.connect(host, stream)).await {
         Ok(Ok(stream)) => Ok(stream),
-        // Certificates and versions: a process that ends says nothing of them.
+        // Certificate and protocol version errors, which a terminating peer cannot cause.
         Ok(Err(error))
             if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput) =>
         {
-            Err(DialError::Stranger(format!("no TLS with {host}: {error}")))
+            Err(DialError::Stranger(format!("TLS handshake with {host} failed: {error}")))
         }
         Ok(Err(error)) => Err(DialError::Broken(error.to_string())),
-        Err(_) => Err(DialError::Unreachable("no answer".to_owned())),
+        Err(_) => Err(DialError::Unreachable("timed out waiting for a handshake reply".to_owned())),
     }
 }
 
-/// Neither option is vital: without them a link is slower, or notices a silent host later.
+/// Sets socket options, best effort: a failure only adds latency or delays the detection of a dead
+/// host.
 fn prepare(stream: &TcpStream, timing: &Timing) {
     let _ = stream.set_nodelay(true);
-    // Counted for what was sent and not acknowledged. Ours go out all the time.
+    // This timeout covers unacknowledged data, and links send keepalives continuously.
     let millis = u32::try_from(timing.silence_max.as_millis()).unwrap_or(u32::MAX);
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
 }
 
-/// What broke a connection, for people: a closed one is no "unexpected end of file" to them.
+/// Describes a connection error for humans, with clearer text for end of file and timeouts.
 pub(super) fn in_words(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => "the other end closed it".to_owned(),
-        io::ErrorKind::TimedOut => "nothing was heard for too long".to_owned(),
+        io::ErrorKind::UnexpectedEof => "connection closed by peer".to_owned(),
+        io::ErrorKind::TimedOut => "connection timed out".to_owned(),
         _ => error.to_string(),
     }
 }
 
-/// Whether an error says that the other end closed the connection, and not that it fell silent.
+/// Returns whether an error means that the peer closed the connection, as opposed to a timeout.
 pub(super) fn closed_by_peer(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)

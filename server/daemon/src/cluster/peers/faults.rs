@@ -1,17 +1,17 @@
-//! Where the fail point `quirePeerTraffic` stands.
+//! Applies the `quirePeerTraffic` fail point to peer messages and connections.
 //!
-//! Owns how a message looks to it. Links ask for each message and each connection; without test
-//! commands there is nothing to ask.
+//! Links consult it for each message and connection. It is inactive unless test commands are
+//! enabled.
 
 use quire_consensus::{ConsensusKind, Message};
 use quire_failpoints::{FailPoints, PeerFault, PeerMessage, TrafficDirection};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What links ask.
+/// The fault injector for peer links.
 pub(super) struct Faults(Option<Arc<FailPoints>>);
 
-/// What becomes of the messages that are about to be sent.
+/// What to do with an outgoing batch of messages.
 pub(super) enum Passage {
     Now,
     After(Duration),
@@ -23,7 +23,7 @@ impl Faults {
         Faults(points)
     }
 
-    /// What becomes of one message.
+    /// Returns the fault to inject for one message, if any.
     pub(super) fn fault(
         &self,
         direction: TrafficDirection,
@@ -36,7 +36,7 @@ impl Faults {
         Some(entered.fault)
     }
 
-    /// Takes out of a batch what is lost; the rest stays together.
+    /// Removes dropped messages from an outgoing batch, and returns what to do with the rest.
     pub(super) fn leave(&self, host: &str, batch: &mut Vec<Message>) -> Passage {
         let is_off = |points: &Arc<FailPoints>| !points.quire_peer_traffic.is_on();
         if self.0.as_ref().is_none_or(is_off) {
@@ -60,7 +60,7 @@ impl Faults {
         passage
     }
 
-    /// Whether there may be no connection with this member.
+    /// Returns whether the fail point blocks connections with this member.
     pub(super) fn cut(&self, direction: TrafficDirection, host: &str) -> bool {
         self.0.as_ref().is_some_and(|points| {
             points.quire_peer_traffic.enter_if(|traffic| traffic.cuts(direction, host)).is_some()

@@ -1,21 +1,21 @@
-//! Messages in a stream of bytes, once a connection is a link.
+//! Message framing on an established peer link.
 //!
-//! Owns the form `length (32 bits, big end first) | bytes`. A frame without bytes says only that the
-//! sender is alive. Memory grows with what arrived, not with what was announced.
+//! A frame is `length (32 bits, big-endian) | bytes`. An empty frame is a keepalive. The buffer
+//! grows with the bytes received, not with the announced length.
 
 use quire_consensus::MESSAGE_BYTES_MAX;
 
 const LENGTH_BYTES: usize = 4;
-/// The room a read is given at least.
+/// Minimum free buffer space for a read.
 const READ_BYTES_MIN: usize = 16 << 10;
-/// The largest buffer kept between frames.
+/// Maximum buffer size retained between frames.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// A frame that is longer than any message.
+/// The error for a frame that exceeds the maximum message size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TooLong(pub(super) usize);
 
-/// Appends one frame; false if no frame may be so long.
+/// Appends one frame. Returns false if the payload is too long.
 pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) -> bool {
     let Some(length) = u32::try_from(bytes.len()).ok().filter(|_| bytes.len() <= MESSAGE_BYTES_MAX)
     else {
@@ -30,17 +30,17 @@ pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Frames {
     bytes: Vec<u8>,
-    /// Where the first frame not yet handed out begins.
+    /// The offset of the first unconsumed frame.
     start: usize,
 }
 
 impl Frames {
-    /// Begins with what was read behind the handshake.
+    /// Creates a buffer that starts with the bytes read after the handshake.
     pub(super) fn starting_with(bytes: Vec<u8>) -> Frames {
         Frames { bytes, start: 0 }
     }
 
-    /// The next frame's bytes, if it is whole.
+    /// Returns the next frame's payload if it is complete.
     pub(super) fn next(&mut self) -> Result<Option<&[u8]>, TooLong> {
         let Some(length) = self.announced() else { return Ok(None) };
         if length > MESSAGE_BYTES_MAX {
@@ -60,7 +60,7 @@ impl Frames {
         usize::try_from(u32::from_be_bytes(*length)).ok()
     }
 
-    /// The buffer with room to append what the socket gives. Only append to it.
+    /// Returns the buffer with spare capacity for a socket read. Callers must only append to it.
     pub(super) fn room(&mut self) -> &mut Vec<u8> {
         if self.start > 0 {
             self.bytes.drain(..self.start);
@@ -69,7 +69,7 @@ impl Frames {
         if self.bytes.is_empty() && self.bytes.capacity() > KEPT_BYTES_MAX {
             self.bytes = Vec::new();
         }
-        // A long frame doubles its buffer as it arrives.
+        // Double the buffer as a long frame arrives.
         if self.bytes.capacity().saturating_sub(self.bytes.len()) < READ_BYTES_MIN {
             self.bytes.reserve_exact(self.bytes.len().max(READ_BYTES_MIN));
         }
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_come_out_as_they_went_in_however_they_are_cut() {
+    fn frames_round_trip_across_any_split() {
         let sent: Vec<Vec<u8>> = [0, 1, 5, 70_000, 0, 3].map(|n| vec![n as u8; n]).into();
         let mut stream = Vec::new();
         for frame in &sent {
@@ -93,7 +93,7 @@ mod tests {
             let mut received = Vec::new();
             for piece in stream.chunks(step) {
                 frames.room().extend_from_slice(piece);
-                while let Some(frame) = frames.next().expect("none is too long") {
+                while let Some(frame) = frames.next().expect("no frame is too long") {
                     received.push(frame.to_vec());
                 }
             }
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_may_be_as_long_as_a_message_and_no_longer() {
+    fn frame_length_is_limited() {
         let announce = |length: usize| {
             let mut frames = Frames::default();
             let length = u32::try_from(length).expect("fits");
@@ -116,13 +116,13 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_taken_for_what_arrived_and_given_back() {
+    fn buffer_grows_on_arrival_and_shrinks() {
         let mut frames = Frames::default();
         let long = 8 << 20;
         frames.room().extend_from_slice(&u32::try_from(long).expect("fits").to_be_bytes());
-        assert!(frames.room().capacity() < 64 << 10, "announced is not arrived");
+        assert!(frames.room().capacity() < 64 << 10, "the announced length is not allocated");
         frames.room().extend_from_slice(&vec![1; long]);
         assert_eq!(frames.next().expect("whole").map(<[u8]>::len), Some(long));
-        assert!(frames.room().capacity() < 64 << 10, "nothing is kept of a long frame");
+        assert!(frames.room().capacity() < 64 << 10, "the buffer of a long frame is released");
     }
 }

@@ -1,7 +1,7 @@
-//! The handshake, from both ends.
+//! The authentication handshake between replica set members, for both the opener and the acceptor.
 //!
-//! Owns its order and what must hold before a connection carries messages. The opener proves itself
-//! first: whoever merely connects learns nothing that depends on the key.
+//! The opener proves knowledge of the key first, so an unauthenticated client learns nothing that
+//! depends on the key.
 
 use super::dial::DialError;
 use super::hello::{self, Challenge, Opening, PeerHello, PeerStatus, Purpose, Testimony};
@@ -17,13 +17,13 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// Nothing in a handshake is longer.
+/// Maximum size of a handshake message.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// Why an opener was not let in.
+/// Why the acceptor did not complete a handshake.
 #[derive(Debug)]
 pub(super) enum Unwelcome {
-    /// With the reason in a word, for the log.
+    /// The opener was rejected. The string is a short reason, used to rate-limit log messages.
     Refused(&'static str, CommandError),
     Lost(io::Error),
 }
@@ -34,24 +34,24 @@ impl From<io::Error> for Unwelcome {
     }
 }
 
-/// What an opener calls for.
+/// The opener's parameters for one handshake.
 pub(super) struct HandshakeCall {
     pub(super) purpose: Purpose,
-    /// Whose answer counts; anyone's without.
+    /// The node id that the acceptor must have. `None` accepts any node.
     pub(super) expected: Option<u64>,
     pub(super) nonce: proof::Nonce,
     pub(super) about: Option<u64>,
 }
 
 impl HandshakeCall {
-    /// One that nobody was told of.
+    /// Creates the parameters with a fresh random nonce.
     pub(super) fn new(purpose: Purpose, expected: Option<u64>) -> Result<HandshakeCall, DialError> {
-        let nonce = proof::nonce().ok_or_else(|| DialError::Broken("no random bits".to_owned()))?;
+        let nonce = proof::nonce().ok_or_else(|| DialError::Broken("failed to generate a random nonce".to_owned()))?;
         Ok(HandshakeCall { purpose, expected, nonce, about: None })
     }
 }
 
-/// The opener's end.
+/// Runs the opener's side of the handshake and returns the acceptor's hello.
 pub(super) async fn introduce<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     (identity, host): (&Identity, String),
@@ -64,7 +64,8 @@ pub(super) async fn introduce<S: AsyncRead + AsyncWrite + Unpin>(
     let answer = asking.ask(&opening.command()).await?;
     let challenge = Challenge::parse(answer.body()).map_err(nonsense)?;
     if expected.is_some_and(|expected| expected != challenge.node) {
-        let text = "another data directory answers than the member's";
+        let text = "the host has a different node id than the configured member; its data directory may \
+             have been replaced";
         return Err(DialError::Stranger(text.to_owned()));
     }
     let keys = &identity.keys;
@@ -82,16 +83,16 @@ pub(super) async fn introduce<S: AsyncRead + AsyncWrite + Unpin>(
     let answer = asking.ask(&hello::proof_command(proof)).await?;
     let proven = hello::proof(answer.body());
     if !identity.keys.believe(Side::Acceptor, &transcript, proven) {
-        return Err(DialError::Stranger("the other side does not know the key".to_owned()));
+        return Err(DialError::Stranger("the peer failed key file authentication".to_owned()));
     }
     PeerHello::parse(challenge.node, answer.body()).map_err(nonsense)
 }
 
 fn nonsense(error: CommandError) -> DialError {
-    DialError::Broken(format!("not the answer of a member: {}", error.message()))
+    DialError::Broken(format!("invalid handshake reply: {}", error.message()))
 }
 
-/// A conversation of commands and answers.
+/// The opener's connection: sends handshake commands and reads their replies.
 struct Asking<'a, S> {
     stream: &'a mut S,
     frames: FrameBuffer,
@@ -105,7 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Asking<'_, S> {
         let answer = match timeout(patience, self.exchange(command)).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) => return Err(DialError::Broken(error.to_string())),
-            Err(_) => return Err(DialError::Unreachable("no answer".to_owned())),
+            Err(_) => return Err(DialError::Unreachable("timed out waiting for a handshake reply".to_owned())),
         };
         let body = answer.body();
         if body.get("ok").and_then(quire_bson::as_exact_i64) == Some(1) {
@@ -133,7 +134,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Asking<'_, S> {
     }
 }
 
-/// The acceptor's end, from the opener's first command on. Refusals are answered here.
+/// Runs the acceptor's side of the handshake, starting from the opener's first command. Sends the
+/// error reply if the opener is rejected.
 pub(super) async fn welcome<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     frames: &mut FrameBuffer,
@@ -229,14 +231,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Answering<'_, S> {
 
 type Refusal = (&'static str, CommandError);
 
-/// What can be said before the opener has proven anything.
+/// Runs the checks that precede authentication: message size, syntax, readiness, set name and node
+/// id.
 fn admit(
     first: &Request,
     identity: &Identity,
     status: Result<PeerStatus, CommandError>,
 ) -> Result<(Opening, PeerStatus, proof::Nonce), Refusal> {
     if first.message_bytes() > MESSAGE_BYTES_MAX {
-        let text = "a handshake's message is never so long";
+        let text = "handshake message exceeds the size limit";
         return Err(("malformed", CommandError::new(Code::ProtocolError, text)));
     }
     let opening = Opening::parse(first.body()).map_err(|error| ("malformed", error))?;
@@ -244,18 +247,19 @@ fn admit(
     let is_link = opening.purpose != Purpose::Probe;
     if is_link && opening.set_name != identity.set_name {
         let text = format!(
-            "this is a member of the set '{}', not of '{}'",
+            "replica set name mismatch: this member belongs to '{}', not '{}'",
             identity.set_name, opening.set_name
         );
         let error = CommandError::new(Code::InconsistentReplicaSetNames, text);
         return Err(("another set", error));
     }
     if is_link && opening.node == identity.node {
-        let text = "a member needs no link to itself; a copy of its data directory may not run";
+        let text = "a member cannot link to itself: both sides have the same node id; do not run a \
+             member on a copy of another member's data directory";
         return Err(("own id", CommandError::bad_value(text)));
     }
     let nonce = proof::nonce().ok_or_else(|| {
-        ("no random bits", CommandError::internal("no random bits for a handshake"))
+        ("failed to generate a random nonce", CommandError::internal("failed to generate a random handshake nonce"))
     })?;
     Ok((opening, status, nonce))
 }

@@ -1,9 +1,8 @@
-//! The link that heartbeats and votes have for themselves.
+//! The dedicated link for heartbeats and votes, and the thread that serves both of its ends.
 //!
-//! Owns its task, and the thread on which both its ends are served. What keeps a set alive must wait
-//! neither behind megabytes of entries, on the way or in a buffer, nor for the threads that serve
-//! clients. It stands beside the first link, which looks after the member at the other end; while it is
-//! away everything goes by that one.
+//! Liveness messages must not queue behind megabytes of log entries or wait for the threads that
+//! serve clients. The main link remains responsible for detecting a dead peer, and carries all
+//! messages while the heartbeat link is down.
 
 use super::dial::{DialError, MemberStream, Name};
 use super::handshake::{self, HandshakeCall};
@@ -20,10 +19,10 @@ use std::time::Instant;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{AbortHandle, JoinHandle};
 
-/// A thread that does nothing else and never waits for a disk.
+/// A thread dedicated to heartbeat links. It never waits for disk I/O.
 pub(super) struct HeartbeatThread {
     runtime: Option<Runtime>,
-    /// That of the clients, in its place if there is none to be had.
+    /// The client runtime, used if the dedicated thread could not be started.
     otherwise: Handle,
 }
 
@@ -36,7 +35,7 @@ impl HeartbeatThread {
                 target: "REPL",
                 id = 7_100_090,
                 error = %error,
-                "There is no thread for heartbeats; they share those of clients"
+                "Failed to start the heartbeat thread; heartbeats will share the client threads"
             );
         };
         HeartbeatThread { runtime: started.inspect_err(warn).ok(), otherwise }
@@ -58,13 +57,14 @@ impl HeartbeatThread {
 impl Drop for HeartbeatThread {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            // Its tasks have ended with the links; whoever drops this may not wait.
+            // The tasks ended with their links, and the dropping thread may not be allowed to
+            // block.
             runtime.shutdown_background();
         }
     }
 }
 
-/// A task that ends with whoever wanted it.
+/// A task handle that aborts the task when dropped.
 pub(super) struct Guarded<T> {
     pub(super) task: JoinHandle<T>,
     abort: AbortHandle,
@@ -76,7 +76,7 @@ impl<T> Drop for Guarded<T> {
     }
 }
 
-/// Keeps the link until the task is aborted.
+/// Maintains the heartbeat link to `peer`, reconnecting with backoff, until the task is aborted.
 pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     let timing = shared.timing;
     let mut backoff = timing.backoff_min;
@@ -85,7 +85,7 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
         if let Ok((stream, opened)) = open(&shared, &peer, &mut name).await {
             let since = Instant::now();
             peer.has_heartbeat_link.store(true, Ordering::Relaxed);
-            // The first link tells why, if the member is gone.
+            // Ignore the error: the main link reports it if the peer is down.
             let _ = transmit(&shared, &peer, &peer.heartbeats, stream).await;
             peer.has_heartbeat_link.store(false, Ordering::Relaxed);
             drop(opened);

@@ -1,7 +1,6 @@
-//! The documents of a handshake.
+//! The commands and replies of the handshake between members.
 //!
-//! Owns the fields of the two commands and their answers, and reads them strictly: the other side is
-//! a stranger until it has proven itself.
+//! Parsing is strict because the other side is not yet authenticated.
 //!
 //! ```text
 //! opener:   { quirePeer: 1, setName, node, host, nonce, purpose, about? }
@@ -17,37 +16,38 @@ use quire_protocol::Request;
 
 const OPEN: &str = "quirePeer";
 const PROVE: &str = "quirePeerProof";
-/// What follows the handshake: frames of [`quire_consensus::Message::encode`].
+/// Version of the protocol that follows the handshake: frames of
+/// [`quire_consensus::Message::encode`].
 const PROTOCOL: i64 = 1;
-/// Longer than any `host:port` may be.
+/// Larger than any valid `host:port`.
 const HOST_BYTES_MAX: usize = 300;
 const SET_NAME_BYTES_MAX: usize = 512;
 
-/// Whether a request asks for its connection to become a link.
+/// Returns whether the request starts a handshake that turns the connection into a peer link.
 pub(crate) fn opens_link(request: &Request) -> bool {
     request.command_name() == OPEN
 }
 
-/// What a member tells of its configuration and data.
+/// The configuration and data status that a member reports in a handshake.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerStatus {
-    /// `None` before it was given one.
+    /// `None` if the member has no replica set configuration yet.
     pub(crate) configuration: Option<ConfigurationAge>,
-    /// No user data is there.
+    /// Whether the member holds no user data.
     pub(crate) empty: bool,
 }
 
-/// Which of two configurations is the later one.
+/// The version and term that order replica set configurations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ConfigurationAge {
     pub(crate) version: i64,
     pub(crate) term: i64,
 }
 
-/// What another member says of itself.
+/// The identity and status that a peer reports at the end of a handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PeerHello {
-    /// The raft id of its data directory.
+    /// The Raft node id, which is stored in the peer's data directory.
     pub(crate) node: u64,
     pub(crate) set_name: String,
     pub(crate) process: ObjectId,
@@ -55,46 +55,46 @@ pub(crate) struct PeerHello {
     pub(super) testimony: Testimony,
 }
 
-/// What a member says of the link or the node that it was asked about.
+/// A member's answers to a probe that verifies a link or a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Testimony {
-    /// It has opened a link under the nonce that it was asked with.
+    /// Whether the member has opened a link with the nonce of the probe.
     pub(super) opens: bool,
-    /// Its configuration names the node.
+    /// Whether the member's configuration includes the node in the probe's `about` field.
     pub(super) names: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// To carry messages from the opener to the acceptor.
+    /// The main link, which carries messages from the opener to the acceptor.
     Link,
-    /// To carry heartbeats and votes past everything else.
+    /// A separate link for heartbeats and votes, so that they bypass other traffic.
     Heartbeats,
-    /// To learn who answers there.
+    /// Only asks for the acceptor's identity and status.
     Probe,
 }
 
-/// How an opener begins.
+/// The opener's first handshake command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Opening {
     pub(super) purpose: Purpose,
     pub(super) set_name: String,
     pub(super) node: u64,
-    /// Where the opener can be reached.
+    /// The opener's own `host:port`.
     pub(super) host: String,
     pub(super) nonce: Nonce,
-    /// A node of which the opener wants to know whether it belongs to the set.
+    /// A node id. The acceptor reports whether that node is in its configuration.
     pub(super) about: Option<u64>,
 }
 
-/// The acceptor's first answer.
+/// The acceptor's first reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Challenge {
     pub(super) node: u64,
     pub(super) nonce: Nonce,
-    /// The acceptor lets nobody in without a proof.
+    /// Whether the acceptor requires key file authentication.
     pub(super) keyed: bool,
-    /// It has a key to prove itself with.
+    /// Whether the acceptor has a key to authenticate itself with.
     pub(super) proves: bool,
 }
 
@@ -126,14 +126,15 @@ impl Opening {
         if protocol != PROTOCOL {
             return Err(CommandError::new(
                 Code::IncompatibleServerVersion,
-                format!("this member speaks version {PROTOCOL} between members, not {protocol}"),
+                format!("unsupported peer protocol version {protocol}: this member uses version \
+                     {PROTOCOL}"),
             ));
         }
         let purpose = match text(command, "purpose", 16)? {
             "link" => Purpose::Link,
             "heartbeats" => Purpose::Heartbeats,
             "probe" => Purpose::Probe,
-            _ => return Err(CommandError::bad_value("'purpose' is none that is known")),
+            _ => return Err(CommandError::bad_value("'purpose' must be 'link', 'heartbeats' or 'probe'")),
         };
         Ok(Opening {
             purpose,
@@ -162,7 +163,7 @@ impl Challenge {
     }
 }
 
-/// The opener's second command.
+/// Builds the opener's second command.
 pub(super) fn proof_command(proof: Option<Proof>) -> DocBuf {
     let mut doc = DocBuilder::new();
     doc.append_i32(PROVE, 1);
@@ -173,7 +174,7 @@ pub(super) fn proof_command(proof: Option<Proof>) -> DocBuf {
     doc.finish()
 }
 
-/// The proof in the opener's second command, if it has one.
+/// Returns the proof in the opener's second command, if any.
 pub(super) fn parse_proof_command(request: &Request) -> Result<Option<&[u8]>> {
     if request.command_name() != PROVE {
         return Err(CommandError::new(
@@ -184,7 +185,7 @@ pub(super) fn parse_proof_command(request: &Request) -> Result<Option<&[u8]>> {
     Ok(proof(request.body()))
 }
 
-/// The proof in a command or an answer.
+/// Returns the `proof` field of a command or reply.
 pub(super) fn proof(doc: RawDoc<'_>) -> Option<&[u8]> {
     match doc.get("proof") {
         Some(RawValue::Binary { bytes, .. }) => Some(bytes),
@@ -193,7 +194,7 @@ pub(super) fn proof(doc: RawDoc<'_>) -> Option<&[u8]> {
 }
 
 impl PeerHello {
-    /// The acceptor's last answer. `node` was in the first one.
+    /// Appends the acceptor's final reply. `node` is omitted because the first reply contains it.
     pub(super) fn append(&self, proof: Option<Proof>, doc: &mut DocBuilder) {
         if let Some(proof) = proof {
             append_bytes(doc, "proof", &proof);
@@ -238,7 +239,7 @@ fn append_bytes(doc: &mut DocBuilder, key: &str, bytes: &[u8]) {
 }
 
 fn missing(field: &str) -> CommandError {
-    CommandError::failed_to_parse(format!("the field '{field}' is missing or of a wrong form"))
+    CommandError::failed_to_parse(format!("handshake field '{field}' is missing or invalid"))
 }
 
 fn integer(doc: RawDoc<'_>, key: &str) -> Result<i64> {
@@ -254,7 +255,7 @@ fn text<'a>(doc: RawDoc<'a>, key: &str, bytes_max: usize) -> Result<&'a str> {
     text.filter(|text| text.len() <= bytes_max).ok_or_else(|| missing(key))
 }
 
-/// Zero is nobody's id.
+/// Parses the `node` field. Zero is not a valid node id.
 fn node(doc: RawDoc<'_>) -> Result<u64> {
     let node = integer(doc, "node")?.cast_unsigned();
     if node == 0 { Err(missing("node")) } else { Ok(node) }
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_is_understood() {
+    fn handshake_documents_round_trip() {
         for purpose in [Purpose::Link, Purpose::Heartbeats, Purpose::Probe] {
             let said = Opening { purpose, ..opening() };
             assert_eq!(Opening::parse(said.command().as_raw()).expect("understood"), said);
@@ -306,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn an_opening_of_another_form_is_refused() {
+    fn malformed_opening_is_rejected() {
         type Change = fn(&mut Document);
         let cases: [(Change, Code); 10] = [
             (|doc| drop(doc.insert(OPEN, 2)), Code::IncompatibleServerVersion),

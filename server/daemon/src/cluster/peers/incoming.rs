@@ -1,8 +1,7 @@
-//! The link from one other member to here.
+//! Incoming links from other members.
 //!
-//! Owns a connection from the moment its client turned out to be a member: the handshake, then
-//! handing what arrives to the local member until the link ends. Nothing that arrives can do more
-//! than end it.
+//! Accepts the handshake, then delivers messages to the local member until the link ends. Invalid
+//! input can at most close the link.
 
 use super::dial::{self, DialError, Name};
 use super::frames::Frames;
@@ -25,24 +24,24 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// Looks at a process that closed its link. Linux closes the connections of a killed process before
-/// its port, so that the first one mostly finds the port still open.
+/// How often to probe a peer that closed its link. Linux closes a killed process's connections
+/// before its listening socket, so the first probe usually still connects.
 const LOOKS: u32 = 10;
 
-/// How long a connection that is taken by nobody may live on. A living process leaves it open: it
-/// waits for a first word.
+/// How long a probe connection must stay open to show that the peer is alive. A live process keeps
+/// it open while waiting for a request; a dying one resets it.
 const SUSPENSE: Duration = Duration::from_millis(20);
 
-/// Why a link from a member ended.
+/// Why an incoming link ended.
 enum Ended {
-    /// The other end closed it, or fell silent.
+    /// The peer closed the connection or timed out.
     Broken(io::Error),
-    /// It is no message.
+    /// The peer sent an invalid frame or message.
     Nonsense,
-    /// The member opened a newer one.
+    /// The peer opened a newer link.
     Superseded,
     Closing,
-    /// A fail point said so.
+    /// A fail point cut the link.
     Cut,
 }
 
@@ -50,18 +49,18 @@ impl fmt::Display for Ended {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Ended::Broken(error) => f.write_str(&dial::in_words(error)),
-            Ended::Nonsense => f.write_str("the member sent what is no message"),
-            Ended::Superseded => f.write_str("the member opened a newer one"),
-            Ended::Closing => f.write_str("this server is going down"),
+            Ended::Nonsense => f.write_str("the member sent an invalid message"),
+            Ended::Superseded => f.write_str("the member opened a newer link"),
+            Ended::Closing => f.write_str("this server is shutting down"),
             Ended::Cut => f.write_str("cut off by a fail point"),
         }
     }
 }
 
 impl PeerLinks {
-    /// Serves a connection whose client sent `first`, for which [`super::opens_link`] holds. `frames`
-    /// is what was read beyond it; it came from `caller`, which logs call `remote`. Returns when the connection is to
-    /// be closed.
+    /// Serves a connection whose first request, `first`, satisfies [`super::opens_link`]. `frames`
+    /// holds the bytes read after that request. `caller` is the peer's IP address and `remote` its
+    /// name in logs. Returns when the connection should be closed.
     pub(crate) async fn accept<S: Socket>(
         &self,
         mut stream: S,
@@ -100,7 +99,7 @@ impl PeerLinks {
                         remote,
                         error = error.message(),
                         code = error.code().number(),
-                        "A connection that would be a member's is refused"
+                        "Rejected a replica set member handshake"
                     );
                 }
             }
@@ -109,7 +108,7 @@ impl PeerLinks {
                 id = 7_100_066,
                 remote,
                 error = %error,
-                "The handshake of a member was not finished"
+                "Connection lost during a replica set member handshake"
             ),
         }
     }
@@ -137,7 +136,7 @@ impl LinksShared {
             id = 7_100_067,
             host,
             reason = %ended,
-            "The link from a member ended"
+            "Incoming link from a member ended"
         );
         let suspect = match &ended {
             Ended::Broken(error) if dial::closed_by_peer(error) => self.registry.get(node),
@@ -149,8 +148,8 @@ impl LinksShared {
         }
     }
 
-    /// Serves a link of heartbeats, on the thread that is for nothing else. Who lives and who is dead is
-    /// up to the link beside it.
+    /// Serves a heartbeat link on the dedicated heartbeat thread. Detecting a dead peer is left to
+    /// the main link.
     async fn carry_heartbeats<S: Socket>(
         self: &Arc<Self>,
         mut stream: S,
@@ -170,12 +169,12 @@ impl LinksShared {
                 target: "NETWORK",
                 id = 7_100_091,
                 error = %error,
-                "The link of a member's heartbeats cannot be served"
+                "Failed to serve an incoming heartbeat link"
             );
         }
     }
 
-    /// Hands messages over until there are no more.
+    /// Delivers messages to the local member until the link ends.
     async fn receive<S: AsyncRead + Unpin>(
         &self,
         stream: &mut S,
@@ -203,7 +202,7 @@ impl LinksShared {
                                 None => {}
                                 Some(PeerFault::Drop) => continue,
                                 Some(PeerFault::Cut) => return Ended::Cut,
-                                // What arrived together goes on together.
+                                // Delay only once for messages that arrived in the same read.
                                 Some(PeerFault::Delay(_)) if has_waited => {}
                                 Some(PeerFault::Delay(delay)) => {
                                     has_waited = true;
@@ -233,7 +232,7 @@ impl LinksShared {
         }
     }
 
-    /// Whether the process that closed its link is dead.
+    /// Probes a peer that closed its link, and reports it dead if its host refuses connections.
     async fn look_after(&self, peer: &Peer) {
         let mut name = Name::of(&peer.host);
         for _ in 0..LOOKS {

@@ -1,7 +1,8 @@
-//! All links of this process.
+//! The network transport between replica set members: all incoming and outgoing links of this
+//! process.
 //!
-//! Owns what the links share, and the face that the rest of the daemon sees: sending, telling who
-//! the members are, asking a host who it is, closing.
+//! Holds the state that links share, and the interface for sending messages, setting the peer list,
+//! probing a host and shutting down.
 
 use super::dial::{self, DialError, MemberStream, Name};
 use super::faults::Faults;
@@ -25,33 +26,34 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-/// How often closing looks whether everything has left.
+/// How often `close` checks whether the outboxes have drained.
 const DRAIN_POLL: Duration = Duration::from_millis(2);
 
-/// The member of the set that this process is.
+/// The replica set member in this process, which receives the messages from peers.
 pub(crate) trait LocalMember: Send + Sync {
-    /// Must not block.
+    /// Delivers a message. Must not block.
     fn receive(&self, from: u64, message: Message);
 
-    /// All is handed over that arrived together. Takes as long as a quick sync at most.
+    /// Processes the messages delivered so far. Blocks for at most one fast disk sync.
     fn attend(&self);
 
-    /// The same for a thread that must not wait for a sync: it is dealt with elsewhere.
+    /// Schedules the delivered messages for processing on another thread, for callers that must not
+    /// wait for a disk sync.
     fn attend_soon(&self);
 
-    /// The process of a member is certainly gone. May block.
+    /// Reports that a peer's process is known to be dead. May block.
     fn peer_is_dead(&self, node: u64);
 
-    /// What others may be told when they ask.
+    /// Returns the status to report in handshakes.
     fn status(&self) -> PeerStatus;
 
-    /// Whether this process has a configuration that includes it.
+    /// Returns whether this member has a replica set configuration that includes itself.
     fn is_in_configuration(&self) -> bool {
         self.status().configuration.is_some()
     }
 }
 
-/// Every link from and to this process.
+/// All incoming and outgoing peer links of this process.
 pub(crate) struct PeerLinks {
     pub(super) shared: Arc<LinksShared>,
 }
@@ -61,9 +63,9 @@ pub(super) struct LinksShared {
     pub(super) timing: Timing,
     runtime: Handle,
     pub(super) heartbeat_thread: HeartbeatThread,
-    /// Where others reach us.
+    /// The `host:port` at which peers reach this member.
     host: RwLock<String>,
-    /// `None` until there is one, and again when links are closed.
+    /// `None` before `attach` and after `close`.
     pub(super) member: RwLock<Option<Arc<dyn LocalMember>>>,
     pub(super) registry: Registry,
     pub(super) openings: Openings,
@@ -73,8 +75,9 @@ pub(super) struct LinksShared {
 }
 
 impl PeerLinks {
-    /// `host` is this process's `host:port` as others know it. Nothing is sent or accepted before
-    /// [`PeerLinks::attach`]. There are fail points only where test commands are.
+    /// Creates the transport. `host` is the `host:port` at which peers reach this process. Nothing
+    /// is sent or accepted before [`PeerLinks::attach`]. `points` is set only if test commands are
+    /// enabled.
     pub(crate) fn new(
         identity: Identity,
         host: String,
@@ -107,35 +110,36 @@ impl PeerLinks {
         PeerLinks { shared: Arc::new(shared) }
     }
 
-    /// Whether somebody may be a member who has this certificate, or none.
+    /// Returns whether a client with this certificate, or without one, may connect as a member.
     pub(crate) fn admits(&self, certificate: Option<&PresentedCertificate>) -> bool {
         !self.shared.identity.asks_for_certificates()
             || certificate.is_some_and(|certificate| certificate.is_member)
     }
 
-    /// From now on what arrives is handed to `member`.
+    /// Starts delivering incoming messages to `member`.
     pub(crate) fn attach(&self, member: Arc<dyn LocalMember>) {
         *self.shared.member.write() = Some(member);
     }
 
-    /// Where others reach this process, when a configuration says it.
+    /// Sets the `host:port` that this member announces to peers, as found in the configuration.
     pub(crate) fn set_host(&self, host: String) {
         *self.shared.host.write() = host;
     }
 
-    /// The other members by id and `host:port`, in place of those told before.
+    /// Replaces the peer list, given as node ids with their `host:port`.
     pub(crate) fn set_peers(&self, peers: Vec<(u64, String)>) {
         let own = self.shared.identity.node;
         let wanted = peers.into_iter().filter(|(node, _)| *node != own).collect();
         self.shared.registry.set(wanted, |peer| self.shared.start(peer));
     }
 
-    /// Why a member cannot be reached at the moment, as far as links can tell.
+    /// Returns the last connection error for a peer that is currently unreachable.
     pub(crate) fn failure(&self, node: u64) -> Option<DialError> {
         self.shared.registry.get(node)?.failure.lock().clone()
     }
 
-    /// Asks a host who it is, and waits so long for each of its answers. It may be this process itself.
+    /// Asks a host, which may be this process, for its identity and status. The timeout applies to
+    /// each reply.
     pub(crate) async fn probe(
         &self,
         host: &str,
@@ -152,8 +156,8 @@ impl PeerLinks {
         handshake::introduce(&mut stream, us, call, &timing).await
     }
 
-    /// Sends what is queued, for a moment, and ends every link. What arrives or is sent afterwards
-    /// is lost.
+    /// Drains the outboxes for a bounded time, then closes all links. Later messages in either
+    /// direction are dropped.
     pub(crate) async fn close(&self) {
         let since = Instant::now();
         while since.elapsed() < self.shared.timing.drain_max && self.shared.is_sending() {
@@ -180,7 +184,7 @@ impl LinksShared {
         self.host.read().clone()
     }
 
-    /// Connects to a host as members do.
+    /// Connects to a peer, with TLS if it is configured.
     pub(super) async fn reach(
         &self,
         name: &mut Name,
@@ -194,7 +198,7 @@ impl LinksShared {
         self.member.read().clone()
     }
 
-    /// What openers are told, or why they are not let in.
+    /// Returns the status to report in a handshake, or an error during startup and shutdown.
     pub(super) fn status(&self) -> Result<PeerStatus, CommandError> {
         if *self.closing.borrow() {
             let text = "The server is in quiesce mode and will shut down";
@@ -210,7 +214,8 @@ impl LinksShared {
         self.runtime.spawn(outgoing::run(self.clone(), peer)).abort_handle()
     }
 
-    /// A link with this member broke, and its host refuses connections.
+    /// Notifies the local member, once, that a peer is dead: its link broke and its host refuses
+    /// connections.
     pub(super) fn report_death(&self, peer: &Peer) {
         if !peer.found_dead() {
             return;
@@ -219,11 +224,11 @@ impl LinksShared {
             target: "REPL",
             id = 7_100_063,
             host = peer.host,
-            "A member's process is gone: its host refuses connections"
+            "Member is down: its host refuses connections"
         );
         if let Some(member) = self.member() {
             let node = peer.node;
-            // It may wait for a sync to end, and this thread has other connections to serve.
+            // The call may wait for a disk sync, and this thread serves other connections.
             drop(self.runtime.spawn_blocking(move || member.peer_is_dead(node)));
         }
     }

@@ -1,9 +1,9 @@
-//! Links to the other members of the replica set, over the port that clients use.
+//! The replication transport: links to the other replica set members, over the client port.
 //!
-//! Owns how members find, believe and reach each other: two connections for each direction, one of them
-//! for heartbeats and votes alone, opened like a client's and handed over after a handshake. What travels is [`quire_consensus::Message`];
-//! nothing here reads one, decides who leads, or knows a document. Bytes of a stranger change
-//! nothing but a line in the log.
+//! Handles discovery, authentication and delivery. Each direction uses two connections, one
+//! reserved for heartbeats and votes. They start like client connections and are handed over after
+//! a handshake. This module carries [`quire_consensus::Message`] values without interpreting them.
+//! Input from an unauthenticated peer has no effect other than a log line.
 
 mod dial;
 mod faults;
@@ -31,46 +31,47 @@ use quire_bson::ObjectId;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Who this process is to other members; settled for as long as it lives.
+/// This process's identity towards other members, fixed for its lifetime.
 #[derive(Clone)]
 pub(crate) struct Identity {
-    /// The raft id of the data directory.
+    /// The Raft id of the data directory.
     pub(crate) node: u64,
     pub(crate) set_name: String,
-    /// Tells this process from an earlier one over the same data.
+    /// Distinguishes this process from earlier ones that used the same data.
     pub(crate) process: ObjectId,
-    /// What a key file holds; none without.
+    /// The keys from the key file; empty if there is none.
     pub(crate) keys: Keys,
-    /// What encrypts; `None` where nothing is.
+    /// `None` if TLS is disabled.
     pub(crate) tls: Option<Arc<TlsContext>>,
 }
 
 impl Identity {
-    /// Whether nobody is a member without a certificate that says so.
+    /// Returns whether members must present a member certificate.
     fn asks_for_certificates(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.asks_members_for_certificates())
     }
 }
 
-/// How long links wait for what.
+/// Timeouts of peer links.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timing {
-    /// For a name to resolve and a host to take a connection. Short, so that a network that came
-    /// back is noticed by the next try and not by a retransmission far out.
+    /// Timeout for name resolution and TCP connect. It is short so that a recovered network is
+    /// noticed by the next attempt rather than by a late retransmission.
     pub(crate) connect_max: Duration,
-    /// For one answer of a handshake.
+    /// Timeout for one handshake reply.
     pub(crate) answer_max: Duration,
-    /// For all of a handshake that another member began, which has the patience that it needs.
+    /// Timeout for a whole incoming handshake. It is generous, since the initiator applies its own
+    /// timeouts.
     pub(crate) welcome_max: Duration,
     pub(crate) backoff_min: Duration,
     pub(crate) backoff_max: Duration,
-    /// A link says nothing for so long before it says that it is alive.
+    /// Idle time after which a link sends a keepalive.
     pub(crate) idle_max: Duration,
-    /// A link over which nothing moves for so long is given up.
+    /// A link with no traffic for this long is closed.
     pub(crate) silence_max: Duration,
-    /// A member in no configuration to which nothing was sent for so long needs no link.
+    /// Idle time after which the link to a member that is in no configuration is closed.
     pub(crate) unneeded_max: Duration,
-    /// What is queued when links close may take so long to leave.
+    /// Time allowed for sending queued messages when links close.
     pub(crate) drain_max: Duration,
 }
 

@@ -1,17 +1,16 @@
-//! Lines about what goes wrong again and again.
-//!
-//! Owns how often each is written: a stranger who keeps trying must not fill the log.
+//! Rate limiting for recurring link warnings, so that a client that keeps retrying cannot flood the
+//! log.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// One line per subject in this time.
+/// Minimum interval between log messages on the same subject.
 const EVERY: Duration = Duration::from_secs(60);
-/// Subjects remembered at once; beyond that a line may come early.
+/// Maximum number of tracked subjects. Beyond it, a message may be logged early.
 const SUBJECTS_MAX: usize = 256;
 
-/// A reason, and the member it is about; zero when it is nobody's.
+/// A reason and the node id that it concerns, or zero for no particular node.
 type Subject = (&'static str, u64);
 
 #[derive(Debug, Default)]
@@ -20,7 +19,7 @@ pub(super) struct Notices {
 }
 
 impl Notices {
-    /// Whether it is time for a line about this.
+    /// Returns whether a message on this subject may be logged now, and if so records the time.
     pub(super) fn is_due(&self, reason: &'static str, node: u64) -> bool {
         self.is_due_at(reason, node, Instant::now())
     }
@@ -47,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_line_per_subject_and_minute() {
+    fn logs_once_per_subject_per_minute() {
         let notices = Notices::default();
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);

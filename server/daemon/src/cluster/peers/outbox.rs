@@ -1,8 +1,8 @@
-//! What waits to be sent to one member.
+//! The bounded queue of outgoing messages for one peer.
 //!
-//! Owns the order and the bound. Everything else goes before pieces of a copy of the state; within each
-//! of the two classes order is kept. Putting in never blocks: what a full class loses is sent again
-//! anyway. Entries are lost from the end, because the receiver can take none behind a gap.
+//! There are two FIFO priority classes: snapshot chunks are sent only when no other message is
+//! waiting. Enqueuing never blocks; a full class drops messages, and Raft retransmits them. The
+//! newest log entries are dropped first, because the receiver cannot accept entries after a gap.
 
 use parking_lot::Mutex;
 use quire_consensus::{Consensus, ConsensusKind, Message};
@@ -16,16 +16,16 @@ const MESSAGES_MAX: usize = 4096;
 const BYTES_MAX: usize = 32 << 20;
 const COPY_MESSAGES_MAX: usize = 64;
 const COPY_BYTES_MAX: usize = 16 << 20;
-/// Entries that have left are believed to be on their way for a second for each of so many bytes.
+/// Assumed minimum bandwidth, used to estimate how long sent entries remain in flight.
 const BYTES_A_SECOND: u64 = 1 << 20;
-/// What is taken at once, to be written with one system call.
+/// Maximum size of a batch that is written with one system call.
 const BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct Outbox {
     waiting: Mutex<Waiting>,
     filled: Notify,
-    /// What was taken last is being written.
+    /// Whether the last batch taken is still being written.
     sending: AtomicBool,
 }
 
@@ -33,20 +33,22 @@ pub(super) struct Outbox {
 struct Waiting {
     urgent: Class,
     copies: Class,
-    /// The entries that were put in last.
+    /// The most recently enqueued log entries.
     newest: Option<Entries>,
     last_put: Instant,
 }
 
-/// Entries on their way. A leader that hears from a member sends it again what that has not acknowledged
-/// yet, which costs nothing where it is small, and never ends where it takes longer than a heartbeat.
+/// Log entries in flight, tracked to suppress duplicates. The leader resends unacknowledged entries
+/// whenever it hears from a follower, which would never end for a transfer that takes longer than a
+/// heartbeat interval.
 #[derive(Debug)]
 struct Entries {
     term: Term,
     behind: LogIndex,
     last: LogIndex,
     bytes: u64,
-    /// They have left the outbox, and then this process.
+    /// Whether the entries have been taken from the outbox. `sent` records when they were written
+    /// to the socket.
     taken: bool,
     sent: Option<Instant>,
 }
@@ -74,7 +76,7 @@ impl Entries {
 struct Class {
     messages: VecDeque<Message>,
     bytes: usize,
-    /// How many of the messages carry entries.
+    /// Number of queued append messages.
     appends: usize,
     messages_max: usize,
     bytes_max: usize,
@@ -106,19 +108,19 @@ impl Outbox {
         self.filled.notify_one();
     }
 
-    /// Completes when there is something to take. For one task only.
+    /// Waits until the outbox is not empty. Only one task may wait.
     pub(super) async fn filled(&self) {
         while self.is_empty() {
             self.filled.notified().await;
         }
     }
 
-    /// How long nothing was put in.
+    /// Returns the time since a message was last enqueued.
     pub(super) fn unused_for(&self) -> Duration {
         self.waiting.lock().last_put.elapsed()
     }
 
-    /// Takes what is next: many small messages, or one large.
+    /// Takes the next batch: many small messages or one large message.
     pub(super) fn take(&self, batch: &mut Vec<Message>) {
         let mut waiting = self.waiting.lock();
         self.sending.store(true, Ordering::Relaxed);
@@ -133,7 +135,7 @@ impl Outbox {
         }
     }
 
-    /// What was taken last has left.
+    /// Records that the last batch has been written.
     pub(super) fn sent(&self) {
         if let Some(newest) = self.waiting.lock().newest.as_mut().filter(|newest| newest.taken) {
             newest.sent.get_or_insert_with(Instant::now);
@@ -141,9 +143,9 @@ impl Outbox {
         self.sending.store(false, Ordering::Relaxed);
     }
 
-    /// Whether something waits or is being written.
+    /// Returns whether any message is queued or being written.
     pub(super) fn is_busy(&self) -> bool {
-        // In this order: what is taken in between is still seen.
+        // Check in this order, so that a batch taken between the two checks is still seen.
         !self.is_empty() || self.sending.load(Ordering::Relaxed)
     }
 
@@ -152,7 +154,7 @@ impl Outbox {
         waiting.urgent.messages.is_empty() && waiting.copies.messages.is_empty()
     }
 
-    /// Forgets what nobody can be told now: by the time someone can, it is no longer true.
+    /// Discards all queued messages. They would be stale by the time the peer is reachable again.
     pub(super) fn clear(&self) {
         let mut waiting = self.waiting.lock();
         waiting.urgent.clear();
@@ -185,7 +187,7 @@ impl Class {
         Class { messages: VecDeque::new(), bytes: 0, appends: 0, messages_max, bytes_max }
     }
 
-    /// A class that is empty takes any message.
+    /// Returns whether a message of this size fits. An empty class accepts any message.
     fn has_room(&self, weight: usize) -> bool {
         self.messages.is_empty()
             || (self.messages.len() < self.messages_max
@@ -202,7 +204,8 @@ impl Class {
         self.messages.push_back(message);
     }
 
-    /// Entries are sent again when the answer stays out; a vote would wait for a timeout.
+    /// Drops the newest append, or else the oldest message. An unacknowledged append is resent
+    /// promptly, whereas a lost vote costs an election timeout.
     fn drop_one(&mut self) {
         let append = match self.appends {
             0 => None,
@@ -211,7 +214,8 @@ impl Class {
         self.remove(append.unwrap_or(0));
     }
 
-    /// The first message if it fits, or if it is too large for any batch and the batch is empty.
+    /// Takes the first message if it fits in the remaining capacity. An empty batch accepts a
+    /// message of any size.
     fn take_within(&mut self, room: usize) -> Option<Message> {
         let weight = self.messages.front()?.weight();
         if weight > room && room < BATCH_BYTES {

@@ -1,8 +1,7 @@
-//! The link from here to one other member.
+//! The outgoing link to one peer: connects, writes the outbox, detects disconnects and reconnects.
 //!
-//! Owns its task: connecting, writing what waits in the outbox, noticing the end, and trying again.
-//! When a link was broken by the other end and the host then refuses, the process there is dead, and
-//! the member hears of it at once.
+//! Fast failure detection: if the peer closes the link and its host then refuses connections, the
+//! peer is reported dead to the local member immediately.
 
 use super::dial::{self, DialError, MemberStream, Name};
 use super::faults::Passage;
@@ -24,20 +23,20 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// The largest buffer kept between writes.
+/// Maximum capacity of the write buffer that is retained between writes.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// Tries, in quick succession, that may end neither with a link nor with a refusal before a broken
-/// link stops being a reason to suspect: Linux closes the connections of a killed process before its
-/// port, so that the first try is mostly taken by nobody and reset.
+/// Maximum number of quick reconnects that may end in a reset before a peer is no longer suspected
+/// dead. Linux closes a killed process's connections before its listening socket, so the first
+/// attempt is usually reset rather than refused.
 const DOUBTS_MAX: u32 = 10;
 const SUSPENSE: Duration = Duration::from_millis(1);
 
-/// Keeps the link until the task is aborted.
+/// Maintains the link to `peer` until the task is aborted or the peer is no longer needed.
 pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     let timing = shared.timing;
     let mut backoff = timing.backoff_min;
-    // How many more tries may tell whether the process at the other end is dead.
+    // Remaining quick reconnects for deciding whether the peer is dead.
     let mut doubts = 0;
     let mut name = Name::of(&peer.host);
     let _beside = shared.heartbeat_thread.spawn(heartbeats::run(shared.clone(), peer.clone()));
@@ -49,7 +48,7 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
                 drop(opened);
                 doubts = if dial::closed_by_peer(&ended) { DOUBTS_MAX } else { 0 };
                 if since.elapsed() >= timing.backoff_max {
-                    // It worked for a while: what broke it is new, and worth a look at once.
+                    // The link was stable, so this is a new failure: reconnect immediately.
                     backoff = timing.backoff_min;
                     continue;
                 }
@@ -79,8 +78,8 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     shared.registry.forget(&peer);
 }
 
-/// Opens a link at the configured address, or else at the one that the member announced: it may have moved in a
-/// configuration that we can only receive by answering it.
+/// Opens a link to the configured address, falling back to the address that the peer announced. The
+/// peer may have moved in a newer configuration, which we can only receive by replying to it.
 async fn open_anywhere(
     shared: &LinksShared,
     peer: &Peer,
@@ -97,8 +96,8 @@ async fn open_anywhere(
     open(shared, peer, &host, (&mut Name::of(&host), false)).await.map_err(|_| failure)
 }
 
-/// Connects and makes ourselves known. A suspect is looked for where it was: a process that died
-/// with its container may have taken its name along.
+/// Connects and performs the handshake. A peer suspected dead is dialled at its last IP address,
+/// because its DNS name may have disappeared with its container.
 async fn open(
     shared: &LinksShared,
     peer: &Peer,
@@ -129,13 +128,13 @@ async fn open(
     Ok((stream, opened))
 }
 
-/// Carries messages until the link breaks.
+/// Sends messages until the link breaks, and logs both events.
 async fn carry(shared: &LinksShared, peer: &Peer, stream: MemberStream) -> io::Error {
     tracing::info!(
         target: "REPL",
         id = 7_100_060,
         host = peer.host,
-        "A link to a member is established"
+        "Established a link to a member"
     );
     peer.connected.store(true, Ordering::Relaxed);
     let ended = transmit(shared, peer, &peer.outbox, stream).await;
@@ -145,12 +144,12 @@ async fn carry(shared: &LinksShared, peer: &Peer, stream: MemberStream) -> io::E
         id = 7_100_061,
         host = peer.host,
         reason = dial::in_words(&ended),
-        "The link to a member broke"
+        "Lost the link to a member"
     );
     ended
 }
 
-/// Sends what comes into an outbox until the connection breaks.
+/// Sends the outbox's messages until the connection breaks.
 pub(super) async fn transmit(
     shared: &LinksShared,
     peer: &Peer,
@@ -175,11 +174,11 @@ pub(super) async fn transmit(
     }
 }
 
-/// The other end never says anything; reading tells when it is gone.
+/// Waits for the connection to close. The acceptor never writes, so any data is an error.
 async fn watch(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
     match reader.read(&mut [0]).await {
         Ok(0) => io::ErrorKind::UnexpectedEof.into(),
-        Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "the other end of a link spoke"),
+        Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "unexpected data on a send-only link"),
         Err(error) => error,
     }
 }
@@ -202,14 +201,15 @@ async fn write(
                 Passage::Cut => return io::Error::other("cut off by a fail point"),
             }
             if batch.is_empty() {
-                // All of it was to be lost, and the link is to stay.
+                // The fail point dropped the whole batch; send a keepalive so that the link stays
+                // open.
                 frames::append(&mut out, &[]);
             }
             encode(&mut batch, &mut out, &peer.host);
         } else if !peer.is_needed(timing.unneeded_max) {
-            return io::Error::other("it is not needed any more");
+            return io::Error::other("the link is no longer needed");
         } else {
-            // Nothing to say but that we are here.
+            // Idle: send an empty frame as a keepalive.
             frames::append(&mut out, &[]);
         }
         if let Err(error) = write_out(writer, &out, timing.silence_max).await {
@@ -232,13 +232,14 @@ fn encode(batch: &mut Vec<Message>, out: &mut Vec<u8>, host: &str) {
                 id = 7_100_062,
                 host,
                 bytes = bytes.len(),
-                "A message to a member is longer than any may be, and is not sent"
+                "Dropped a message to a member because it exceeds the maximum frame size"
             );
         }
     }
 }
 
-/// Long writes may take long, as long as something moves.
+/// Writes all of `out`. The timeout applies to each partial write, so a slow transfer succeeds as
+/// long as it makes progress.
 async fn write_out(
     writer: &mut (impl AsyncWrite + Unpin),
     mut out: &[u8],
@@ -247,7 +248,7 @@ async fn write_out(
     while !out.is_empty() {
         let written = match timeout(silence_max, writer.write(out)).await {
             Ok(written) => written?,
-            Err(_) => return Err(io::Error::new(io::ErrorKind::TimedOut, "nothing is taken")),
+            Err(_) => return Err(io::Error::new(io::ErrorKind::TimedOut, "write timed out")),
         };
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
@@ -256,7 +257,7 @@ async fn write_out(
     }
     match timeout(silence_max, writer.flush()).await {
         Ok(flushed) => flushed,
-        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "nothing is taken")),
+        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "flush timed out")),
     }
 }
 
@@ -267,7 +268,7 @@ fn note(shared: &LinksShared, peer: &Peer, failure: &DialError) {
             id = 7_100_064,
             host = peer.host,
             reason = %failure,
-            "A member cannot be reached"
+            "Failed to connect to a member"
         );
     }
 }

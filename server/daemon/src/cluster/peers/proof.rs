@@ -1,6 +1,7 @@
-//! Proving to know the key of the set without showing it.
+//! Key file authentication between members: an HMAC-SHA-256 challenge-response over the handshake
+//! transcript.
 //!
-//! Owns what is signed and how a proof is checked. Never logs, shows or compares keys themselves.
+//! The keys themselves are never sent, logged or compared.
 
 use crate::cluster::key_file::SecretKey;
 use hmac::{Hmac, KeyInit, Mac};
@@ -11,26 +12,27 @@ pub(super) const NONCE_BYTES: usize = 32;
 pub(super) type Nonce = [u8; NONCE_BYTES];
 pub(super) type Proof = [u8; 32];
 
-/// Keeps a proof from meaning anything anywhere else.
+/// Domain separation tag, so that a proof is not valid in any other protocol.
 const DOMAIN: &[u8] = b"quire peer link 1";
 
-/// The keys of the set: the first one proves, all of them are believed. Not `Debug`: they are to be
-/// in no log.
+/// The replica set's keys. The first key signs, and all keys verify. Does not implement `Debug`, to
+/// keep keys out of logs.
 #[derive(Clone, Default)]
 pub(crate) struct Keys {
     keys: Arc<[SecretKey]>,
-    /// Who proves nothing is believed too, and only a wrong proof is not.
+    /// Whether a peer without a proof is accepted. An incorrect proof is still rejected.
     is_optional: bool,
 }
 
-/// Who proves: a proof of one side is none for the other.
+/// The side that produces a proof. A proof is valid only for that side, which prevents reflection
+/// attacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Opener,
     Acceptor,
 }
 
-/// What both sides know of one handshake.
+/// The handshake values that both sides sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Transcript {
     pub(super) opener: u64,
@@ -40,12 +42,14 @@ pub(super) struct Transcript {
 }
 
 impl Keys {
-    /// Without keys nothing is proven and everyone is believed.
+    /// Creates a key set that requires proofs. If `keys` is empty, no proof is sent and every peer
+    /// is accepted.
     pub(crate) fn new(keys: &[SecretKey]) -> Keys {
         Keys { keys: keys.into(), is_optional: false }
     }
 
-    /// While the members of a set are given their key one after the other, some have none yet.
+    /// Creates a key set that also accepts peers without a key, for a rolling transition to
+    /// authentication.
     pub(crate) fn optional(keys: &[SecretKey]) -> Keys {
         Keys { keys: keys.into(), is_optional: true }
     }
@@ -54,7 +58,7 @@ impl Keys {
         self.keys.is_empty()
     }
 
-    /// Whether nobody is let in without a proof.
+    /// Returns whether peers must present a proof.
     pub(super) fn are_asked_for(&self) -> bool {
         !self.keys.is_empty() && !self.is_optional
     }
@@ -64,7 +68,7 @@ impl Keys {
         Some(mac.finalize().into_bytes().into())
     }
 
-    /// Whether `proof` comes from someone who knows a key. Takes the same time for every wrong one.
+    /// Returns whether `proof` was made with one of the keys. The comparison takes constant time.
     pub(super) fn believe(
         &self,
         side: Side,
@@ -93,7 +97,7 @@ fn signed(key: &str, side: Side, transcript: &Transcript) -> Option<Hmac<Sha256>
     Some(mac)
 }
 
-/// Bits nobody can foresee, or none: a handshake does without less.
+/// Returns a cryptographically random nonce, or `None` if the operating system's generator fails.
 pub(super) fn nonce() -> Option<Nonce> {
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce).ok()?;
@@ -113,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_is_believed_by_whoever_knows_its_key() {
+    fn proof_verifies_against_any_matching_key() {
         let cases: [(&[&str], &[&str], bool); 6] = [
             (&["secret"], &["secret"], true),
             (&["secret"], &["another", "secret"], true),
@@ -131,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn while_keys_are_given_out_only_a_wrong_one_is_refused() {
+    fn optional_keys_reject_only_wrong_proofs() {
         let checker = Keys::optional(&["secret".to_owned().into()]);
         for (prover, expected) in [(&[][..], true), (&["secret"], true), (&["another"], false)] {
             let proof = keys(prover).prove(Side::Opener, &transcript());
@@ -142,9 +146,9 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_holds_for_one_handshake_and_one_side_only() {
+    fn proof_is_bound_to_transcript_and_side() {
         let known = keys(&["secret"]);
-        let proof = known.prove(Side::Opener, &transcript()).expect("a key");
+        let proof = known.prove(Side::Opener, &transcript()).expect("invalid HMAC key");
         assert!(!known.believe(Side::Acceptor, &transcript(), Some(&proof)));
         let t = transcript();
         for other in [
@@ -160,13 +164,13 @@ mod tests {
     }
 
     #[test]
-    fn without_a_key_nothing_is_proven_and_everyone_believed() {
+    fn empty_key_set_accepts_every_peer() {
         assert_eq!(keys(&[]).prove(Side::Opener, &transcript()), None);
         assert!(keys(&[]).believe(Side::Opener, &transcript(), None));
     }
 
     #[test]
-    fn no_two_handshakes_share_a_nonce() {
-        assert_ne!(nonce().expect("random bits"), nonce().expect("random bits"));
+    fn nonces_are_unique() {
+        assert_ne!(nonce().expect("key generation failed"), nonce().expect("key generation failed"));
     }
 }

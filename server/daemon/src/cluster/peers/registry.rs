@@ -1,7 +1,7 @@
-//! Whom this member knows.
+//! The registry of peers: their addresses, outgoing link tasks and incoming connections.
 //!
-//! Owns the table of other members, where each can be reached, and which connections they have open
-//! to us. A member that is in no configuration can be answered for as long as it has one.
+//! A *guest* is a peer that is not in the configuration. It can be sent replies for as long as it
+//! has a connection open to this member.
 
 use super::dial::DialError;
 use super::outbox::Outbox;
@@ -15,27 +15,28 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
-/// Members answered though they are in no configuration; a set has no more than fifty.
+/// Maximum number of peers outside the configuration that can be sent replies. A replica set has at
+/// most 50 members.
 const GUESTS_MAX: usize = 64;
 
-/// Another member.
+/// The outgoing link state for another member.
 pub(super) struct Peer {
     pub(super) node: u64,
     pub(super) host: String,
     pub(super) outbox: Outbox,
-    /// What goes by the link of heartbeats.
+    /// The outbox of the heartbeat link.
     pub(super) heartbeats: Outbox,
     pub(super) has_heartbeat_link: AtomicBool,
-    /// There is reason to try again at once.
+    /// Notified to skip the backoff and reconnect immediately.
     pub(super) hurry: Notify,
     pub(super) connected: AtomicBool,
-    /// Why it could not be reached last, while it cannot be.
+    /// The last connection error, while the peer is unreachable.
     pub(super) failure: Mutex<Option<DialError>>,
-    /// Where it was reached last; asking there needs no name service.
+    /// The address of the last successful connection, for probing without a DNS lookup.
     pub(super) last_address: Mutex<Option<SocketAddr>>,
-    /// In no configuration that we know.
+    /// Whether the peer is absent from the known configuration.
     guest: AtomicBool,
-    /// Its death was reported, and no link with it was established since.
+    /// Whether the peer was reported dead and no link has been established since.
     dead: AtomicBool,
 }
 
@@ -56,7 +57,7 @@ impl Peer {
         }
     }
 
-    /// Puts a message where it gets out soonest.
+    /// Enqueues a message. Heartbeats and votes use the heartbeat link if it is up.
     pub(super) fn send(&self, message: Message) {
         let has_own_link = self.has_heartbeat_link.load(Ordering::Relaxed);
         if has_own_link && message.keeps_alive() {
@@ -66,12 +67,13 @@ impl Peer {
         }
     }
 
-    /// Says whether this is news.
+    /// Marks the peer dead. Returns `false` if it was already marked.
     pub(super) fn found_dead(&self) -> bool {
         !self.dead.swap(true, Ordering::Relaxed)
     }
 
-    /// Two members that each keep a link because the other does would keep them for ever.
+    /// Returns whether to keep the link. A guest's link is dropped when idle; otherwise two guests
+    /// would keep each other's links open forever.
     pub(super) fn is_needed(&self, unneeded_max: Duration) -> bool {
         let unused_for = self.outbox.unused_for().min(self.heartbeats.unused_for());
         !self.is_guest() || unused_for < unneeded_max
@@ -86,7 +88,7 @@ impl Peer {
     }
 }
 
-/// A peer and the task that keeps the link to it.
+/// A peer and the task that maintains the link to it.
 struct Entry {
     peer: Arc<Peer>,
     task: AbortHandle,
@@ -105,7 +107,7 @@ impl Drop for Entry {
     }
 }
 
-/// A connection that a member has open to us.
+/// A connection that a peer has opened to this member.
 struct Arrival {
     host: String,
     superseded: Arc<Notify>,
@@ -114,9 +116,9 @@ struct Arrival {
 #[derive(Default)]
 pub(super) struct Registry {
     entries: RwLock<HashMap<u64, Entry>>,
-    /// The newest of each member. Locked after `entries` when both are.
+    /// The newest incoming connection of each peer. Lock order: after `entries`.
     arrivals: Mutex<HashMap<u64, Arrival>>,
-    /// Nobody is known any more. Changes and is asked under the lock of `entries`.
+    /// Set on shutdown. Read and written under the `entries` lock.
     closed: AtomicBool,
 }
 
@@ -125,7 +127,7 @@ impl Registry {
         self.entries.read().get(&node).map(|entry| entry.peer.clone())
     }
 
-    /// Whether the configuration names this node.
+    /// Returns whether the node is a peer in the configuration.
     pub(super) fn names(&self, node: u64) -> bool {
         self.entries.read().get(&node).is_some_and(|entry| !entry.peer.is_guest())
     }
@@ -134,7 +136,7 @@ impl Registry {
         self.entries.read().values().map(|entry| entry.peer.clone()).collect()
     }
 
-    /// Knows these members; `start` begins to keep a link.
+    /// Replaces the configured peers. `start` spawns the link task for a new peer.
     pub(super) fn set(
         &self,
         wanted: HashMap<u64, String>,
@@ -156,7 +158,8 @@ impl Registry {
         }
     }
 
-    /// Whoever has a connection open to us can be answered, where it says that it is.
+    /// Registers a node with an open incoming connection as a guest at its announced address, so
+    /// that it can be sent replies.
     pub(super) fn guest(
         &self,
         node: u64,
@@ -173,7 +176,7 @@ impl Registry {
         Some(entries.entry(node).or_insert_with(begin).peer.clone())
     }
 
-    /// The address that a connected member announced, if it differs from the one we have.
+    /// Returns the address that a connected peer announced, if it differs from the configured one.
     pub(super) fn other_address(&self, peer: &Peer) -> Option<String> {
         let arrivals = self.arrivals.lock();
         arrivals
@@ -183,7 +186,7 @@ impl Registry {
             .cloned()
     }
 
-    /// Ends what is kept for a guest that nobody has answered for long.
+    /// Removes an idle guest.
     pub(super) fn forget(&self, guest: &Arc<Peer>) {
         let mut entries = self.entries.write();
         if entries.get(&guest.node).is_some_and(|entry| Arc::ptr_eq(&entry.peer, guest)) {
@@ -191,8 +194,8 @@ impl Registry {
         }
     }
 
-    /// A member opened a connection to us. The one before, if it is still there, is of no use: it is
-    /// told so. What is returned is told when this one is not the newest any more.
+    /// Registers an incoming connection and signals the peer's previous one to close. The returned
+    /// `Notify` fires when this connection is superseded in turn.
     pub(super) fn arrived(&self, node: u64, host: &str) -> Arc<Notify> {
         let superseded = Arc::new(Notify::new());
         let arrival = Arrival { host: host.to_owned(), superseded: superseded.clone() };
@@ -202,7 +205,7 @@ impl Registry {
         superseded
     }
 
-    /// A connection to us ended.
+    /// Unregisters an incoming connection, and removes the peer if it is a guest.
     pub(super) fn left(&self, node: u64, superseded: &Arc<Notify>) {
         let mut entries = self.entries.write();
         let mut arrivals = self.arrivals.lock();
@@ -219,7 +222,7 @@ impl Registry {
         self.arrivals.lock().get(&node).map(|arrival| arrival.superseded.clone())
     }
 
-    /// For good: who is told of later is not known either.
+    /// Removes all peers permanently: later additions are ignored.
     pub(super) fn close(&self) {
         let mut entries = self.entries.write();
         self.closed.store(true, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Links over loopback, between members that only write down what they hear.
+//! Tests of peer links over loopback, between stub members that record the messages they receive.
 
 mod delivery;
 mod faults;

@@ -1,9 +1,9 @@
-//! Who opens a link to a member of a set without a key file, or while not all of them have it yet.
+//! Callback verification of peers when the replica set has no key file, or is transitioning to one.
 //!
-//! Owns finding it out where nothing proves it. Whoever can reach the port can speak as any member; but
-//! only a member can be called back at the address that the configuration has for it. Others are called back
-//! where they have called from, so that nobody has this process call hosts of his choice. They are heard where they
-//! ask, and in nothing else.
+//! Without authentication, any client can claim to be a member, but only the real member answers a
+//! callback to its configured address. A node outside the configuration is called back only at the
+//! address it connected from, so it cannot make this process connect to arbitrary hosts. Such a
+//! node may only send messages that change no state.
 
 use super::dial::{self, DialError, MemberStream, Name};
 use super::handshake::{self, HandshakeCall};
@@ -16,16 +16,18 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// What is heard over a link.
+/// The trust level of an incoming link, which decides the messages accepted on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trust {
     Member,
-    /// Its configuration may be an old one that it is to find out about.
+    /// A node outside the configuration, such as a removed member that has yet to learn of its
+    /// removal.
     Stranger,
 }
 
 impl Trust {
-    /// Whether such a message can be heard of anybody: it changes nothing here but that it is answered.
+    /// Returns whether the message is accepted. A non-member may only send messages whose sole
+    /// effect is a reply.
     pub(super) fn allows(self, message: &Message) -> bool {
         match message {
             _ if self == Trust::Member => true,
@@ -36,11 +38,11 @@ impl Trust {
     }
 }
 
-/// The links that this process has opened or is opening, by their nonces.
+/// The nonces of the links that this process has opened or is opening.
 #[derive(Clone, Default)]
 pub(super) struct Openings(Arc<Mutex<Vec<Nonce>>>);
 
-/// A link that this process vouches for while this lives.
+/// A guard that keeps a link's nonce registered, so that callbacks can confirm the link.
 pub(super) struct Opened {
     openings: Openings,
     pub(super) nonce: Nonce,
@@ -64,7 +66,8 @@ impl Drop for Opened {
 }
 
 impl LinksShared {
-    /// What this process can say of a link or a node that it is asked about.
+    /// Answers a verification probe: whether this process opened the link, and whether the node is
+    /// in its configuration.
     pub(super) fn testify(&self, opening: &Opening) -> Testimony {
         Testimony {
             opens: self.openings.contains(&opening.nonce),
@@ -72,9 +75,9 @@ impl LinksShared {
         }
     }
 
-    /// Whether a link may be what its opener says. Whoever knows the key has proven it, and so has who
-    /// came with a certificate where all have one; who belongs to no set yet listens to anybody. `caller` is
-    /// where the link came from.
+    /// Verifies the identity of a link's opener, and returns `None` for an impostor. No callback is
+    /// needed if key file or X.509 authentication is enforced, or if this member has no
+    /// configuration yet. `caller` is the link's source address.
     pub(super) async fn vet(&self, opening: &Opening, caller: Option<IpAddr>) -> Option<Trust> {
         let is_set_up = self.member().is_some_and(|member| member.is_in_configuration());
         let has_proven =
@@ -105,14 +108,14 @@ impl LinksShared {
                 id = 7_100_068,
                 remote,
                 host = opening.host,
-                "A link is refused: the member in whose name it was opened knows nothing of it, or \
-                 does not answer at the address that the configuration has for it"
+                "Rejected a link: the member it claims to be from did not confirm it, or does not \
+                 answer at its configured address"
             );
         }
     }
 
-    /// Connects to where an opener says that it is, if it has called from there. Members may call through a gateway,
-    /// so others are asked about one that names another address.
+    /// Connects to the opener's announced address if it matches the source address. Members may
+    /// connect through NAT, so a different address is allowed if another member confirms the node.
     async fn call_back(
         &self,
         opening: &Opening,
@@ -128,7 +131,8 @@ impl LinksShared {
         dial::encrypt(tls, name.host(), reached?, &self.timing).await
     }
 
-    /// Members may have come while this one was away: those that it knows tell.
+    /// Returns whether a known peer has the node in its configuration. The node may have joined
+    /// while this member was down.
     async fn is_named_elsewhere(&self, opening: &Opening) -> bool {
         let asked = async {
             for peer in self.registry.all() {

@@ -1,8 +1,9 @@
-//! Status, health and metrics over HTTP or HTTPS, on a port of its own: `/`, `/healthz`, `/readyz`, `/metrics`.
+//! The HTTP(S) admin port: status page, health checks and Prometheus metrics at `/`, `/healthz`,
+//! `/readyz` and `/metrics`.
 //!
-//! Owns the listener and its small limits: few connections, small requests, short lives, so that a
-//! scraper gone wild cannot take the server's memory. Reads nothing but what [`AdminSource`] tells,
-//! changes nothing, and answers no other path or method.
+//! Connection count, request size and connection lifetime are limited, so that a misbehaving
+//! scraper cannot exhaust memory. The port is read-only and exposes only what [`AdminSource`]
+//! provides.
 
 mod respond;
 
@@ -25,12 +26,13 @@ use tokio::time;
 use crate::transport::tls::TlsContext;
 use respond::{ResponseDelay, respond, shows_figures};
 
-/// What this port tells about the server.
+/// The server state that the admin port exposes.
 pub(crate) trait AdminSource: Send + Sync + 'static {
-    /// Whether clients should be sent here.
+    /// Checks whether the server is ready for clients.
     ///
     /// # Errors
-    /// Why not, in a few words.
+    ///
+    /// A short reason why it is not.
     fn ready(&self) -> Result<(), String>;
 
     /// Checks that a client may see the status page and the metrics.
@@ -43,21 +45,21 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
         authorization: Option<&str>,
     ) -> Result<(), Duration>;
 
-    /// The page for people, in HTML.
+    /// Renders the HTML status page.
     fn page(&self) -> String;
 
     /// Appends the metrics in Prometheus's text format.
     fn metrics(&self, out: &mut String);
 }
 
-/// The limits of this port.
+/// Resource limits of the admin port.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AdminLimits {
     /// Beyond this, a new connection evicts an old one: idle clients must not lock out a health check.
     pub(crate) connections_max: usize,
-    /// How long a request may take to arrive, a handshake before it, and a connection to stay idle.
+    /// Timeout for the TLS handshake, for receiving a request, and for idle connections.
     pub(crate) request_timeout: Duration,
-    /// How long a connection may live; scrapers open a new one.
+    /// Maximum lifetime of a connection; scrapers reconnect.
     pub(crate) connection_timeout: Duration,
 }
 
@@ -71,11 +73,12 @@ impl Default for AdminLimits {
     }
 }
 
-/// The request line and headers together; hyper refuses less than this.
+/// Maximum size of the request line and headers. This is the smallest value that hyper allows.
 const REQUEST_BYTES_MAX: usize = 8192;
 const HEADERS_MAX: usize = 64;
 
-/// Threads that verify passwords and render figures at one time. Health checks do not wait for them.
+/// Maximum number of threads that verify passwords and render metrics. Health checks do not wait
+/// for them.
 const WORKERS_MAX: usize = 2;
 
 #[derive(Clone)]
@@ -84,19 +87,20 @@ struct Responder {
     workers: Arc<Semaphore>,
 }
 
-/// The bound port.
+/// The listener of the admin port.
 pub(crate) struct AdminServer {
     listener: TcpListener,
     limits: AdminLimits,
-    /// `None` when nothing is encrypted.
+    /// `None` if TLS is disabled.
     tls: Option<Arc<TlsContext>>,
 }
 
 impl AdminServer {
-    /// Binds the address.
+    /// Binds the listener.
     ///
     /// # Errors
-    /// It is taken or not ours.
+    ///
+    /// The address is in use or not local.
     pub(crate) async fn bind(
         address: SocketAddr,
         limits: AdminLimits,
@@ -105,15 +109,16 @@ impl AdminServer {
         Ok(Self { listener: TcpListener::bind(address).await?, limits, tls })
     }
 
-    /// The address with the port that was picked.
+    /// Returns the bound address, including a port that the system chose.
     ///
     /// # Errors
-    /// The socket is gone.
+    ///
+    /// The socket is no longer valid.
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Serves until `stop` is done. Connections that are open then end with their tasks.
+    /// Accepts connections until `stop` completes. Open connections end with their tasks.
     pub(crate) async fn serve(self, source: Arc<dyn AdminSource>, stop: impl Future<Output = ()>) {
         let source = Responder { source, workers: Arc::new(Semaphore::new(WORKERS_MAX)) };
         // Oldest first.
@@ -132,21 +137,22 @@ impl AdminServer {
                         if let Some(victim) = victim(&addresses) {
                             let (_, task) = open.remove(victim);
                             task.abort();
-                            // Its socket is closed before another one is accepted.
+                            // Wait until its socket is closed before accepting another.
                             let _ = task.await;
                         }
                     }
                     let served = greet(stream, self.tls.clone(), source.clone(), self.limits);
                     open.push((remote.ip(), tokio::spawn(served)));
                 }
-                // Out of file descriptors, most likely: trying again at once would spin.
+                // Probably out of file descriptors; retrying immediately would busy-loop.
                 Err(_) => time::sleep(Duration::from_millis(100)).await,
             }
         }
     }
 }
 
-/// The connection to evict: the oldest one of the address that has the most. `addresses` is ordered oldest first.
+/// Returns the connection to evict: the oldest one from the address with the most connections.
+/// `addresses` is ordered oldest first.
 fn victim(addresses: &[IpAddr]) -> Option<usize> {
     let mut counts: HashMap<IpAddr, usize> = HashMap::new();
     for address in addresses {
@@ -156,11 +162,12 @@ fn victim(addresses: &[IpAddr]) -> Option<usize> {
     addresses.iter().position(|address| counts.get(address) == most)
 }
 
-/// What a handshake of TLS begins with, and no request.
+/// The first byte of a TLS handshake, which no HTTP request starts with.
 const TLS_HANDSHAKE: u8 = 22;
 
-/// Serves a reader in the way in which it speaks. Where everybody has to encrypt, those on this machine need
-/// not: nobody else hears them, and a container asks itself whether it is well.
+/// Detects whether the client speaks TLS or plain HTTP, and serves it. Local clients may use plain
+/// HTTP even when TLS is required: their traffic never leaves the machine, and container health
+/// checks rely on it.
 async fn greet(
     stream: TcpStream,
     tls: Option<Arc<TlsContext>>,
@@ -185,14 +192,15 @@ async fn greet(
     }
 }
 
-/// Whether a reader is on this machine. One that asks at an address of its own has the same one: no other machine can,
-/// for the answers to it would never leave this one.
+/// Returns whether the client is on this machine: its address is loopback or equals the address it
+/// connected to. A remote host cannot spoof the latter, since the replies would never leave this
+/// machine.
 fn comes_from_here(remote: Option<SocketAddr>, reached: Option<SocketAddr>) -> bool {
     let address = |end: Option<SocketAddr>| end.map(|end| end.ip().to_canonical());
     address(remote).is_some_and(|remote| remote.is_loopback() || address(reached) == Some(remote))
 }
 
-/// A broken connection concerns nobody but its peer.
+/// Serves HTTP on one connection. Errors affect only that client and are ignored.
 async fn serve_connection<S>(
     stream: S,
     remote: Option<SocketAddr>,
@@ -201,7 +209,7 @@ async fn serve_connection<S>(
 ) where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    // What is told is read from files of the system and of the log, for which no client has to wait.
+    // Responses read system and log files, so they are built on a blocking thread.
     let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
         let Responder { source, workers } = source.clone();
         async move {

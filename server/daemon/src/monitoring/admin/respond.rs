@@ -1,4 +1,4 @@
-//! What is answered to which request. Pure: no socket, no clock.
+//! Request routing for the admin port. Pure: uses no sockets or clocks.
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -14,19 +14,20 @@ use std::time::Duration;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const PAGE: &str = "text/html; charset=utf-8";
-/// The format that every Prometheus reads.
+/// The content type of Prometheus's text exposition format.
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// An extension of a response that must not be sent at once.
+/// A response extension that delays sending the response.
 #[derive(Clone, Copy)]
 pub(super) struct ResponseDelay(pub(super) Duration);
 
-/// Whether a path needs a login and is expensive to answer, unlike the health checks.
+/// Returns whether a path requires authentication and is expensive to render, unlike the health
+/// checks.
 pub(super) fn shows_figures(path: &str) -> bool {
     matches!(path, "/" | "/metrics")
 }
 
-/// Answers a request; its body, if it has one, is not read.
+/// Builds the response to a request, ignoring its body.
 pub(super) fn respond<B>(
     request: &Request<B>,
     remote: Option<SocketAddr>,
@@ -42,12 +43,13 @@ pub(super) fn respond<B>(
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
     }
-    // Whoever only asks whether the server is well has no name.
+    // Health checks need no authentication.
     let said = request.headers().get(AUTHORIZATION).and_then(|said| said.to_str().ok());
     if shows_figures(path)
         && let Err(delay) = source.admit(remote, said)
     {
-        let words = "a user of admin who may run serverStatus\n".to_owned();
+        let words = "Authentication required: log in as a user of the admin database with the \
+             serverStatus privilege\n".to_owned();
         let mut response = text(StatusCode::UNAUTHORIZED, TEXT, words);
         let asks = HeaderValue::from_static("Basic realm=\"quire\", charset=\"UTF-8\"");
         response.headers_mut().insert(WWW_AUTHENTICATE, asks);
@@ -56,7 +58,7 @@ pub(super) fn respond<B>(
     }
     match path {
         "/" => text(StatusCode::OK, PAGE, source.page()),
-        // Whoever answers is alive; whether it is of use is the next path's question.
+        // Any response proves liveness; readiness is reported by `/readyz`.
         "/healthz" => text(StatusCode::OK, TEXT, "ok\n".to_owned()),
         "/readyz" => match source.ready() {
             Ok(()) => text(StatusCode::OK, TEXT, "ok\n".to_owned()),

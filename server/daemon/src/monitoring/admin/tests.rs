@@ -1,4 +1,4 @@
-//! The admin port as a scraper sees it, over real sockets.
+//! Tests of the admin port over real sockets.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -76,12 +76,12 @@ impl Port {
         TcpStream::connect(self.address).await.expect("connected")
     }
 
-    /// The status line, the head and the body.
+    /// Sends a request and returns the status line, headers and body.
     async fn request(&self, head: &str) -> (String, String, String) {
         self.request_as("nobody", head).await
     }
 
-    /// The same of somebody who says this of himself.
+    /// Sends a request with the given `Authorization` header.
     async fn request_as(&self, who: &str, head: &str) -> (String, String, String) {
         let mut stream = self.connect().await;
         let request = format!(
@@ -96,7 +96,7 @@ impl Port {
     }
 }
 
-/// Everything the server sends until it closes; a reset counts as closing.
+/// Reads until the server closes or resets the connection.
 async fn until_closed(stream: &mut TcpStream) -> Vec<u8> {
     let mut bytes = Vec::new();
     let reading = async {
@@ -110,7 +110,7 @@ async fn until_closed(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn every_path_has_its_answer_and_every_other_has_none() {
+async fn routes_return_expected_responses() {
     let port = open(AdminLimits::default()).await;
     let cases = [
         ("GET /healthz", "200 OK", "ok\n"),
@@ -136,7 +136,7 @@ async fn every_path_has_its_answer_and_every_other_has_none() {
 }
 
 #[tokio::test]
-async fn figures_are_for_those_who_are_known_and_health_is_for_everybody() {
+async fn metrics_require_auth_but_health_does_not() {
     let port = open(AdminLimits::default()).await;
     port.source.is_guarded.store(true, Ordering::Relaxed);
     for path in ["GET /", "GET /metrics"] {
@@ -151,7 +151,7 @@ async fn figures_are_for_those_who_are_known_and_health_is_for_everybody() {
 }
 
 #[tokio::test]
-async fn metrics_say_their_format_and_refusals_what_is_allowed() {
+async fn responses_have_content_type_and_allow_headers() {
     let port = open(AdminLimits::default()).await;
     let (_, head, _) = port.request("GET /metrics").await;
     assert!(head.contains("content-type: text/plain; version=0.0.4"), "{head}");
@@ -162,18 +162,18 @@ async fn metrics_say_their_format_and_refusals_what_is_allowed() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_too_large_is_refused() {
+async fn oversized_request_is_rejected() {
     let port = open(AdminLimits::default()).await;
     let mut stream = port.connect().await;
     let request = format!("GET /healthz HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(100_000));
-    // The server may close before it has read all of it.
+    // The server may close the connection before reading the whole request.
     let _ = stream.write_all(request.as_bytes()).await;
     let answer = String::from_utf8_lossy(&until_closed(&mut stream).await).into_owned();
     assert!(!answer.contains("200 OK"), "{answer}");
 }
 
 #[tokio::test]
-async fn a_connection_that_says_nothing_is_closed() {
+async fn incomplete_request_times_out() {
     let limits =
         AdminLimits { request_timeout: Duration::from_millis(50), ..AdminLimits::default() };
     let port = open(limits).await;
@@ -184,7 +184,7 @@ async fn a_connection_that_says_nothing_is_closed() {
 }
 
 #[tokio::test]
-async fn a_handshake_that_goes_no_further_takes_no_place_for_long() {
+async fn stalled_tls_handshake_times_out() {
     let limits =
         AdminLimits { request_timeout: Duration::from_millis(50), ..AdminLimits::default() };
     let tls = certified_by(&TestAuthority::new("authority"));
@@ -194,9 +194,10 @@ async fn a_handshake_that_goes_no_further_takes_no_place_for_long() {
     assert_eq!(until_closed(&mut stream).await, b"");
 }
 
-/// By this a server that has only an address of a network for its pages hears its own `--checkHealth`.
+/// This lets `--checkHealth` reach a server whose admin port is bound only to a non-loopback
+/// address.
 #[test]
-fn who_asks_at_an_address_of_his_own_is_on_this_machine() {
+fn same_source_and_destination_is_local() {
     for (remote, reached, expected) in [
         ("127.0.0.1:5", "127.0.0.1:9", true),
         ("[::ffff:127.0.0.1]:5", "[::1]:9", true),
@@ -207,11 +208,11 @@ fn who_asks_at_an_address_of_his_own_is_on_this_machine() {
         let ends = [remote, reached].map(|end| end.parse().ok());
         assert_eq!(comes_from_here(ends[0], ends[1]), expected, "{remote} at {reached}");
     }
-    assert!(!comes_from_here(None, None), "nobody knows");
+    assert!(!comes_from_here(None, None), "unknown addresses are not local");
 }
 
 #[tokio::test]
-async fn a_connection_does_not_live_for_ever() {
+async fn connection_lifetime_is_limited() {
     let limits =
         AdminLimits { connection_timeout: Duration::from_millis(50), ..AdminLimits::default() };
     let port = open(limits).await;
@@ -220,7 +221,7 @@ async fn a_connection_does_not_live_for_ever() {
 }
 
 #[tokio::test]
-async fn a_connection_beyond_the_limit_evicts_an_idle_one() {
+async fn connection_over_limit_evicts_idle_one() {
     let request_timeout = Duration::from_secs(300);
     let port =
         open(AdminLimits { connections_max: 1, request_timeout, ..AdminLimits::default() }).await;
@@ -233,14 +234,14 @@ async fn a_connection_beyond_the_limit_evicts_an_idle_one() {
 }
 
 #[test]
-fn eviction_picks_the_oldest_connection_of_the_busiest_address() {
+fn eviction_picks_oldest_of_busiest_address() {
     let (probe, flood) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
     assert_eq!(victim(&[probe, flood, flood]), Some(1));
     assert_eq!(victim(&[probe, flood]), Some(0));
 }
 
 #[tokio::test]
-async fn a_taken_address_is_an_error() {
+async fn bind_fails_if_address_in_use() {
     let port = open(AdminLimits::default()).await;
     let error =
         AdminServer::bind(port.address, AdminLimits::default(), None).await.err().expect("taken");

@@ -1,4 +1,5 @@
-//! What this process is and uses, under the names that Prometheus's own clients give it.
+//! Build information and process metrics, under the standard names of Prometheus's client
+//! libraries.
 
 use super::text::Page;
 use crate::process::machine;
@@ -9,7 +10,7 @@ pub(super) fn show(page: &mut Page<'_>, server: &Server) {
     let facts = server.facts();
     page.info(
         "quire_build_info",
-        "What runs here, and which MongoDB clients take it for.",
+        "Quire version, git revision and emulated MongoDB version.",
         &[
             ("version", env!("CARGO_PKG_VERSION")),
             ("revision", facts.git_revision),
@@ -17,18 +18,18 @@ pub(super) fn show(page: &mut Page<'_>, server: &Server) {
         ],
     );
     let since = facts.started_at.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let help = "When the process started, in seconds since 1970.";
+    let help = "Start time of the process, in seconds since the Unix epoch.";
     page.gauge("process_start_time_seconds", help, since.as_secs_f64());
     let used = server.host().process_use();
     let seconds = used.user_micros.saturating_add(used.system_micros) as f64 / 1e6;
-    page.counter("process_cpu_seconds_total", "Time of processors it used.", seconds);
+    page.counter("process_cpu_seconds_total", "Total user and system CPU time, in seconds.", seconds);
     page.gauge("process_threads", "Threads.", used.threads);
     let memory = server.host().memory();
-    page.gauge("process_resident_memory_bytes", "Resident memory.", memory.resident);
-    page.gauge("process_virtual_memory_bytes", "Virtual memory.", memory.virtual_size);
+    page.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", memory.resident);
+    page.gauge("process_virtual_memory_bytes", "Virtual memory size in bytes.", memory.virtual_size);
     let (open, most) = machine::descriptors();
     page.gauge("process_open_fds", "Open file descriptors.", open);
     if let Some(most) = most {
-        page.gauge("process_max_fds", "The most it may have open.", most);
+        page.gauge("process_max_fds", "Maximum number of open file descriptors.", most);
     }
 }

@@ -1,4 +1,4 @@
-//! What a member tells of its set.
+//! Replica set metrics for Prometheus.
 
 use super::text::Page;
 use crate::monitoring::oplog_window::OplogWindow;
@@ -7,35 +7,36 @@ use quire_replset::set::{MemberStats, ReplicaSetStats};
 
 pub(super) fn show(page: &mut Page<'_>, set: &ReplicaSetStats, window: Option<OplogWindow>) {
     let name = "quire_replica_set_state";
-    page.gauge(name, "The member's state, by MongoDB's numbers.", set.state.number());
+    page.gauge(name, "State of this member, as MongoDB's numeric code.", set.state.number());
     let is_primary = u8::from(set.state == MemberState::Primary);
-    page.gauge("quire_replica_set_is_primary", "1 on a primary.", is_primary);
+    page.gauge("quire_replica_set_is_primary", "1 if this member is primary, otherwise 0.", is_primary);
     let is_writable = u8::from(set.is_writable);
-    page.gauge("quire_replica_set_is_writable", "1 while it takes writes.", is_writable);
-    page.gauge("quire_replica_set_term", "The term it knows of.", set.term);
-    page.gauge("quire_log_committed_index", "The newest committed entry.", set.committed);
+    page.gauge("quire_replica_set_is_writable", "1 if this member accepts writes, otherwise 0.", is_writable);
+    page.gauge("quire_replica_set_term", "Latest election term known to this member.", set.term);
+    page.gauge("quire_log_committed_index", "Index of the last committed log entry.", set.committed);
     if let Some(window) = window {
         let help =
-            "Between the oldest and the newest entry of the oplog: how long a member may be away.";
+            "Time between the oldest and newest oplog entries, which bounds how long a member can \
+             be offline and still catch up.";
         page.gauge("quire_oplog_window_seconds", help, window.seconds());
     }
     let name = "quire_replica_set_member_up";
-    page.describe(name, "gauge", "1 while a member is heard of.");
+    page.describe(name, "gauge", "1 if the member is reachable, otherwise 0.");
     for member in &set.members {
         page.labelled(name, "member", &member.host.to_string(), u64::from(member.is_up));
     }
     let name = "quire_replica_set_member_lag_seconds";
-    let help = "How far a member is behind the newest entry that this one has heard of.";
+    let help = "Replication lag of the member, relative to the newest entry known to this member.";
     by_member(page, set, name, help, |member| set.lag_seconds(member).map(u64::from));
     let name = "quire_replica_set_member_durable_index";
-    let help = "The newest entry on a member's disk, as the primary knows.";
+    let help = "Index of the member's last durable log entry, as known to the primary.";
     by_member(page, set, name, help, |member| member.durable);
     let name = "quire_replica_set_member_applied_index";
-    let help = "The newest entry a member has applied, as the primary knows.";
+    let help = "Index of the member's last applied log entry, as known to the primary.";
     by_member(page, set, name, help, |member| member.applied);
 }
 
-/// What a member cannot know of another is left out, rather than shown as nothing.
+/// Writes a gauge per member, omitting unknown values rather than reporting zero.
 fn by_member(
     page: &mut Page<'_>,
     set: &ReplicaSetStats,

@@ -1,10 +1,10 @@
-//! Prometheus's text format.
+//! A writer for Prometheus's text exposition format.
 
 use quire_telemetry::counters::{LATENCY_BOUNDS_MICROS, Latency};
 use std::fmt::{self, Display, Write};
 use std::sync::atomic::Ordering;
 
-/// The page under construction.
+/// The metrics response being built.
 pub(super) struct Page<'a> {
     pub(super) out: &'a mut String,
 }
@@ -28,7 +28,7 @@ impl Page<'_> {
         let _ = writeln!(self.out, "{name}{{{label}=\"{}\"}} {number}", Label(value));
     }
 
-    /// A metric that says what it has to say in its labels.
+    /// Writes an info metric: a constant 1 with the data in its labels.
     pub(super) fn info(&mut self, name: &str, help: &str, labels: &[(&str, &str)]) {
         self.describe(name, "gauge", help);
         let labels = labels.iter().map(|(label, value)| format!("{label}=\"{}\"", Label(value)));
@@ -51,7 +51,7 @@ impl Page<'_> {
     }
 }
 
-/// The value of a label, which cannot end before its end.
+/// A label value, escaped on output.
 struct Label<'a>(&'a str);
 
 impl Display for Label<'_> {
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_value_ends_its_label() {
+    fn label_values_are_escaped() {
         let mut out = String::new();
         Page { out: &mut out }.labelled("up", "member", "a\"} 1\n\\", 2);
         assert_eq!(out, "up{member=\"a\\\"} 1\\n\\\\\"} 2\n");

@@ -1,4 +1,4 @@
-//! The plots of the last minutes, drawn in the page itself: nothing is loaded from anywhere.
+//! Inline SVG plots of recent metrics for the status page. They load no external resources.
 
 use super::words::Bytes;
 use crate::monitoring::history::{self, ServerSample};
@@ -7,17 +7,17 @@ use std::fmt::{self, Display, Formatter};
 const WIDTH: f64 = 260.0;
 const HEIGHT: f64 = 48.0;
 
-/// All plots; a server that was just started has none.
+/// Renders all plots. A plot needs at least two samples.
 pub(super) fn show(out: &mut Formatter<'_>, samples: &[ServerSample]) -> fmt::Result {
     let count = |n: f64| format!("{n:.1}");
     let operations = history::rates(samples, |sample| sample.operations);
-    plot(out, "Operations a second", &operations, count)?;
+    plot(out, "Operations per second", &operations, count)?;
     let slow = history::rates(samples, |sample| sample.slow);
-    plot(out, "Slow operations a second", &slow, count)?;
+    plot(out, "Slow operations per second", &slow, count)?;
     let resident: Vec<f64> = samples.iter().map(|sample| sample.resident_bytes as f64).collect();
     plot(out, "Memory", &resident, |bytes| Bytes(bytes as u64).to_string())?;
     let lag: Vec<f64> = samples.iter().filter_map(|s| s.lag_seconds).map(f64::from).collect();
-    plot(out, "Lag of the last member", &lag, |seconds| format!("{seconds} s"))
+    plot(out, "Maximum replication lag", &lag, |seconds| format!("{seconds} s"))
 }
 
 fn plot(
@@ -31,14 +31,14 @@ fn plot(
     let (now, at_most) = (tell(*now), tell(most));
     writeln!(
         out,
-        "<figure><figcaption>{name}: <b>{now}</b>, at most {at_most}</figcaption>\
-         <svg width=\"{WIDTH}\" height=\"{HEIGHT}\" role=\"img\" aria-label=\"{name}\">\
-         <polyline points=\"{}\"/></svg></figure>",
+        "<figure><figcaption>{name}: <b>{now}</b>, peak {at_most}</figcaption><svg \
+         width=\"{WIDTH}\" height=\"{HEIGHT}\" role=\"img\" aria-label=\"{name}\"><polyline \
+         points=\"{}\"/></svg></figure>",
         Line { values, most }
     )
 }
 
-/// The points of a line, from the left edge to the right one.
+/// Formats values as the points of an SVG polyline that spans the plot's width.
 struct Line<'a> {
     values: &'a [f64],
     most: f64,
@@ -47,7 +47,7 @@ struct Line<'a> {
 impl Display for Line<'_> {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
         let steps = self.values.len().saturating_sub(1).max(1) as f64;
-        // The line is two wide, and all of it is to be seen.
+        // Leave a margin so that the 2-pixel stroke is not clipped.
         let (top, height) = (1.0, HEIGHT - 2.0);
         let scale = if self.most > 0.0 { height / self.most } else { 0.0 };
         for (n, value) in self.values.iter().enumerate() {

@@ -51,7 +51,7 @@ fn holds(page: &StatusPage<'_>, expected: &[&str]) {
 }
 
 #[test]
-fn a_standalone_says_how_it_is() {
+fn standalone_page_shows_server_status() {
     let shown = page("host:27017", None);
     holds(
         &shown,
@@ -70,7 +70,7 @@ fn a_standalone_says_how_it_is() {
 }
 
 #[test]
-fn a_member_shows_its_set_as_it_sees_it() {
+fn member_page_shows_replica_set() {
     let mut own = member("one", MemberState::Secondary, 1_700_000_000);
     own.is_self = true;
     let others =
@@ -84,7 +84,8 @@ fn a_member_shows_its_set_as_it_sees_it() {
             "<td>a &amp; b</td>",
             "<td>no: it &lt;rests&gt;</td>",
             "<td>last 12, committed 11</td>",
-            "<tr><td>one:27017 (this one)</td><td>SECONDARY</td><td>1 s</td><td>2023-11-14T22:13:20.000+00:00<",
+            "<tr><td>one:27017 (self)</td><td>SECONDARY</td><td>1 \
+             s</td><td>2023-11-14T22:13:20.000+00:00<",
             "<tr><td>two:27017</td><td>PRIMARY</td><td>0 s</td><td>2023-11-14T22:13:21.000+00:00</td></tr>",
             "<tr><td>three:27017</td><td>not reachable</td><td>unknown</td><td>unknown</td></tr>",
         ],
@@ -92,7 +93,7 @@ fn a_member_shows_its_set_as_it_sees_it() {
 }
 
 #[test]
-fn nothing_from_outside_becomes_markup() {
+fn external_text_is_escaped() {
     let figures = set(vec![member("<b>'\"&", MemberState::Primary, 1)]);
     let text = page("<script>", Some(&figures)).to_string();
     assert!(!text.contains("<script>") && !text.contains("<b>"), "{text}");
@@ -100,12 +101,12 @@ fn nothing_from_outside_becomes_markup() {
 }
 
 #[test]
-fn a_member_without_a_configuration_says_so() {
+fn page_reports_missing_configuration() {
     holds(&page("one:27017", Some(&set(Vec::new()))), &["no configuration yet"]);
 }
 
 #[test]
-fn the_last_minutes_are_drawn_in_the_page_itself() {
+fn recent_samples_are_plotted_inline() {
     let began = Instant::now();
     let sample = |seconds: u64, operations: u64| ServerSample {
         at: began + Duration::from_secs(seconds),
@@ -120,8 +121,8 @@ fn the_last_minutes_are_drawn_in_the_page_itself() {
     holds(
         &shown,
         &[
-            "<td>2.0 a second, 40 in all</td>",
-            "Operations a second: <b>2.0</b>, at most 4.0<",
+            "<td>2.0 per second, 40 total</td>",
+            "Operations per second: <b>2.0</b>, peak 4.0<",
             "<polyline points=\"0.0,1.0 260.0,24.0 \"/>",
             "Memory: <b>3.0 MB</b>",
         ],

@@ -1,9 +1,9 @@
-//! Values as people read them, and as a page may hold them.
+//! Formatting of durations, sizes and HTML-escaped text for the status page.
 
 use std::fmt::{self, Display, Write};
 use std::time::Duration;
 
-/// A duration to the second.
+/// Displays a duration as days, hours, minutes and seconds.
 pub(super) struct Lasting(pub(super) Duration);
 
 impl Display for Lasting {
@@ -17,7 +17,7 @@ impl Display for Lasting {
     }
 }
 
-/// Bytes in the largest unit of which there is one.
+/// Displays a size in the largest unit that fits.
 pub(super) struct Bytes(pub(super) u64);
 
 impl Display for Bytes {
@@ -31,7 +31,7 @@ impl Display for Bytes {
     }
 }
 
-/// Text that cannot end the element or the attribute it stands in.
+/// Displays text with HTML escaping, for use in an element or attribute.
 pub(super) struct Escaped<'a>(pub(super) &'a str);
 
 impl Display for Escaped<'_> {

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
 
-/// A client's end, and what becomes of the connection.
+/// Serves a connection over a socket pair. Returns the client's socket and the serving task.
 fn connected(rig: &Rig) -> (UnixStream, JoinHandle<Ended>) {
     let (near, far) = UnixStream::pair().expect("a pair of sockets");
     let connection = ServedConnection::new(
@@ -36,7 +36,7 @@ fn message(command: &Document) -> Vec<u8> {
     out
 }
 
-/// The answer to a message; `None` when the connection was closed instead.
+/// Sends a message and returns the reply, or `None` if the connection was closed instead.
 async fn answer(client: &mut UnixStream, message: &[u8]) -> Option<Document> {
     client.write_all(message).await.ok()?;
     let mut frames = FrameBuffer::new();
@@ -56,7 +56,7 @@ fn long_hello(bytes: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_stranger_says_little_and_has_nothing_decompressed() {
+async fn pre_auth_messages_are_small_and_uncompressed() {
     let rig = Rig::guarded(&[]);
     let (mut client, _) = connected(&rig);
     assert!(answer(&mut client, &long_hello(10_000)).await.is_some());
@@ -73,16 +73,16 @@ async fn a_stranger_says_little_and_has_nothing_decompressed() {
     let ended = served.await.expect("no panic");
     assert!(matches!(ended, Ended::ProtocolBroken(Violation::Compressor(_))), "{ended:?}");
 
-    // And whoever is known may do all of it.
+    // An authenticated client has neither restriction.
     rig.client.login.enter_as_server();
     let (mut client, _) = connected(&rig);
     assert!(answer(&mut client, &long_hello(20_000)).await.is_some());
     assert!(answer(&mut client, &compressed).await.is_some());
 }
 
-/// The token of an identity provider names every group of its owner.
+/// An OIDC token can be large, because it lists all of its user's groups.
 #[tokio::test]
-async fn a_login_may_be_longer_than_all_else_that_a_stranger_says() {
+async fn login_may_exceed_pre_auth_limit() {
     let rig = Rig::guarded(&[]);
     let start = || doc! { "saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": "" };
     let handshake = || doc! { "hello": 1, "speculativeAuthenticate": start() };
@@ -102,11 +102,11 @@ async fn a_login_may_be_longer_than_all_else_that_a_stranger_says() {
 }
 
 #[tokio::test]
-async fn a_stranger_that_says_nothing_is_let_go() {
+async fn idle_unauthenticated_client_is_disconnected() {
     let rig = Rig::guarded(&[]);
     rig.server.parameters().set("quirePreAuthSilenceSecs", 1.into());
     let (mut client, served) = connected(&rig);
-    // Half a message is none.
+    // A partial message does not count as activity.
     client.write_all(&long_hello(100)[..50]).await.expect("written");
     assert!(matches!(served.await.expect("no panic"), Ended::SaysNothing));
 }

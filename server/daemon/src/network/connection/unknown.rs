@@ -1,7 +1,7 @@
-//! Requests of a client that nobody knows yet.
+//! Reads requests from unauthenticated clients, under strict size limits.
 //!
-//! Owns how its logins are taken in, which may be longer than all else that it says: by turns, so that all such clients
-//! together have little beyond the few kilobytes that each has for itself.
+//! A login message may exceed the normal limit. Such messages need a permit, so that
+//! unauthenticated clients together use little memory beyond a few kilobytes each.
 
 use super::{Ended, ServedConnection};
 use crate::transport::socket::Socket;
@@ -10,14 +10,14 @@ use quire_security::access::{StrangerBounds, is_login};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Long logins that are on their way or carried out at one time.
+/// Limits the large login messages that are being received or executed at once.
 static LONG_LOGINS: Semaphore = Semaphore::const_new(128);
 
-/// How long one may be on its way while others wait for its turn.
+/// How long a large login may take to arrive while it holds a permit.
 const ARRIVAL_MAX: Duration = Duration::from_secs(10);
 
 impl<S: Socket> ServedConnection<S> {
-    /// The next request, if it stays within these bounds.
+    /// Reads the next request, enforcing the pre-authentication limits.
     pub(super) async fn request_of_stranger(
         &mut self,
         bounds: StrangerBounds,
@@ -28,7 +28,7 @@ impl<S: Socket> ServedConnection<S> {
             ..self.limits()
         };
         let next = self.request_within(limits).await;
-        // Told by its first bytes: no more of it has been read.
+        // The length comes from the header; the rest of the message has not been read.
         let Err(Ended::ProtocolBroken(Violation::Length { length, .. })) = next else {
             return next;
         };
@@ -38,7 +38,7 @@ impl<S: Socket> ServedConnection<S> {
         if !may_be_login {
             return next;
         }
-        // Nobody closes it.
+        // The semaphore is never closed.
         let Ok(turn) = LONG_LOGINS.acquire().await else { return next };
         let limits = DecodeLimits { message_bytes_max: bounds.login_bytes_max, ..limits };
         let arriving = tokio::time::timeout(ARRIVAL_MAX, self.request_within(limits));

@@ -1,4 +1,4 @@
-//! What `hostInfo` shows of the machine, as Linux tells it.
+//! The `hostInfo` document, built from Linux's `/proc` and `/sys`.
 
 use super::{descriptors, host_name, memory_bytes, memory_total_mib};
 use quire_bson::{Document, doc};
@@ -50,7 +50,7 @@ fn extra(kernel: String, processors: Processors) -> Document {
 }
 
 struct Processors {
-    /// That this process may use.
+    /// Logical CPUs available to this process.
     cores: usize,
     physical_cores: usize,
     sockets: usize,
@@ -59,7 +59,8 @@ struct Processors {
 }
 
 impl Processors {
-    /// Not every architecture tells which processors share a core or a socket; then none do.
+    /// Reads `/proc/cpuinfo`. Where it has no topology fields, assumes one socket and one logical
+    /// CPU per core.
     fn read() -> Processors {
         let told = read_to_string("/proc/cpuinfo").unwrap_or_default();
         let value = |of: &str, name: &str| {
@@ -97,7 +98,7 @@ fn numa_nodes() -> usize {
     names.filter(|name| name.to_str().is_some_and(is_node)).count().max(1)
 }
 
-/// The version of the C library that this process runs with, which says so nowhere but in its file.
+/// Returns the version of the loaded C library, found by searching its file for the version string.
 fn libc_version() -> Option<String> {
     const BEFORE: &[u8] = b"release version ";
     let maps = read_to_string("/proc/self/maps").ok()?;
@@ -124,7 +125,7 @@ mod tests {
     use quire_bson::Bson;
 
     #[test]
-    fn a_machine_has_at_least_one_of_everything() {
+    fn host_info_counts_are_positive() {
         let info = host_info();
         for (part, names) in [
             ("system", &["numCores", "numPhysicalCores", "numCpuSockets", "numNumaNodes"][..]),

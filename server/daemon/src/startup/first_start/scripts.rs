@@ -1,7 +1,6 @@
-//! The scripts that set up a new server.
+//! Init scripts for a new server.
 //!
-//! Owns which files they are, and the thread on which they run one after the other. The first that fails is the
-//! last.
+//! The `.js` files run in order on a dedicated thread, stopping at the first failure.
 
 use super::own_client;
 use crate::process::shutdown::Shutdown;
@@ -19,19 +18,21 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-/// The stack of their thread: what the engine may use of it, and the server's own share below.
+/// Stack size of the script thread: the JavaScript engine's limit plus room for the server's own
+/// frames.
 const STACK_BYTES: usize = 4 << 20;
 
-/// Names with their texts, in the order in which they run: that of their names.
+/// The name and source of each script, sorted by name, which is the execution order.
 #[derive(Debug)]
 pub(super) struct InitScripts {
     files: Vec<(String, String)>,
-    /// With which each begins.
+    /// The initial database of each script.
     database: String,
 }
 
 impl InitScripts {
-    /// Reads them all, so that what cannot be read or run is known before anything is done.
+    /// Reads all scripts up front, so that unreadable or unsupported files are detected before any
+    /// runs.
     pub(super) fn read(first: &FirstStart) -> Result<InitScripts, String> {
         let directory = first.scripts.as_deref().filter(|directory| directory.exists());
         let files = directory.map(read_directory).transpose()?.unwrap_or_default();
@@ -56,7 +57,7 @@ fn read_directory(directory: &Path) -> Result<Vec<(String, String)>, String> {
             }
             Some("sh") => {
                 return Err(format!(
-                    "{}: there is no shell here that could run it; write it as a .js for mongosh",
+                    "{}: shell scripts are not supported; rewrite it as a mongosh .js script",
                     path.display()
                 ));
             }
@@ -64,7 +65,7 @@ fn read_directory(directory: &Path) -> Result<Vec<(String, String)>, String> {
                 target: "CONTROL",
                 id = 7_100_105,
                 file = name,
-                "A file among the scripts for a new server is none, and ignored"
+                "Ignoring a file in the init script directory that is not a .js script"
             ),
         }
     }
@@ -72,7 +73,7 @@ fn read_directory(directory: &Path) -> Result<Vec<(String, String)>, String> {
     Ok(files)
 }
 
-/// Runs them all on a thread of their own, which they block while their commands run.
+/// Runs all scripts on a dedicated thread, which blocks while their commands execute.
 pub(super) async fn run(
     server: &Arc<Server>,
     shutdown: &Arc<Shutdown>,
@@ -83,12 +84,12 @@ pub(super) async fn run(
     let ending = shutdown.clone();
     let check: Check = Arc::new(move || match ending.has_begun() {
         false => Ok(()),
-        true => Err(CommandError::new(Code::InterruptedAtShutdown, "the server goes down")),
+        true => Err(CommandError::new(Code::InterruptedAtShutdown, "the server is shutting down")),
     });
     let work = move || drop(answer.send(run_all(&server, &runtime, &scripts, &check)));
     let thread = std::thread::Builder::new().name("script".to_owned()).stack_size(STACK_BYTES);
-    thread.spawn(work).map_err(|error| format!("no thread for scripts: {error}"))?;
-    answered.await.map_err(|_| "the thread of the scripts gave up".to_owned())?
+    thread.spawn(work).map_err(|error| format!("failed to start the init script thread: {error}"))?;
+    answered.await.map_err(|_| "the init script thread terminated unexpectedly".to_owned())?
 }
 
 fn run_all(
@@ -102,7 +103,7 @@ fn run_all(
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect();
     for (name, source) in &scripts.files {
-        tracing::info!(target: "CONTROL", id = 7_100_106, script = name, "Running a script");
+        tracing::info!(target: "CONTROL", id = 7_100_106, script = name, "Running init script");
         let database = &scripts.database;
         let script = ShellScript { name, source, database, environment: &environment };
         let ran = script.run(&server.workspace().memory, check.clone(), &run);
@@ -130,7 +131,7 @@ mod tests {
     use std::fs::write;
 
     #[test]
-    fn scripts_run_in_the_order_of_their_names_and_what_cannot_run_is_refused() {
+    fn scripts_are_sorted_and_shell_scripts_rejected() {
         let directory = tempfile::tempdir().expect("a directory");
         let place = |name: &str| directory.path().join(name);
         let read = || {
@@ -144,6 +145,6 @@ mod tests {
         let files = read().expect("scripts").files;
         assert_eq!(files.iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["a.js", "b.js"]);
         write(place("c.sh"), "mongosh").expect("written");
-        assert!(read().expect_err("no shell").contains("c.sh"));
+        assert!(read().expect_err("shell scripts are rejected").contains("c.sh"));
     }
 }

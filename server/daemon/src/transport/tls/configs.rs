@@ -1,7 +1,7 @@
-//! What the files of certificates say, ready for use.
+//! Builds the rustls server and client configurations from the TLS settings.
 //!
-//! Owns from which setting each end of a connection takes what. All files are read before anything is in
-//! force, so that one that cannot be used changes nothing.
+//! All files are read before a configuration takes effect, so an invalid file leaves the current
+//! one unchanged.
 
 use super::membership::ClusterSubject;
 use super::pem_files::{self, CertifiedParts, unusable};
@@ -22,25 +22,27 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion
 use std::path::Path;
 use std::sync::Arc;
 
-/// Both ends of TLS as they are in force.
+/// The server-side and client-side TLS configurations currently in use.
 pub(super) struct TlsConfigs {
-    /// Towards clients, and members that connect to this one.
+    /// For incoming connections from clients and members.
     pub(super) server: Arc<ServerConfig>,
-    /// Towards whoever reads the status page, and has no certificate for that.
+    /// For the admin HTTP port, which does not request client certificates.
     pub(super) pages: Arc<ServerConfig>,
-    /// Towards members that this one connects to.
+    /// For outgoing connections to members.
     pub(super) client: Arc<ClientConfig>,
     pub(super) presented: Arc<OwnCertificate>,
-    /// Of the servers that this one connects to, and mostly its own.
+    /// The CAs trusted for outgoing connections. They usually include the issuer of this server's
+    /// certificate.
     pub(super) authorities: Authorities,
-    /// `None` where clients are not asked for certificates.
+    /// `None` if client certificates are not requested.
     clients: Option<Arc<ClientVerifier>>,
-    /// What the certificates of members have in common; `None` where they are not known by that.
+    /// The subject attributes that identify member certificates. `None` unless X.509 cluster
+    /// authentication is accepted.
     members: Option<ClusterSubject>,
 }
 
 impl TlsConfigs {
-    /// Reads everything that the settings name.
+    /// Reads all configured certificate, key and CRL files.
     pub(super) fn read(
         settings: &TlsSettings,
         trusts_system: bool,
@@ -74,7 +76,8 @@ impl TlsConfigs {
         let members = ClusterSubject::shown_by(&member.0);
         if cluster_auth.believes_certificates() && members.is_none() {
             let file = settings.member_certificate.as_ref().unwrap_or(&settings.certificate);
-            let why = "its subject has neither O, OU nor DC, by which members know each other";
+            let why = "the certificate subject has no O, OU or DC attribute, which X.509 cluster \
+                 authentication requires";
             return Err(unusable(&file.path, why));
         }
         let verifier = member_verifier(settings, &provider, authorities.clone(), revocations)?;
@@ -93,13 +96,13 @@ impl TlsConfigs {
         })
     }
 
-    /// Whether a certificate that somebody vouches for is that of a member.
+    /// Returns whether an already verified certificate chain belongs to a member.
     pub(super) fn is_of_member(&self, chain: &[CertificateDer<'_>]) -> bool {
         self.members.is_some() && ClusterSubject::shown_by(chain) == self.members
     }
 
-    /// Whom the certificate of a client names, if somebody vouches for it. Those that nobody vouches for
-    /// are good for a connection at most.
+    /// Returns the identity in a client's certificate if a trusted CA issued it. An untrusted
+    /// certificate may be allowed to connect, but never to authenticate.
     pub(super) fn named_by(&self, chain: &[CertificateDer<'_>]) -> Option<ClientCertificate> {
         let (certificate, between) = chain.split_first()?;
         let clients = self.clients.as_ref()?;
@@ -107,7 +110,8 @@ impl TlsConfigs {
             clients.vouches_for(certificate, between, UnixTime::now()).ok()?;
         }
         let read = X509Certificate::read(certificate)?;
-        // Whoever shortens the handshake by an earlier one is not looked at again, and its time may have passed.
+        // A resumed session skips certificate verification, and the certificate may have expired
+        // since.
         if !holds_at(read.holds, UnixTime::now()) {
             return None;
         }
@@ -138,7 +142,7 @@ fn check_holds(certificates: &[CertificateDer<'_>], path: &Path) -> Result<(), S
     match certificates.first().and_then(certificate_times) {
         Some(times) if holds_at(times, UnixTime::now()) => Ok(()),
         Some(_) => Err(unusable(path, "The provided SSL certificate is expired or not yet valid.")),
-        None => Err(unusable(path, "its first certificate is none")),
+        None => Err(unusable(path, "the first certificate is not a valid X.509 certificate")),
     }
 }
 
@@ -162,7 +166,7 @@ fn client_verifier(
         true => strict,
         false => strict.allow_unauthenticated(),
     };
-    let strict = strict.build().map_err(|error| format!("cannot use the authorities: {error}"))?;
+    let strict = strict.build().map_err(|error| format!("cannot use the CA certificates: {error}"))?;
     Ok(ClientVerifier { strict, authorities, takes_any: settings.takes_any_certificate })
 }
 
@@ -177,7 +181,7 @@ fn member_verifier(
         .only_check_end_entity_revocation()
         .enforce_revocation_expiration()
         .build()
-        .map_err(|error| format!("cannot use the authorities: {error}"))?;
+        .map_err(|error| format!("cannot use the CA certificates: {error}"))?;
     Ok(MemberVerifier {
         strict,
         authorities,
@@ -209,7 +213,8 @@ fn server_config(
         None => builder.with_no_client_auth(),
     };
     let mut config = builder.with_cert_resolver(presented.clone());
-    // Clients keep what makes their next handshake short; the server has nothing to remember.
+    // Stateless session resumption: clients store the session tickets, and the server stores
+    // nothing.
     config.ticketer = Ticketer::new().map_err(|error| error.to_string())?;
     config.send_tls13_tickets = 1;
     Ok(Arc::new(config))
@@ -227,6 +232,6 @@ fn client_config(
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_auth_cert(certificates, key)
-        .map_err(|error| format!("cannot use the certificate for other members: {error}"))?;
+        .map_err(|error| format!("cannot use the member certificate: {error}"))?;
     Ok(Arc::new(config))
 }

@@ -1,6 +1,5 @@
-//! Certificates come to their end.
-//!
-//! Owns telling operators in time that this server's does: from that moment on nobody gets in.
+//! Warns operators before the server's TLS certificate expires, after which clients can no longer
+//! connect.
 
 use super::TlsContext;
 use quire_request::encryption::TlsHost;
@@ -9,10 +8,10 @@ use std::time::{Duration, SystemTime};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// From how many days before its end on a certificate is spoken of.
+/// Number of days before expiry at which the warnings start.
 const DAYS_BEFORE: i64 = 30;
 
-/// Tells of it every day.
+/// Checks the certificate once a day and logs a warning if it expires soon.
 pub(crate) async fn watch_expiry(tls: Arc<TlsContext>) {
     loop {
         let days = days_left(tls.status().expires_millis, SystemTime::now());
@@ -22,7 +21,7 @@ pub(crate) async fn watch_expiry(tls: Arc<TlsContext>) {
                 id = 23_785,
                 tag = "startupWarnings",
                 days,
-                "The server's certificate will expire soon; put another one in its file and run \
+                "The server's certificate will expire soon; replace the certificate file and run \
                  rotateCertificates"
             );
         }
@@ -30,7 +29,7 @@ pub(crate) async fn watch_expiry(tls: Arc<TlsContext>) {
     }
 }
 
-/// Whole days until a moment, below zero behind it.
+/// Returns the whole days until expiry; negative after it.
 fn days_left(expires_millis: i64, now: SystemTime) -> i64 {
     let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
@@ -44,7 +43,7 @@ mod tests {
     use std::time::{Duration, SystemTime};
 
     #[test]
-    fn days_are_counted_down_to_the_end_and_beyond() {
+    fn days_left_turns_negative_after_expiry() {
         let now = SystemTime::UNIX_EPOCH + 100 * DAY;
         let end = |days: u64| {
             i64::try_from((DAY * 100 + Duration::from_secs(1)).as_millis()).unwrap()

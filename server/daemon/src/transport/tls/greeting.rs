@@ -1,12 +1,11 @@
-//! Whether a client encrypts: its first bytes tell.
-//!
-//! Owns reading them, and no more than it takes to tell.
+//! Detects from a connection's first bytes whether the client uses TLS, reading as few bytes as
+//! possible.
 
 use quire_protocol::{TELLING_BYTES, begins_tls};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// The first bytes of a connection, as many as had to be read.
+/// The bytes that were read from a connection to detect TLS.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FirstBytes {
     bytes: [u8; TELLING_BYTES],
@@ -15,7 +14,7 @@ pub(crate) struct FirstBytes {
 }
 
 impl FirstBytes {
-    /// Reads until it can be told. Waits for as long as the client is silent.
+    /// Reads until the protocol is known. Has no timeout.
     pub(crate) async fn read<S: AsyncRead + Unpin>(socket: &mut S) -> io::Result<FirstBytes> {
         let mut first = FirstBytes::default();
         loop {
@@ -43,12 +42,12 @@ mod tests {
     use tokio::io::AsyncWriteExt;
 
     #[tokio::test]
-    async fn as_many_bytes_are_read_as_tell_it_however_they_come() {
+    async fn detects_tls_from_fragmented_input() {
         let hello = [22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3, 7, 7];
         let (mut client, mut served) = tokio::io::duplex(64);
         let reading = tokio::spawn(async move { FirstBytes::read(&mut served).await });
         for byte in hello {
-            // The last ones are for whoever shakes hands, and nobody may be there to take them.
+            // The reader stops once it has detected TLS, so the last writes may fail.
             let _ = client.write_all(&[byte]).await;
             tokio::task::yield_now().await;
         }
@@ -56,6 +55,6 @@ mod tests {
         assert_eq!((first.bytes(), first.encrypts), (&hello[..10], true));
         let plain = FirstBytes::read(&mut &b"GET /"[..]).await.expect("enough");
         assert!(!plain.encrypts);
-        assert!(FirstBytes::read(&mut &hello[..4]).await.is_err(), "it has left");
+        assert!(FirstBytes::read(&mut &hello[..4]).await.is_err(), "the client disconnected early");
     }
 }

@@ -1,6 +1,6 @@
-//! What is read of the other end before the handshake with it is over.
+//! Limits the bytes read from a peer during the TLS handshake.
 //!
-//! Owns that bound. Nobody knows by then who it is, and half a message of a handshake is kept until all of it is there.
+//! The peer is not yet authenticated, and incomplete handshake messages are buffered in memory.
 
 use crate::transport::socket::Socket;
 use std::io::{self, IoSlice};
@@ -8,13 +8,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Several times what a certificate takes together with those between it and its authority.
+/// Several times the size of a typical certificate chain.
 const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
 
-/// A socket on which no more is read than a handshake takes, until there was one.
+/// A socket that limits the number of bytes read until the TLS handshake completes.
 pub(crate) struct HandshakeSocket<S> {
     socket: S,
-    /// What may still be read.
     bytes_left: usize,
 }
 
@@ -23,7 +22,7 @@ impl<S> HandshakeSocket<S> {
         HandshakeSocket { socket, bytes_left: HANDSHAKE_BYTES_MAX }
     }
 
-    /// The handshake is over, and the other end may say as much as it likes.
+    /// Removes the limit after the handshake.
     pub(super) fn open(&mut self) {
         self.bytes_left = usize::MAX;
     }
@@ -40,7 +39,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for HandshakeSocket<S> {
             return Pin::new(socket).poll_read(cx, buffer);
         }
         if *bytes_left == 0 {
-            let words = format!("a handshake takes more than {HANDSHAKE_BYTES_MAX} bytes");
+            let words = format!("the TLS handshake exceeds {HANDSHAKE_BYTES_MAX} bytes");
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, words)));
         }
         let before = buffer.filled().len();

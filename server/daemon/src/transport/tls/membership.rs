@@ -1,20 +1,21 @@
-//! Which certificates are those of members.
+//! X.509 cluster membership: decides whether a certificate belongs to a replica set member.
 //!
-//! Owns that rule, which is MongoDB's: a member is who has the same organisation, unit and domain in the subject of his
-//! certificate as this server. That the certificate is his, and that an authority vouches for it, is known by then.
+//! As in MongoDB, a member's subject has the same O, OU and DC attributes as this server's. The
+//! certificate must already have been verified.
 
 use quire_x509::{DistinguishedName, X509Certificate};
 use rustls::pki_types::CertificateDer;
 
-/// The attributes that all members share.
+/// The subject attributes that all members must share.
 const SHARED: [&str; 3] = ["O", "OU", "DC"];
 
-/// What the subjects of all members have in common.
+/// The O, OU and DC attributes of a certificate subject.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ClusterSubject(Vec<(String, String)>);
 
 impl ClusterSubject {
-    /// `None` where it has none of those attributes: that would be everybody.
+    /// Returns `None` if the subject has none of the attributes, since an empty set would identify
+    /// no one.
     pub(super) fn of(subject: &DistinguishedName) -> Option<ClusterSubject> {
         let shared = subject.attributes().filter(|one| SHARED.contains(&one.name.as_str()));
         let mut shared: Vec<_> = shared.map(|one| (one.name.clone(), one.value.clone())).collect();
@@ -22,7 +23,7 @@ impl ClusterSubject {
         (!shared.is_empty()).then_some(ClusterSubject(shared))
     }
 
-    /// That of the first certificate of a chain.
+    /// Returns the cluster subject of a chain's leaf certificate.
     pub(super) fn shown_by(chain: &[CertificateDer<'_>]) -> Option<ClusterSubject> {
         ClusterSubject::of(&X509Certificate::read(chain.first()?)?.subject()?)
     }

@@ -1,7 +1,7 @@
-//! Encrypted connections: TLS with clients, with other members, and with readers of the status page.
+//! TLS for clients, other members and the admin HTTP port.
 //!
-//! Owns the certificates in force and who has to encrypt, both of which change while the server runs;
-//! whoever is connected keeps what it began with. What the bytes mean is not known here.
+//! Holds the current certificates and TLS mode. Both can change at runtime; existing connections
+//! are not affected.
 
 mod configs;
 mod expiry;
@@ -47,10 +47,10 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, TlsConnector};
 
-/// How long a handshake may take, on a machine that has much else to do.
+/// TLS handshake timeout, generous enough for a heavily loaded machine.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(30);
 
-/// What encrypts the connections of this process.
+/// The TLS configuration and statistics of this process.
 pub(crate) struct TlsContext {
     settings: TlsSettings,
     cluster_auth: ClusterAuth,
@@ -58,26 +58,26 @@ pub(crate) struct TlsContext {
     mode: RwLock<TlsMode>,
     configs: RwLock<Arc<TlsConfigs>>,
     lanes: HandshakeLanes,
-    /// Since the start, with 1.2 and 1.3.
+    /// Connections accepted since startup, with TLS 1.2 and TLS 1.3.
     connections: [AtomicU64; 2],
-    /// Rings when there are other certificates.
+    /// Notified when the certificates are rotated.
     rotated: Notify,
 }
 
-/// A client that has said how it speaks.
+/// An accepted connection, after TLS detection and, if it uses TLS, the handshake.
 pub(crate) struct Greeted<S> {
     pub(crate) stream: MaybeTlsStream<S>,
-    /// What was read of its first message, if it does not encrypt.
+    /// The bytes already read from the first message of a plaintext connection.
     pub(crate) first: FirstBytes,
     pub(crate) tls: Option<ClientTls>,
 }
 
-/// Why a client does not get in.
+/// Why a client connection was not accepted.
 #[derive(Debug)]
 pub(crate) enum TlsRefusal {
-    /// It has gone.
+    /// The client disconnected.
     Left,
-    /// It has to encrypt, and does not.
+    /// TLS is required, and the client sent plaintext.
     NotEncrypted,
     Failed(io::Error),
 }
@@ -85,7 +85,7 @@ pub(crate) enum TlsRefusal {
 impl std::fmt::Display for TlsRefusal {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            TlsRefusal::Left => out.write_str("the client has left"),
+            TlsRefusal::Left => out.write_str("the client disconnected"),
             TlsRefusal::NotEncrypted => {
                 out.write_str("The server is configured to only allow SSL connections")
             }
@@ -103,7 +103,7 @@ fn certificate_is_missing(error: &io::Error) -> bool {
 }
 
 impl TlsContext {
-    /// Reads the certificates that the settings name. `None` where nothing is to be encrypted.
+    /// Loads the configured certificates. Returns `None` if TLS is disabled.
     pub(crate) fn open(
         settings: Option<&TlsSettings>,
         parameters: &Parameters,
@@ -135,13 +135,13 @@ impl TlsContext {
         *self.mode.read() == TlsMode::Require
     }
 
-    /// A member was reached at this address. When it calls from there it does not wait behind strangers.
+    /// Records a member's IP address, so that its handshakes do not queue behind those of clients.
     pub(crate) fn note_member(&self, address: IpAddr) {
         self.lanes.note_member(address);
     }
 
-    /// Hears how a client begins, and shakes hands with it if it encrypts. One that came over a socket in
-    /// the file system, and from no address, need not: nobody else hears it.
+    /// Detects whether the client uses TLS and, if so, performs the handshake. Unix socket clients
+    /// (`caller` is `None`) may use plaintext even if TLS is required.
     pub(crate) async fn greet<S>(
         &self,
         mut socket: S,
@@ -184,7 +184,7 @@ impl TlsContext {
         })
     }
 
-    /// Counts a connection, and tells of it where an operator wants to know who speaks an old version.
+    /// Counts a connection by TLS version, and logs it if that version is configured to be logged.
     fn count(&self, version: Option<ProtocolVersion>) {
         let (place, protocol, shown) = match version {
             Some(ProtocolVersion::TLSv1_3) => (1, TlsProtocol::V1_3, "TLS 1.3"),
@@ -203,7 +203,7 @@ impl TlsContext {
         }
     }
 
-    /// Shakes hands with a reader of the status page, who has so long for it.
+    /// Performs the TLS handshake with a client of the admin HTTP port, within a timeout.
     pub(crate) async fn greet_reader<S>(
         &self,
         socket: S,
@@ -218,17 +218,18 @@ impl TlsContext {
         shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?.map(MaybeTlsStream::shaken)
     }
 
-    /// Whether readers of the status page have to encrypt.
+    /// Returns whether the admin HTTP port requires TLS.
     pub(crate) fn covers_pages(&self) -> bool {
         self.requires_tls()
     }
 
-    /// Whether nobody is a member without a certificate that says so.
+    /// Returns whether members must authenticate with an X.509 member certificate.
     pub(crate) fn asks_members_for_certificates(&self) -> bool {
         self.cluster_auth.needs_certificates()
     }
 
-    /// Speaks TLS with a member that was connected to, if members do that in this mode.
+    /// Performs the client side of a TLS handshake with a member. In `allowTLS` mode the connection
+    /// stays plaintext.
     pub(crate) async fn connect<S>(&self, host: &str, socket: S) -> io::Result<MaybeTlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -241,14 +242,15 @@ impl TlsContext {
         let stream = connector.connect(server_name(host)?, HandshakeSocket::new(socket)).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         if self.asks_members_for_certificates() && !configs.is_of_member(chain) {
-            let words = "its certificate is not that of a member: O, OU or DC are others";
+            let words = "the peer's certificate is not a member certificate: its O, OU or DC attributes \
+                 differ from this server's";
             return Err(io::Error::new(io::ErrorKind::InvalidData, words));
         }
         Ok(MaybeTlsStream::shaken(stream))
     }
 }
 
-/// The name of a member by which its certificate is looked at.
+/// Extracts from `host:port` the server name to verify the certificate against.
 fn server_name(host: &str) -> io::Result<ServerName<'static>> {
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     let name = name.trim_start_matches('[').trim_end_matches(']').to_owned();
@@ -256,12 +258,12 @@ fn server_name(host: &str) -> io::Result<ServerName<'static>> {
     ServerName::try_from(name).map_err(invalid)
 }
 
-/// Whose certificates are believed has to be said once, and not twice.
+/// Checks that exactly one source of trusted CAs is configured: a CA file or the system store.
 fn check_authorities(settings: &TlsSettings, trusts_system: bool) -> Result<(), String> {
     match (&settings.authorities, trusts_system) {
         (None, false) => {
-            Err("The use of TLS without specifying a chain of trust is no longer supported: give \
-             net.tls.CAFile (--tlsCAFile), or --setParameter tlsUseSystemCA=true"
+            Err("The use of TLS without specifying a chain of trust is no longer supported: set \
+                 net.tls.CAFile (--tlsCAFile), or --setParameter tlsUseSystemCA=true"
                 .to_owned())
         }
         (Some(_), true) => {
@@ -272,12 +274,12 @@ fn check_authorities(settings: &TlsSettings, trusts_system: bool) -> Result<(), 
     }
 }
 
-/// From when on a certificate holds and until when, in milliseconds since 1970.
+/// Returns a certificate's validity period, in milliseconds since the Unix epoch.
 fn certificate_times(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
     X509Certificate::read(certificate).map(|read| read.holds)
 }
 
-/// Whether a certificate of such times holds at a moment.
+/// Returns whether a validity period includes the given time.
 fn holds_at((from, until): (i64, i64), moment: UnixTime) -> bool {
     let millis = i64::try_from(moment.as_secs()).unwrap_or(i64::MAX).saturating_mul(1000);
     (from..=until).contains(&millis)

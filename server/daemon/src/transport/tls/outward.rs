@@ -1,7 +1,6 @@
-//! Encrypting towards servers that are no members: those of identity providers.
+//! The TLS client for HTTPS requests to external servers, such as OIDC identity providers.
 //!
-//! Owns whom they have to be known to: an authority that the system trusts. This server's own certificates are
-//! nothing to them.
+//! Servers are verified against the system's trusted CAs. No client certificate is sent.
 
 use super::pem_files::system_authorities;
 use rustls::crypto::ring::default_provider;
@@ -9,7 +8,8 @@ use rustls::{ClientConfig, RootCertStore};
 use std::sync::Arc;
 use tokio_rustls::TlsConnector;
 
-/// Waits for a disk: what the system trusts may change at any time.
+/// Builds a connector from the system's CAs. Blocks on disk I/O: the CAs are read on every call
+/// because they may change.
 pub(crate) fn connector_to_the_web() -> Result<TlsConnector, String> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(system_authorities()?);

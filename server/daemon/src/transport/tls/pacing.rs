@@ -1,8 +1,8 @@
-//! How much of the machine handshakes may take.
+//! Limits the CPU time used by concurrent TLS handshakes.
 //!
-//! Owns that whoever opens connection after connection does not keep those waiting that are served: a
-//! handshake computes as much as hundreds of small requests, and anybody may ask for one. Members have turns of their
-//! own: one that was cut off must get in again, however many strangers wait.
+//! A handshake costs as much as hundreds of small requests and needs no authentication, so a
+//! connection flood could starve established clients. Members have their own permits, so that they
+//! can reconnect during a flood.
 
 use parking_lot::RwLock;
 use std::collections::HashSet;
@@ -13,10 +13,11 @@ use std::task::Poll;
 use std::thread;
 use tokio::sync::Semaphore;
 
-/// More addresses than the members of a set have. Those that are theirs are noted again.
+/// Maximum number of recorded member addresses. The set is cleared when full, and refilled as
+/// members are reached again.
 const KNOWN_MAX: usize = 256;
 
-/// Turns for members, who are known by their addresses, and for everybody else.
+/// Separate handshake limiters for members, identified by IP address, and for all other clients.
 #[derive(Default)]
 pub(super) struct HandshakeLanes {
     members: HandshakePace,
@@ -25,7 +26,7 @@ pub(super) struct HandshakeLanes {
 }
 
 impl HandshakeLanes {
-    /// A member was reached at this address.
+    /// Records the IP address at which a member was reached.
     pub(super) fn note_member(&self, address: IpAddr) {
         let mut known = self.known.write();
         if known.len() >= KNOWN_MAX {
@@ -34,19 +35,19 @@ impl HandshakeLanes {
         known.insert(address.to_canonical());
     }
 
-    /// The turns for whoever calls from there.
+    /// Returns the limiter for a connection from `caller`.
     pub(super) fn of(&self, caller: Option<IpAddr>) -> &HandshakePace {
         let is_known = |caller: IpAddr| self.known.read().contains(&caller.to_canonical());
         if caller.is_some_and(is_known) { &self.members } else { &self.others }
     }
 }
 
-/// Turns for computing.
+/// A semaphore that limits how many handshakes use the CPU at once.
 #[derive(Clone)]
 pub(super) struct HandshakePace(Arc<Semaphore>);
 
 impl Default for HandshakePace {
-    /// Half of the threads that serve connections, and one at least.
+    /// Allows half as many concurrent handshakes as there are CPUs, and at least one.
     fn default() -> HandshakePace {
         let processors = thread::available_parallelism().map_or(1, usize::from);
         HandshakePace(Arc::new(Semaphore::new((processors / 2).max(1))))
@@ -54,11 +55,11 @@ impl Default for HandshakePace {
 }
 
 impl HandshakePace {
-    /// Does the work in turns, and takes none while it waits for the other end.
+    /// Runs `work`, holding a permit only while polling it and not while it waits for the peer.
     pub(super) async fn keep<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {
-            // Nobody closes it.
+            // The semaphore is never closed.
             let turn = self.0.acquire().await;
             let step = std::future::poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await;
             drop(turn);
@@ -70,7 +71,7 @@ impl HandshakePace {
     }
 }
 
-/// Completes when the task is woken, by whatever its work has asked to be.
+/// Yields until the task is woken by a waker that was registered earlier.
 async fn woken() {
     let mut is_asleep = false;
     std::future::poll_fn(|_| {
@@ -88,7 +89,7 @@ mod tests {
     use tokio::sync::Semaphore;
 
     #[tokio::test]
-    async fn a_member_does_not_wait_behind_strangers() {
+    async fn member_handshake_bypasses_client_queue() {
         let lanes = HandshakeLanes::default();
         let [member, stranger] = [1, 2].map(|last| IpAddr::from(Ipv4Addr::new(10, 0, 0, last)));
         lanes.note_member(member);
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_for_the_other_end_keeps_nobody_from_a_turn() {
+    async fn waiting_handshake_holds_no_permit() {
         let pace = HandshakePace(Arc::new(Semaphore::new(1)));
         let (pace, other) = (pace.clone(), pace);
         let silent = tokio::spawn(async move { other.keep(std::future::pending::<()>()).await });

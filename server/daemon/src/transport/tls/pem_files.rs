@@ -1,7 +1,6 @@
-//! The files in which certificates and keys are.
+//! Reads certificates, private keys and CRLs from PEM files.
 //!
-//! Owns their forms, and what is said of one that cannot be used: where it is and what it lacks, and nothing
-//! of what is in it.
+//! Errors name the file and the problem, and never include file contents.
 
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use pkcs8::der::SecretDocument;
@@ -15,10 +14,10 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
-/// Far more than all authorities of the world take.
+/// Far larger than any CA bundle.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Where systems keep the authorities that they trust.
+/// Common paths of the system's CA bundle.
 const OF_THE_SYSTEM: &[&str] = &[
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -29,32 +28,32 @@ const OF_THE_SYSTEM: &[&str] = &[
 const SEALED_KEY: (&str, &str) =
     ("-----BEGIN ENCRYPTED PRIVATE KEY-----", "-----END ENCRYPTED PRIVATE KEY-----");
 
-/// How keys were sealed before they had a form of their own for that.
+/// The header that marks a key in the legacy (pre-PKCS#8) encrypted PEM format.
 const SEALED_OF_OLD: &str = "Proc-Type: 4,ENCRYPTED";
 
-/// A certificate, first the one itself and then those between it and its authority, and its key.
+/// A certificate chain, leaf first, and its private key.
 pub(super) type CertifiedParts = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 pub(super) fn certificate_and_key(file: &PemFile) -> Result<CertifiedParts, String> {
     let path = &file.path;
     let bytes = read(path)?;
     let certificates = certificates_in(&bytes, path)?;
-    let text = std::str::from_utf8(&bytes).map_err(|_| unusable(path, "it is no text"))?;
+    let text = std::str::from_utf8(&bytes).map_err(|_| unusable(path, "the file is not valid UTF-8 text"))?;
     let key = private_key(text, file.password.as_ref()).map_err(|why| unusable(path, &why))?;
     Ok((certificates, key))
 }
 
-/// All certificates of a file, which has one at least.
+/// Reads all certificates in a file. Fails if there are none.
 pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     certificates_in(&read(path)?, path)
 }
 
-/// The certificates of the authorities that the system trusts.
+/// Reads the system's trusted CA certificates.
 pub(super) fn system_authorities() -> Result<Vec<CertificateDer<'static>>, String> {
     let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
     let mut places = named.into_iter().chain(OF_THE_SYSTEM.iter().map(PathBuf::from));
     let found = places.find(|place| place.is_file());
-    let place = found.ok_or("this system has no file of the authorities that it trusts")?;
+    let place = found.ok_or("no system CA bundle was found; set SSL_CERT_FILE")?;
     certificates(&place)
 }
 
@@ -64,13 +63,13 @@ pub(super) fn revocations(
     let bytes = read(path)?;
     let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(&bytes).collect();
     match lists {
-        Ok(lists) if lists.is_empty() => Err(unusable(path, "it has no list of revocations")),
+        Ok(lists) if lists.is_empty() => Err(unusable(path, "the file contains no certificate revocation list")),
         Ok(lists) => Ok(lists),
         Err(error) => Err(unusable(path, &error.to_string())),
     }
 }
 
-/// What somebody reads who has to put a file right.
+/// Formats the error message for an unusable file.
 pub(super) fn unusable(path: &Path, why: &str) -> String {
     format!("cannot use {}: {why}", path.display())
 }
@@ -85,10 +84,10 @@ fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
 fn certificates_in(bytes: &[u8], path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(bytes).collect();
     match certificates {
-        Ok(certificates) if certificates.is_empty() => Err(unusable(path, "it has no certificate")),
+        Ok(certificates) if certificates.is_empty() => Err(unusable(path, "the file contains no certificate")),
         Ok(certificates) => Ok(certificates),
-        // What is said of a key that was met on the way may hold a part of it.
-        Err(_) => Err(unusable(path, "a part of it is not PEM")),
+        // Omit the parser's error, which could quote part of a private key.
+        Err(_) => Err(unusable(path, "the file contains invalid PEM data")),
     }
 }
 
@@ -97,30 +96,30 @@ fn private_key(
     password: Option<&SecretText>,
 ) -> Result<PrivateKeyDer<'static>, String> {
     if let Some(sealed) = section(text, SEALED_KEY) {
-        let password = password.ok_or("its key has a password, and none was given")?;
+        let password = password.ok_or("the private key is encrypted, but no password was given")?;
         return open(sealed, password);
     }
     if text.contains(SEALED_OF_OLD) {
         return Err(
-            "its key is sealed in an old form: 'openssl pkcs8 -topk8' writes the one that \
-                    can be read"
+            "the private key uses the legacy PEM encryption; convert it with 'openssl pkcs8 \
+             -topk8'"
                 .to_owned(),
         );
     }
-    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| "it has no private key".to_owned())
+    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| "the file contains no private key".to_owned())
 }
 
 fn open(sealed: &str, password: &SecretText) -> Result<PrivateKeyDer<'static>, String> {
     let (_, sealed) =
-        SecretDocument::from_pem(sealed).map_err(|_| "its key is not PEM".to_owned())?;
+        SecretDocument::from_pem(sealed).map_err(|_| "the private key is not valid PEM".to_owned())?;
     let sealed = EncryptedPrivateKeyInfoRef::try_from(sealed.as_bytes())
-        .map_err(|_| "its key is sealed in a way that is not known here".to_owned())?;
+        .map_err(|_| "unsupported private key encryption".to_owned())?;
     let opened = sealed.decrypt(password.reveal());
-    let opened = opened.map_err(|_| "the password does not open its key".to_owned())?;
+    let opened = opened.map_err(|_| "failed to decrypt the private key; check the password".to_owned())?;
     Ok(PrivatePkcs8KeyDer::from(opened.as_bytes().to_vec()).into())
 }
 
-/// A part of a text from its first mark to its last.
+/// Returns the part of `text` from the begin marker to the end marker, inclusive.
 fn section<'a>(text: &'a str, (begin, end): (&str, &str)) -> Option<&'a str> {
     let from = text.find(begin)?;
     let rest = text.get(from..)?;
@@ -134,7 +133,7 @@ mod tests {
     use quire_config::SecretText;
     use rustls::crypto::ring::sign::any_ecdsa_type;
 
-    /// As OpenSSL seals keys, with the password "open-sesame".
+    /// A PKCS#8 key encrypted by OpenSSL with the password "open-sesame".
     const SEALED: &str = "\
 -----BEGIN ENCRYPTED PRIVATE KEY-----
 MIHsMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAiqtvgPXag/lQICCAAw
@@ -146,13 +145,13 @@ EigvWOIsG67ex2emYniL0v+0MdI+7w2nCch1Ijpsj5mgVRsBwHFUTj0iN/NuuPU=
 ";
 
     #[test]
-    fn a_sealed_key_is_opened_by_its_password_alone() {
+    fn encrypted_key_requires_correct_password() {
         let open = |password: Option<&str>| {
             let password = password.map(|password| SecretText::new(password.to_owned()));
             private_key(SEALED, password.as_ref())
         };
         assert!(any_ecdsa_type(&open(Some("open-sesame")).expect("opened")).is_ok());
-        assert!(open(Some("sesame")).expect_err("closed").contains("does not open its key"));
-        assert!(open(None).expect_err("closed").contains("none was given"));
+        assert!(open(Some("sesame")).expect_err("closed").contains("failed to decrypt the private key"));
+        assert!(open(None).expect_err("closed").contains("no password was given"));
     }
 }

@@ -1,6 +1,5 @@
-//! The certificate that this server shows.
-//!
-//! Owns that what its authority says of it (OCSP) can change while it stays.
+//! The certificate that this server presents, with a stapled OCSP response that can be replaced at
+//! runtime.
 
 use parking_lot::RwLock;
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -19,7 +18,8 @@ impl OwnCertificate {
         self.0.read().clone()
     }
 
-    /// What was said of the same certificate before it was read anew still holds.
+    /// Carries the stapled OCSP response over from before a reload, if the certificate is
+    /// unchanged.
     pub(super) fn go_on_from(&self, before: &OwnCertificate) {
         let before = before.current();
         if before.cert == self.current().cert {
@@ -27,7 +27,7 @@ impl OwnCertificate {
         }
     }
 
-    /// Shows this answer of the authority from now on, or none.
+    /// Replaces or removes the stapled OCSP response.
     pub(super) fn staple(&self, answer: Option<Vec<u8>>) {
         let mut current = self.0.write();
         let mut stapled = CertifiedKey::clone(&current);

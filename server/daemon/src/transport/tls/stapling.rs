@@ -1,8 +1,8 @@
-//! What the authority says of this server's certificate, shown with it (OCSP stapling), so that clients
-//! need not ask.
+//! OCSP stapling: periodically fetches the status of the server's certificate and attaches it to
+//! TLS handshakes.
 //!
-//! Owns what the authority is asked, and how often. Without an answer the certificate is shown alone, and clients
-//! ask themselves or do without.
+//! Without a valid response the certificate is presented alone, and clients query the responder
+//! themselves or skip the check.
 
 use super::TlsContext;
 use super::configs::TlsConfigs;
@@ -19,11 +19,11 @@ use tokio::time::timeout;
 
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// When an authority that has failed is asked again, and one that does not say until when its answer holds.
+/// Delay before retrying after a failed OCSP request. Also the minimum refresh interval.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
 const ASKED_EVERY: Duration = Duration::from_secs(3600);
 
-/// Keeps an answer at hand for as long as the process runs.
+/// Refreshes the stapled OCSP response for the lifetime of the process.
 pub(crate) async fn keep_stapled(tls: Arc<TlsContext>, points: Arc<FailPoints>) {
     loop {
         let pause = match points.disable_stapling.enter() {
@@ -37,13 +37,13 @@ pub(crate) async fn keep_stapled(tls: Arc<TlsContext>, points: Arc<FailPoints>) 
     }
 }
 
-/// Shows what the authority says now, and gives when to ask it again.
+/// Fetches and staples an OCSP response. Returns the delay until the next refresh.
 async fn staple(tls: &TlsContext) -> Duration {
     let configs = tls.configs();
     let Some((question, responder)) = question(&configs) else { return ASKED_EVERY };
     let asked = match timeout(ANSWER_MAX, ask(&responder, question.bytes.clone())).await {
         Ok(answer) => answer.map_err(|error| format!("{responder}: {error}")),
-        Err(_) => Err(format!("{responder}: no answer")),
+        Err(_) => Err(format!("{responder}: the request timed out")),
     };
     let last = configs.presented.current().ocsp.clone();
     let good_for = |answer: &[u8]| good_for(&question, answer, SystemTime::now());
@@ -54,7 +54,7 @@ async fn staple(tls: &TlsContext) -> Duration {
                 target: "NETWORK",
                 id = 23_241,
                 error = why,
-                "No answer about the server's certificate can be shown with it"
+                "Could not staple an OCSP response to the server certificate"
             );
             (None, AGAIN_AFTER)
         }
@@ -63,8 +63,8 @@ async fn staple(tls: &TlsContext) -> Duration {
     pause
 }
 
-/// The answer to show, and when to ask for the next one. While the authority cannot be asked, what it has said last
-/// goes on to hold: there are clients that let nobody in without it.
+/// Returns the response to staple and the delay until the next refresh. While the responder is
+/// unreachable, the last response is kept as long as it is valid, because some clients require one.
 fn worth_showing(
     asked: Result<Vec<u8>, String>,
     last: Option<Vec<u8>>,
@@ -79,21 +79,22 @@ fn worth_showing(
     }
 }
 
-/// How long an answer will do that says only good of the certificate.
+/// Returns the refresh delay for a response with status `good`, or an error for any other response.
 fn good_for(question: &OcspQuestion, answer: &[u8], now: SystemTime) -> Result<Duration, String> {
-    let read = question.answered_by(answer).ok_or("what came is no answer about it")?;
+    let read = question.answered_by(answer).ok_or("the OCSP response is invalid or is for a different certificate")?;
     let why = match read.status {
         OcspStatus::Good => match pause(read.holds_until, now) {
             Some(pause) => return Ok(pause),
-            None => "its authority gives an answer whose time is over",
+            None => "the OCSP response has expired",
         },
-        OcspStatus::Revoked => "its authority has revoked it",
-        OcspStatus::Unknown => "its authority does not know it",
+        OcspStatus::Revoked => "the certificate has been revoked",
+        OcspStatus::Unknown => "the OCSP responder reports the certificate status as unknown",
     };
     Err(why.to_owned())
 }
 
-/// What to ask and whom; `None` when nobody is there to be asked.
+/// Returns the OCSP request and the responder's URL, or `None` if the certificate names no
+/// responder or its issuer is unknown.
 fn question(configs: &TlsConfigs) -> Option<(OcspQuestion, String)> {
     let presented = configs.presented.current();
     let (own, between) = presented.cert.split_first()?;
@@ -106,7 +107,7 @@ fn question(configs: &TlsConfigs) -> Option<(OcspQuestion, String)> {
     Some((OcspQuestion::about(&own, &authority)?, responder))
 }
 
-/// Half of the time for which an answer holds: a later one is there by then. `None` when it holds no more.
+/// Returns half of a response's remaining lifetime, or `None` if it has expired.
 fn pause(holds_until: Option<i64>, now: SystemTime) -> Option<Duration> {
     let Some(until) = holds_until else { return Some(ASKED_EVERY) };
     let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -115,7 +116,7 @@ fn pause(holds_until: Option<i64>, now: SystemTime) -> Option<Duration> {
     Some(Duration::from_millis(left / 2).max(AGAIN_AFTER))
 }
 
-/// Sends a question and gives what comes back.
+/// Sends an OCSP request over HTTP and returns the response body.
 async fn ask(responder: &str, question: Vec<u8>) -> Result<Vec<u8>, WebFailure> {
     let address: Uri = responder.parse()?;
     let request = Request::post(web::path_of(&address))
@@ -130,7 +131,7 @@ mod tests {
     use std::time::{Duration, SystemTime};
 
     #[test]
-    fn the_next_answer_is_fetched_long_before_this_one_ends() {
+    fn refresh_happens_at_half_lifetime() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1000);
         assert_eq!(pause(Some(1_000_000 + 7_200_000), now), Some(Duration::from_secs(3600)));
         assert_eq!(pause(Some(1_000_000 + 10), now), Some(AGAIN_AFTER));
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_that_is_away_takes_nothing_back() {
+    fn unreachable_responder_keeps_last_response() {
         let good_for = |answer: &[u8]| match answer {
             b"good" => Ok(ASKED_EVERY),
             _ => Err("it is not good".to_owned()),

@@ -1,6 +1,5 @@
-//! A connection that may be encrypted.
-//!
-//! Owns that clients and other members are served in one way, whichever it is.
+//! A stream that is either plaintext or TLS, so that connections are served the same way in both
+//! cases.
 
 use super::handshake_socket::HandshakeSocket;
 use crate::transport::socket::Socket;
@@ -10,15 +9,15 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;
 
-/// A socket, with TLS over it or without.
+/// A socket with or without TLS.
 pub(crate) enum MaybeTlsStream<S> {
     Plain(S),
-    /// Apart: it is larger than all else that an idle connection takes.
+    /// Boxed, because the TLS state is larger than everything else in an idle connection.
     Tls(Box<TlsStream<HandshakeSocket<S>>>),
 }
 
 impl<S> MaybeTlsStream<S> {
-    /// One whose handshake is over.
+    /// Wraps a stream whose handshake has completed, and removes the handshake read limit.
     pub(super) fn shaken(stream: impl Into<TlsStream<HandshakeSocket<S>>>) -> MaybeTlsStream<S> {
         let mut stream = stream.into();
         stream.get_mut().0.open();
@@ -68,7 +67,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for MaybeTlsStream<S> {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            // What a socket has taken is on its way.
+            // A plain socket has no user-space buffer to flush.
             MaybeTlsStream::Plain(_) => Poll::Ready(Ok(())),
             MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_flush(cx),
         }

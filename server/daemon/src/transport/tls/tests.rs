@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
-/// Files of certificates, and settings that name them.
+/// Temporary certificate files and the TLS settings that refer to them.
 struct Files {
     directory: TempDir,
     settings: TlsSettings,
@@ -57,15 +57,15 @@ impl Files {
     }
 }
 
-/// One end for tests of what is encrypted, certified by an authority that others have too.
+/// Returns a TLS context whose certificate is issued by `authority`.
 pub(crate) fn certified_by(authority: &TestAuthority) -> Arc<TlsContext> {
     Files::of(authority, &TestOwner::default()).open()
 }
 
-/// Where clients come from.
+/// The source address of test clients.
 const CALLER: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// What came of one end connecting to the other, which it knows by this name.
+/// Connects `client` to `server` under the name `host`, and returns the result on each side.
 async fn meet(
     client: &Arc<TlsContext>,
     server: &Arc<TlsContext>,
@@ -74,7 +74,7 @@ async fn meet(
     let (near, far) = duplex(64 << 10);
     let connecting = async {
         let mut stream = client.connect(host, near).await.map_err(|error| error.to_string())?;
-        // With TLS 1.3 a client hears only now whether its certificate is good enough.
+        // With TLS 1.3, the client learns of a rejected certificate only on its first read.
         let told = async {
             stream.write_all(b"hi").await?;
             stream.flush().await?;
@@ -85,7 +85,7 @@ async fn meet(
     };
     let serving = async {
         let mut greeted = server.greet(far, Some(CALLER)).await?;
-        // What is not encrypted was heard with the greeting.
+        // On a plaintext connection, TLS detection has already consumed these bytes.
         if greeted.tls.is_some() {
             greeted.stream.read_exact(&mut [0; 2]).await.map_err(TlsRefusal::Failed)?;
         }
@@ -97,7 +97,7 @@ async fn meet(
 }
 
 #[tokio::test]
-async fn both_ends_know_each_other_by_their_certificates() {
+async fn mutual_tls_identifies_both_sides() {
     let authority = TestAuthority::new("authority");
     let server = Files::of(&authority, &TestOwner::default()).open();
     let member = TestOwner { name: "member", hosts: &["other.example"], ..TestOwner::default() };
@@ -112,7 +112,7 @@ async fn both_ends_know_each_other_by_their_certificates() {
 }
 
 #[tokio::test]
-async fn a_stranger_gets_in_only_where_everybody_does() {
+async fn untrusted_certificate_requires_allow_invalid() {
     let (authority, other) = (TestAuthority::new("authority"), TestAuthority::new("other"));
     let mut server = Files::of(&authority, &TestOwner::default());
     let mut stranger = Files::of(&other, &TestOwner::default());
@@ -122,27 +122,27 @@ async fn a_stranger_gets_in_only_where_everybody_does() {
     assert!(matches!(refused, Err(TlsRefusal::Failed(_))));
     server.settings.takes_any_certificate = true;
     let (_, greeted) = meet(&stranger, &server.open(), "localhost:1").await;
-    assert_eq!(greeted.unwrap().tls.unwrap().certificate, None, "nobody vouches for it");
+    assert_eq!(greeted.unwrap().tls.unwrap().certificate, None, "an untrusted certificate gives no identity");
 }
 
 #[tokio::test]
-async fn a_greeting_that_goes_on_and_on_is_broken_off() {
+async fn oversized_client_hello_is_rejected() {
     let server = certified_by(&TestAuthority::new("authority"));
     let (mut client, far) = duplex(64 << 10);
-    // It announces 60,000 bytes, and comes in records that are as long as may be.
+    // A ClientHello that announces 60,000 bytes, sent in records of the maximum size.
     let mut record = vec![22, 3, 1, 0x40, 0, 1, 0, 0xea, 0x60, 3, 3];
     record.resize(5 + 0x4000, 0);
     for _ in 0..2 {
         client.write_all(&record).await.unwrap();
     }
     let Err(TlsRefusal::Failed(why)) = server.greet(far, Some(CALLER)).await else {
-        panic!("it is heard to its end");
+        panic!("the oversized handshake was not rejected");
     };
-    assert!(why.to_string().contains("takes more than 16384 bytes"), "{why}");
+    assert!(why.to_string().contains("exceeds 16384 bytes"), "{why}");
 }
 
 #[tokio::test]
-async fn a_member_at_another_host_is_none_unless_any_will_do() {
+async fn hostname_mismatch_requires_allow_invalid_hostnames() {
     let authority = TestAuthority::new("authority");
     let mut files = Files::of(&authority, &TestOwner::default());
     let server = files.open();
@@ -153,7 +153,7 @@ async fn a_member_at_another_host_is_none_unless_any_will_do() {
 }
 
 #[tokio::test]
-async fn a_member_is_who_has_a_certificate_of_the_same_organisation() {
+async fn member_certificate_requires_same_organisation() {
     let authority = TestAuthority::new("authority");
     let open = |organisation| {
         let owner = TestOwner { organisation, ..TestOwner::default() };
@@ -165,15 +165,15 @@ async fn a_member_is_who_has_a_certificate_of_the_same_organisation() {
     let certificate = greeted.unwrap().tls.unwrap().certificate;
     assert!(certificate.unwrap().is_member);
     let (refused, _) = meet(&own, &other, "localhost:1").await;
-    assert!(refused.is_err_and(|why| why.contains("not that of a member")));
-    // With keys a certificate makes nobody a member.
+    assert!(refused.is_err_and(|why| why.contains("not a member certificate")));
+    // With key file authentication, a certificate does not identify a member.
     let by_key = Files::of(&authority, &TestOwner::default()).open();
     let (_, greeted) = meet(&by_key, &by_key, "localhost:1").await;
     assert!(!greeted.unwrap().tls.unwrap().certificate.unwrap().is_member);
 }
 
 #[tokio::test]
-async fn a_certificate_that_signs_itself_is_believed_by_those_who_have_it() {
+async fn self_signed_certificate_trusted_if_in_ca_file() {
     let authority = TestAuthority::new("unused");
     let files = Files::of(&authority, &TestOwner::default());
     let own = TestOwner::default().certified_by_itself();
@@ -186,7 +186,7 @@ async fn a_certificate_that_signs_itself_is_believed_by_those_who_have_it() {
 }
 
 #[tokio::test]
-async fn a_revoked_certificate_is_worth_nothing() {
+async fn revoked_certificate_is_rejected() {
     let authority = TestAuthority::new("authority");
     let client = Files::of(&authority, &TestOwner { serial: 9, ..TestOwner::default() }).open();
     let mut server = Files::of(&authority, &TestOwner::default());
@@ -197,13 +197,13 @@ async fn a_revoked_certificate_is_worth_nothing() {
 }
 
 #[tokio::test]
-async fn certificates_change_under_connections_that_stay() {
+async fn certificate_rotation_keeps_existing_connections() {
     let authority = TestAuthority::new("authority");
     let files = Files::of(&authority, &TestOwner::default());
     let context = files.open();
     let (before, served) = meet(&context, &context, "localhost:1").await;
     files.write("own.pem", "nothing");
-    assert!(context.rotate().unwrap_err().contains("it has no certificate"));
+    assert!(context.rotate().unwrap_err().contains("the file contains no certificate"));
     assert_eq!(context.status().subject, "CN=db,O=Quire");
     let next = TestOwner { name: "next", ..TestOwner::default() };
     files.write("own.pem", &authority.certify(&next));
@@ -219,7 +219,7 @@ async fn certificates_change_under_connections_that_stay() {
 }
 
 #[test]
-fn what_an_authority_has_said_stays_with_the_certificate_that_it_is_about() {
+fn ocsp_staple_survives_reload_of_same_certificate() {
     let authority = TestAuthority::new("authority");
     let files = Files::of(&authority, &TestOwner::default());
     let context = files.open();
@@ -233,7 +233,7 @@ fn what_an_authority_has_said_stays_with_the_certificate_that_it_is_about() {
 }
 
 #[tokio::test]
-async fn modes_follow_each_other_and_say_who_has_to_encrypt() {
+async fn tls_mode_transitions_and_enforcement() {
     let authority = TestAuthority::new("authority");
     let mut files = Files::of(&authority, &TestOwner::default());
     files.settings.mode = TlsMode::Allow;
@@ -265,7 +265,7 @@ async fn modes_follow_each_other_and_say_who_has_to_encrypt() {
 }
 
 #[test]
-fn what_cannot_be_used_is_named_before_anybody_is_served() {
+fn invalid_tls_files_fail_startup() {
     let authority = TestAuthority::new("authority");
     let usual = || Files::of(&authority, &TestOwner::default());
     let refusal = |files: &Files| files.try_open().err().unwrap();
@@ -283,7 +283,7 @@ fn what_cannot_be_used_is_named_before_anybody_is_served() {
 
     let keyless = usual();
     keyless.write("own.pem", &authority.pem);
-    assert!(refusal(&keyless).contains("it has no private key"));
+    assert!(refusal(&keyless).contains("the file contains no private key"));
 
     let mixed = usual();
     let (one, other) = (authority.certify(&TestOwner::default()), TestOwner::default());

@@ -1,8 +1,8 @@
-//! Whose certificates are believed.
+//! Certificate verification for clients and members.
 //!
-//! Owns where this server believes more than its TLS library does, because MongoDB does and operators have
-//! certificates made for that: one that stands among the authorities itself, as those do that sign
-//! themselves; one that names its host by its subject alone; and whatever `allowInvalid…` lets in.
+//! For MongoDB compatibility, this accepts more than rustls does: a certificate that is itself in
+//! the CA file (such as a self-signed one), a host name given only in the subject's CN, and
+//! anything that the `allowInvalid…` settings permit.
 
 use super::{certificate_times, holds_at};
 use quire_x509::X509Certificate;
@@ -14,10 +14,10 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::sync::Arc;
 
-/// The certificates of authorities as they were given.
+/// The trusted CA certificates, as configured.
 pub(super) type Authorities = Arc<[CertificateDer<'static>]>;
 
-/// Looks at those who connect to this server.
+/// Verifies the certificates of incoming connections.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     pub(super) strict: Arc<dyn ClientCertVerifier>,
@@ -26,7 +26,7 @@ pub(super) struct ClientVerifier {
 }
 
 impl ClientVerifier {
-    /// Whether somebody vouches for a certificate.
+    /// Checks that a certificate chains to a trusted CA or is itself in the CA file.
     pub(super) fn vouches_for(
         &self,
         certificate: &CertificateDer<'_>,
@@ -82,7 +82,7 @@ impl ClientCertVerifier for ClientVerifier {
     }
 }
 
-/// Looks at the members that this server connects to.
+/// Verifies the certificates of members that this server connects to.
 #[derive(Debug)]
 pub(super) struct MemberVerifier {
     pub(super) strict: Arc<WebPkiServerVerifier>,
@@ -108,7 +108,7 @@ impl ServerCertVerifier for MemberVerifier {
             now,
         );
         let Err(error) = outcome else { return Ok(ServerCertVerified::assertion()) };
-        // The name is looked at last: all else is well.
+        // rustls checks the host name last, so a name error means that the chain is valid.
         let is_believed =
             is_about_host(&error) || is_authority(&error, &self.authorities, end_entity, now);
         let outcome = match is_believed && (self.takes_any_host || names(end_entity, server_name)) {
@@ -141,7 +141,7 @@ impl ServerCertVerifier for MemberVerifier {
     }
 }
 
-/// Lets a certificate pass that nobody vouches for, where the operator wants that.
+/// Ignores a verification error if invalid certificates are allowed.
 fn tolerated(takes_any: bool, outcome: Result<(), Error>) -> Result<(), Error> {
     match outcome {
         Err(error) if takes_any => {
@@ -157,7 +157,8 @@ fn tolerated(takes_any: bool, outcome: Result<(), Error>) -> Result<(), Error> {
     }
 }
 
-/// Whether a certificate that was not believed is one of the authorities' own, and holds now.
+/// Returns whether a certificate that failed verification is itself in the CA file, currently valid
+/// and not revoked.
 fn is_authority(
     error: &Error,
     authorities: &[CertificateDer<'static>],
@@ -180,7 +181,8 @@ fn is_about_host(error: &Error) -> bool {
     )
 }
 
-/// Whether a certificate is that of a host. Its subject counts where it has no other names.
+/// Returns whether a certificate matches a host. The subject's CN is used only if there are no
+/// subject alternative names.
 fn names(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
     let parsed = ParsedCertificate::try_from(certificate);
     if parsed.is_ok_and(|parsed| verify_server_name(&parsed, host).is_ok()) {
@@ -192,7 +194,7 @@ fn names(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
     wanted.is_some_and(|name| is_host(name, &host.to_str()))
 }
 
-/// Whether a name means a host. A star stands for the first part of one.
+/// Returns whether a certificate name matches a host. A leading `*.` matches exactly one label.
 fn is_host(name: &str, host: &str) -> bool {
     let beyond_first = |host: &str| host.split_once('.').map(|(_, rest)| rest.to_owned());
     match name.strip_prefix("*.") {
@@ -206,7 +208,7 @@ mod tests {
     use super::is_host;
 
     #[test]
-    fn a_star_stands_for_one_part_of_a_host() {
+    fn wildcard_matches_one_label() {
         for (name, host, expected) in [
             ("db.example", "DB.example", true),
             ("*.example", "db.example", true),

@@ -1,4 +1,4 @@
-//! Writes whose commit does not come within their `wtimeout`.
+//! Tests for writes that do not commit within their `wtimeout`.
 
 use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, doc};
 use quire_execution::{RowChange, Sequenced};
@@ -6,7 +6,7 @@ use quire_rig::{Rig, block_on, first_batch};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A primary with three documents in `db.c` and the collection `db.e`.
+/// Starts a primary with three documents in `db.c` and an indexed collection `db.e`.
 fn primary() -> Rig {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}, {"_id": 3}]});
@@ -15,7 +15,7 @@ fn primary() -> Rig {
     rig
 }
 
-/// Lets nothing be committed until the result is dropped: it has the turn to commit.
+/// Blocks all commits until the result is dropped, by holding the right to commit.
 fn stall(rig: &Rig) -> Sequenced {
     let sequencer = &rig.server.groups().replicated().sequencer;
     let collection = rig
@@ -30,18 +30,18 @@ fn stall(rig: &Rig) -> Sequenced {
     for n in 0..100 {
         let doc = Arc::new(DocBuf::from(&doc! {"_id": format!("stalled {n}"), "stalled": true}));
         let change = RowChange::Insert { doc, partial: Vec::new() };
-        let stalled = sequencer.sequence(&collection, vec![change], true).expect("a place");
-        // The member may have had the turn for something of its own; then it has gone through.
+        let stalled = sequencer.sequence(&collection, vec![change], true).expect("the write is sequenced");
+        // If an internal write held the right to commit, ours went through with it; try again.
         let horizon = sequencer.horizon();
         std::thread::sleep(Duration::from_millis(10));
         if !sequencer.has_passed(horizon) {
             return stalled;
         }
     }
-    panic!("the turn was never free");
+    panic!("failed to stall commits");
 }
 
-/// The command, and what it waits for.
+/// Adds a write concern with a 20 ms `wtimeout`.
 fn with(mut command: Document, w: impl Into<Bson>) -> Document {
     command.insert("writeConcern", doc! {"w": w, "wtimeout": 20});
     command
@@ -58,7 +58,7 @@ fn increment(filter: Document) -> Document {
     doc! {"q": filter, "u": {"$inc": {"n": 1}}}
 }
 
-/// What the reply itself says, and what stands in `errInfo` beside it.
+/// Asserts a `wtimeout` error, and returns the rest of the reply and the error's `errInfo`.
 #[track_caller]
 fn split(mut reply: Document) -> (Document, Document) {
     let Some(Bson::Document(mut error)) = reply.remove("writeConcernError") else {
@@ -80,7 +80,7 @@ fn settle(rig: &Rig, stalled: Sequenced) {
 }
 
 #[test]
-fn a_write_that_is_not_committed_in_time_tells_what_it_did_and_that_nobody_vouches_for_it() {
+fn timed_out_write_reports_result_and_error() {
     let last = doc! {"n": 1, "updatedExisting": true};
     let upsert = doc! {"q": {"_id": 9}, "u": {"$set": {"n": 1}}, "upsert": true};
     let all = doc! {"stalled": {"$exists": false}};
@@ -111,13 +111,13 @@ fn a_write_that_is_not_committed_in_time_tells_what_it_did_and_that_nobody_vouch
             let time = |reply: &Document| reply.get_timestamp("operationTime").unwrap();
             let earlier = time(&rig.ok("db", doc! {"ping": 1}));
             let reply = rig.ok("db", with(command.clone(), w.clone()));
-            assert_eq!(time(&reply), earlier, "that time has not come");
+            assert_eq!(time(&reply), earlier, "operationTime must not include the uncommitted write");
             let (mut reply, info) = split(reply);
             assert_eq!(reply.remove("ok"), Some(Bson::Double(1.0)));
             assert_eq!(reply, told, "{command}");
             let concern = doc! {"w": w, "wtimeout": 20, "provenance": "clientSupplied"};
             assert_eq!(info, doc! {"wtimeout": true, "writeConcern": concern});
-            assert_eq!(rig.stored("db", "c"), before, "nobody sees it yet");
+            assert_eq!(rig.stored("db", "c"), before, "the write must not be visible yet");
             settle(&rig, stalled);
             assert_ne!(rig.stored("db", "c"), before, "{command}");
         }
@@ -125,21 +125,21 @@ fn a_write_that_is_not_committed_in_time_tells_what_it_did_and_that_nobody_vouch
 }
 
 #[test]
-fn a_write_of_more_entries_than_are_waited_for_at_once_is_in_the_queue_with_all_of_them() {
+fn timed_out_large_write_queues_all_entries() {
     let rig = primary();
     let stalled = stall(&rig);
     let documents: Vec<Document> = (0..70_000).map(|id| doc! {"_id": id, "many": 1}).collect();
     let insert = with(doc! {"insert": "c", "ordered": false}, 1);
     let reply = rig.run_with("db", insert, &[("documents", &documents)]);
     let (reply, _) = split(reply);
-    assert_eq!(reply.get_i32("n").unwrap(), 70_000 - 3, "three of the ids are taken");
+    assert_eq!(reply.get_i32("n").unwrap(), 70_000 - 3, "three ids are duplicates");
     settle(&rig, stalled);
     let many = rig.stored("db", "c").into_iter().filter(|doc| doc.contains_key("many"));
     assert_eq!(many.count(), 70_000 - 3);
 }
 
 #[test]
-fn a_bulk_write_is_answered_in_time_too() {
+fn bulk_write_respects_wtimeout() {
     let rig = primary();
     let stalled = stall(&rig);
     let ops = vec![
@@ -159,7 +159,7 @@ fn a_bulk_write_is_answered_in_time_too() {
 }
 
 #[test]
-fn a_change_of_the_catalogue_is_answered_before_it_is_there() {
+fn catalog_change_respects_wtimeout() {
     let table = [
         ("db", doc! {"create": "d"}, doc! {}),
         ("db", doc! {"drop": "e"}, doc! {"nIndexesWas": 2, "ns": "db.e"}),
@@ -177,14 +177,14 @@ fn a_change_of_the_catalogue_is_answered_before_it_is_there() {
         let (mut reply, _) = split(rig.ok(database, with(command.clone(), 1)));
         reply.remove("ok");
         assert_eq!(reply, told, "{command}");
-        assert_eq!((shown(), indexes()), before, "nobody sees it yet: {command}");
+        assert_eq!((shown(), indexes()), before, "the change must not be visible yet: {command}");
         settle(&rig, stalled);
         assert_ne!((shown(), indexes()), before, "{command}");
     }
 }
 
 #[test]
-fn what_cannot_be_planned_before_an_earlier_change_is_there_says_that_nothing_was_done() {
+fn write_blocked_by_pending_ddl_reports_no_effect() {
     let rig = primary();
     let stalled = stall(&rig);
     rig.run("db", with(doc! {"create": "first"}, "majority"));
@@ -211,7 +211,7 @@ fn what_cannot_be_planned_before_an_earlier_change_is_there_says_that_nothing_wa
 }
 
 #[test]
-fn a_write_whose_collection_comes_later_than_its_time_allows_is_carried_out() {
+fn write_waits_past_wtimeout_for_collection_creation() {
     let rig = primary();
     let stalled = stall(&rig);
     std::thread::scope(|scope| {
@@ -227,7 +227,7 @@ fn a_write_whose_collection_comes_later_than_its_time_allows_is_carried_out() {
 }
 
 #[test]
-fn the_default_of_the_set_gives_a_time_too() {
+fn default_write_concern_supplies_wtimeout() {
     let rig = primary();
     let concern = doc! {"w": "majority", "wtimeout": 20};
     rig.ok("admin", doc! {"setDefaultRWConcern": 1, "defaultWriteConcern": concern});
@@ -240,7 +240,7 @@ fn the_default_of_the_set_gives_a_time_too() {
 }
 
 #[test]
-fn a_statement_that_failed_is_told_beside_it() {
+fn write_error_accompanies_write_concern_error() {
     let rig = primary();
     let stalled = stall(&rig);
     let command = doc! {"insert": "c", "documents": [{"_id": 7}, {"_id": 1}]};
@@ -253,7 +253,7 @@ fn a_statement_that_failed_is_told_beside_it() {
 }
 
 #[test]
-fn without_a_time_a_write_waits_for_its_commit() {
+fn write_without_wtimeout_waits_for_commit() {
     let rig = primary();
     let stalled = stall(&rig);
     std::thread::scope(|scope| {
@@ -269,7 +269,7 @@ fn without_a_time_a_write_waits_for_its_commit() {
 }
 
 #[test]
-fn a_statement_sees_what_the_one_before_it_wrote_however_long_that_takes() {
+fn statement_sees_previous_write_despite_wtimeout() {
     let rig = primary();
     let stalled = stall(&rig);
     std::thread::scope(|scope| {
@@ -288,7 +288,7 @@ fn a_statement_sees_what_the_one_before_it_wrote_however_long_that_takes() {
 }
 
 #[test]
-fn a_retry_of_what_is_not_committed_runs_nothing_and_a_new_number_need_not_wait() {
+fn uncommitted_write_blocks_retry_not_new_number() {
     let rig = primary();
     let stalled = stall(&rig);
     let update = |id: i32| with(doc! {"update": "c", "updates": [increment(doc! {"_id": id})]}, 1);
@@ -297,7 +297,7 @@ fn a_retry_of_what_is_not_committed_runs_nothing_and_a_new_number_need_not_wait(
         let (reply, _) = split(rig.ok("db", command.clone()));
         assert_eq!(reply.get_i32("nModified").unwrap(), 1);
     }
-    // What the second one did is not known yet, so its retry cannot be answered.
+    // The second write's outcome is unknown, so its retry times out.
     let (refused, _) = split(rig.run("db", second.clone()));
     assert_eq!(refused.get_i32("code").unwrap(), 64, "{refused}");
     assert_eq!(rig.refused("db", first).0, 225);
@@ -311,7 +311,7 @@ fn a_retry_of_what_is_not_committed_runs_nothing_and_a_new_number_need_not_wait(
 }
 
 #[test]
-fn an_index_that_comes_after_its_command_has_run_out_of_time_goes_again() {
+fn index_is_dropped_after_create_times_out() {
     let rig = primary();
     let stalled = stall(&rig);
     let index = doc! {"key": {"b": 1}, "name": "b"};
@@ -329,11 +329,11 @@ fn an_index_that_comes_after_its_command_has_run_out_of_time_goes_again() {
         .find_by_name("db", "c")
         .unwrap()
         .clone();
-    assert_eq!(collection.indexes.len(), 1, "but for that on _id");
+    assert_eq!(collection.indexes.len(), 1, "only the _id index must remain");
 }
 
 #[test]
-fn a_collection_that_comes_after_its_out_has_run_out_of_time_goes_again() {
+fn temporary_collection_is_dropped_after_out_timeout() {
     let rig = primary();
     let stalled = stall(&rig);
     let out = doc! {"aggregate": "c", "pipeline": [{"$out": "o"}], "cursor": {}, "maxTimeMS": 20};

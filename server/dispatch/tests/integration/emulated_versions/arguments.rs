@@ -1,4 +1,4 @@
-//! Arguments before their time, and the words in which each command refused them.
+//! Tests that older emulated versions reject newer arguments with their original error messages.
 
 use super::{before_and_since, code};
 use quire_bson::{Document, doc};
@@ -23,7 +23,8 @@ fn with(mut command: Document, field: &str, value: impl Into<quire_bson::Bson>) 
     command
 }
 
-/// Sends a command to the last version without an argument and to the first with it.
+/// Checks that a command fails on the last version without an argument and succeeds on the first
+/// with it.
 fn check(versions: [&str; 2], command: &Document, refusal: (i32, &str)) {
     let ask = |rig: &Rig| {
         rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}]});
@@ -35,7 +36,7 @@ fn check(versions: [&str; 2], command: &Document, refusal: (i32, &str)) {
 }
 
 #[test]
-fn fields_are_unknown_before_their_time() {
+fn older_versions_reject_newer_fields() {
     let indexes = doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a"}]};
     let hidden = doc! {"key": {"a": 1}, "name": "a", "hidden": true};
     let hidden = doc! {"createIndexes": "c", "indexes": [hidden]};
@@ -70,7 +71,7 @@ fn fields_are_unknown_before_their_time() {
 }
 
 #[test]
-fn comments_are_unknown_or_must_be_texts_before_4_4() {
+fn comment_is_restricted_before_4_4() {
     let insert = doc! {"insert": "c", "documents": [{}]};
     let aggregate = doc! {"aggregate": "c", "pipeline": [], "cursor": {}};
     let cases = [
@@ -92,7 +93,7 @@ fn comments_are_unknown_or_must_be_texts_before_4_4() {
 }
 
 #[test]
-fn a_field_of_a_statement_is_found_in_a_sequence_too() {
+fn statement_fields_are_checked_in_sequences() {
     let rig = Rig::primary_as("4.2");
     let statement = doc! {"q": {}, "limit": 1, "hint": "_id_"};
     let reply = rig.run_with("test", doc! {"delete": "c"}, &[("deletes", &[statement])]);

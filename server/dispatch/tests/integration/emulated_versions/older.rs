@@ -1,11 +1,11 @@
-//! What older versions served, refused or left out, beside the arguments of commands.
+//! Tests for commands, parameters and behaviours of older emulated versions.
 
 use super::{before_and_since, code};
 use quire_bson::{Document, doc};
 use quire_rig::Rig;
 
 #[test]
-fn commands_come_and_go_with_their_versions() {
+fn command_availability_depends_on_version() {
     let cases = [
         (["5.0", "6.0"], doc! {"getLastError": 1}, [0, 59]),
         (["5.0", "6.0"], doc! {"resetError": 1}, [0, 59]),
@@ -31,7 +31,7 @@ fn commands_come_and_go_with_their_versions() {
 }
 
 #[test]
-fn a_dropped_database_is_named_before_5_0() {
+fn drop_database_names_database_before_5_0() {
     let told = before_and_since(["4.4", "5.0"], |rig| {
         rig.ok("db", doc! {"create": "c"});
         rig.ok("db", doc! {"dropDatabase": 1})
@@ -40,7 +40,7 @@ fn a_dropped_database_is_named_before_5_0() {
 }
 
 #[test]
-fn parameters_come_with_their_versions() {
+fn parameter_availability_depends_on_version() {
     let cases = [
         (["4.4", "5.0"], "requireApiVersion"),
         (["4.4", "5.0"], "minSnapshotHistoryWindowInSeconds"),
@@ -60,7 +60,7 @@ fn parameters_come_with_their_versions() {
 }
 
 #[test]
-fn names_with_a_dollar_are_refused_before_5_0() {
+fn dollar_names_are_rejected_before_5_0() {
     let statement = |u: Document| doc! {"update": "c", "updates": [{"q": {"_id": 1}, "u": u}]};
     let nested = || doc! {"a": {"b": [{"$c": 1}]}};
     let insert = doc! {"insert": "c", "documents": [{"_id": 2}, {"_id": 3, "$a": 1}]};
@@ -84,7 +84,7 @@ fn names_with_a_dollar_are_refused_before_5_0() {
         assert_eq!(code(&since), 0, "{since}");
         assert!(!since.contains_key("writeErrors"), "{since}");
     }
-    // A reference to another document has always been one.
+    // DBRef fields were always allowed.
     let reference = doc! {"other": {"$ref": "d", "$id": 1, "$db": "e"}};
     let rig = Rig::primary_as("4.4");
     rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}]});
@@ -93,14 +93,14 @@ fn names_with_a_dollar_are_refused_before_5_0() {
 }
 
 #[test]
-fn moments_are_read_since_5_0() {
+fn snapshot_reads_exist_since_5_0() {
     let snapshot = doc! {"find": "c", "readConcern": {"level": "snapshot"}};
     let told = before_and_since(["4.4", "5.0"], |rig| rig.run("test", snapshot.clone()));
     assert_eq!(told.each_ref().map(code), [72, 0]);
 }
 
 #[test]
-fn a_member_that_leaves_says_so_since_5_0_and_is_more_patient() {
+fn shutdown_quiesces_since_5_0() {
     let hello = |rig: &Rig| {
         rig.server.topology().shut_down(std::time::Duration::from_secs(1));
         rig.run("admin", doc! {"isMaster": 1})
@@ -115,7 +115,7 @@ fn a_member_that_leaves_says_so_since_5_0_and_is_more_patient() {
     assert_eq!(patience, [10, 15]);
 }
 
-/// Switches `failCommand` on for `ping`.
+/// Enables `failCommand` for one `ping`.
 fn fail_ping(rig: &Rig, more: Document) -> Document {
     rig.server.parameters().set("enableTestCommands", true.into());
     let mut data = doc! {"failCommands": ["ping"], "errorCode": 462};
@@ -125,7 +125,7 @@ fn fail_ping(rig: &Rig, more: Document) -> Document {
 }
 
 #[test]
-fn fail_command_learned_its_options_one_by_one() {
+fn fail_command_options_depend_on_version() {
     let cases = [
         (["4.0", "4.2"], doc! {"appName": "a"}),
         (["4.0", "4.2"], doc! {"namespace": "a.b"}),
@@ -141,7 +141,7 @@ fn fail_command_learned_its_options_one_by_one() {
 }
 
 #[test]
-fn overload_is_labelled_since_8_0_and_tells_how_long_to_wait_since_9_0() {
+fn overload_labels_and_backoff_depend_on_version() {
     let ping = |rig: &Rig| {
         fail_ping(rig, doc! {});
         rig.run("admin", doc! {"ping": 1})
@@ -150,7 +150,7 @@ fn overload_is_labelled_since_8_0_and_tells_how_long_to_wait_since_9_0() {
     assert!(!before.contains_key("errorLabels"), "{before}");
     assert_eq!(since.get_array("errorLabels").unwrap().len(), 2, "{since}");
     let waiting = |rig: &Rig| {
-        // Nothing is told unless an operator says what.
+        // No backoff is reported unless the parameter is set.
         assert!(!ping(rig).contains_key("baseBackoffMS"));
         rig.run("admin", doc! {"setParameter": 1, "externalClientBaseBackoffMS": 50});
         ping(rig)
@@ -158,7 +158,7 @@ fn overload_is_labelled_since_8_0_and_tells_how_long_to_wait_since_9_0() {
     let [before, since] = before_and_since(["8.2", "9.0"], waiting);
     assert!(!before.contains_key("baseBackoffMS"), "{before}");
     assert_eq!(since.get_i64("baseBackoffMS").unwrap(), 50);
-    // Labels that a test sets count as the server's own, and other errors tell nothing.
+    // Labels set by a fail point count like the server's own; other errors carry no backoff.
     let rig = Rig::primary_as("9.0");
     rig.ok("admin", doc! {"setParameter": 1, "externalClientBaseBackoffMS": 50});
     let labels = doc! {"errorLabels": ["RetryableError", "SystemOverloadedError"], "errorCode": 2};

@@ -1,6 +1,6 @@
-//! Whoever carries out what the oplog shows has the documents that are there.
+//! Property test: replaying the oplog reproduces the stored documents.
 //!
-//! The follower knows the form of an entry from MongoDB alone, and shares no code with the server.
+//! The replayer implements MongoDB's oplog format independently of the server's code.
 
 use super::{find, time};
 use proptest::prelude::*;
@@ -9,7 +9,7 @@ use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, Timestamp, doc};
 use quire_rig::Rig;
 use std::collections::BTreeMap;
 
-/// Documents by their collection and `_id`.
+/// An oplog consumer that stores documents by namespace and `_id`.
 #[derive(Default)]
 struct Follower {
     documents: BTreeMap<(String, i32), Document>,
@@ -17,7 +17,7 @@ struct Follower {
 }
 
 impl Follower {
-    /// Carries out what is new, found as Meteor's driver finds it.
+    /// Applies new oplog entries, using the same query as Meteor's oplog driver.
     fn read_on(&mut self, rig: &Rig) {
         let seen = self.seen.unwrap_or(Timestamp { time: 0, increment: 0 });
         let kinds = [
@@ -88,7 +88,7 @@ fn change_within(value: &mut Bson, difference: &Document) {
     let items = match value {
         Bson::Document(inner) => return change_document(inner, difference),
         Bson::Array(items) => items,
-        other => panic!("there is nothing within {other}"),
+        other => panic!("cannot apply a nested diff to {other}"),
     };
     assert_eq!(difference.get_bool("a").ok(), Some(true));
     for (name, what) in difference.iter().skip(1) {
@@ -106,7 +106,7 @@ fn change_within(value: &mut Bson, difference: &Document) {
     }
 }
 
-/// A document of a collection that is changed, or taken away.
+/// A write: collection, `_id`, and the update (`None` for a delete).
 type Write = (&'static str, i32, Option<Bson>);
 
 fn value() -> impl Strategy<Value = Bson> {
@@ -132,7 +132,7 @@ fn change() -> impl Strategy<Value = Bson> {
             let set = doc! { "$set": { "l": { "$literal": value } } };
             Bson::Array(vec![set.into(), doc! { "$unset": "d" }.into()])
         }),
-        // Of a long document the log has only what differs.
+        // For large documents the log stores only a diff.
         1 => Just(Bson::from(doc! { "$set": { "text": "x".repeat(5_000) } })),
     ]
 }
@@ -152,7 +152,8 @@ fn command((collection, id, change): &Write) -> Document {
     }
 }
 
-/// Some changes do not fit the document that is there, and are refused.
+/// Runs the writes, optionally in a transaction. Writes that are invalid for the current document
+/// may fail.
 fn carry_out(rig: &Rig, writes: &[Write], transaction: Option<i64>) {
     let Some(number) = transaction else {
         writes.iter().for_each(|write| drop(rig.run("db", command(write))));
@@ -182,7 +183,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn who_follows_the_oplog_has_the_same_documents(
+    fn oplog_replay_reproduces_documents(
         steps in vec((vec(write(), 1..5), any::<bool>()), 1..8),
     ) {
         let rig = Rig::primary();

@@ -1,4 +1,4 @@
-//! What operators see of transactions, and what they set.
+//! Tests for transaction metrics, `currentOp` output and limits.
 
 use super::{Session, all, increment, lsid, refusal, rig};
 use quire_bson::{Bson, Document, doc};
@@ -11,7 +11,7 @@ fn status(rig: &Rig) -> Document {
 }
 
 #[test]
-fn every_counter_of_server_status_tells_what_there_was() {
+fn server_status_counts_transactions() {
     let rig = rig();
     let told = |counts: [i64; 9]| {
         let names = [
@@ -52,12 +52,12 @@ fn every_counter_of_server_status_tells_what_there_was() {
     assert_eq!(shown(&rig), told([1, 1, 2, 0, 1, 1, 1, 2, 4]));
     let latencies = status(&rig).get_document("opLatencies").unwrap().clone();
     let of_transactions = latencies.get_document("transactions").unwrap();
-    assert_eq!(of_transactions.get_i64("ops").unwrap(), 3, "those that are over");
+    assert_eq!(of_transactions.get_i64("ops").unwrap(), 3, "only finished transactions count");
     assert!(of_transactions.get_i64("latency").unwrap() > 0);
 }
 
 #[test]
-fn conflicts_are_counted() {
+fn write_conflicts_are_counted() {
     let rig = rig();
     let (mut first, mut second) = (Session::new(&rig, 1), Session::new(&rig, 2));
     first.ok(increment(1));
@@ -68,7 +68,7 @@ fn conflicts_are_counted() {
     assert_eq!(counted.get_i64("writeConflicts").unwrap(), 1);
 }
 
-/// What is shown of a transaction beside its number, and that its times fit.
+/// Checks the fields of a transaction in `currentOp`, and that its times are consistent.
 fn check_times(transaction: &Document) {
     let names = [
         "parameters",
@@ -95,7 +95,7 @@ fn running(rig: &Rig, conditions: Document) -> Vec<Document> {
 }
 
 #[test]
-fn a_transaction_between_its_statements_is_shown_as_inactive_with_its_client_and_times() {
+fn current_op_shows_inactive_transaction_details() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     let concern = doc! { "level": "snapshot" };
@@ -121,7 +121,7 @@ fn a_transaction_between_its_statements_is_shown_as_inactive_with_its_client_and
 }
 
 #[test]
-fn a_statement_that_is_killed_ends_its_transaction() {
+fn killing_statement_aborts_transaction() {
     let rig = rig();
     rig.ok("admin", doc! { "setParameter": 1, "maxTransactionLockRequestTimeoutMillis": -1 });
     let group = rig.server.groups().replicated();
@@ -149,7 +149,7 @@ fn a_statement_that_is_killed_ends_its_transaction() {
 }
 
 #[test]
-fn who_would_write_where_somebody_alters_a_collection_is_told_to_begin_again() {
+fn lock_timeout_on_ddl_is_transient() {
     let rig = rig();
     let group = rig.server.groups().replicated();
     let id = group.documents.catalog().find_by_name("db", "c").unwrap().id;
@@ -163,7 +163,7 @@ fn who_would_write_where_somebody_alters_a_collection_is_told_to_begin_again() {
 }
 
 #[test]
-fn as_many_are_open_as_a_server_has_room_for() {
+fn open_transaction_count_is_limited() {
     let rig = rig();
     let open = &rig.server.transactions().checkouts().transactions.open;
     open.fetch_add(10_000, Ordering::Relaxed);
@@ -175,14 +175,14 @@ fn as_many_are_open_as_a_server_has_room_for() {
         assert!(labels.contains(&Bson::from(label)), "{reply}");
     }
     open.fetch_sub(10_000, Ordering::Relaxed);
-    // The same command again, as drivers send it.
+    // Resend the same command, as a driver would.
     session.is_begun = false;
     session.ok(increment(1));
     session.commit();
 }
 
 #[test]
-fn an_operator_says_how_long_transactions_may_take() {
+fn transaction_lifetime_is_configurable() {
     let rig = rig();
     let set = |name: &str, value: i32| doc! { "setParameter": 1, name: value };
     for (name, wrong) in
@@ -198,16 +198,16 @@ fn an_operator_says_how_long_transactions_may_take() {
 }
 
 #[test]
-fn the_record_of_a_session_is_that_of_its_last_commit_that_wrote() {
+fn session_record_tracks_last_writing_commit() {
     let rig = rig();
     let records = |rig: &Rig| first_batch(&rig.ok("config", doc! { "find": "transactions" }));
     let mut session = Session::new(&rig, 1);
     session.ok(all("c"));
     session.commit();
-    assert!(records(&rig).is_empty(), "it has only read");
+    assert!(records(&rig).is_empty(), "a read-only transaction leaves no record");
     session.next();
     session.ok(increment(1));
-    assert!(records(&rig).is_empty(), "it is open");
+    assert!(records(&rig).is_empty(), "an open transaction leaves no record");
     session.commit();
     session.next();
     session.ok(increment(1));

@@ -1,4 +1,4 @@
-//! Transactions over the core alone: what they claim, and what their commit comes to.
+//! Tests of transaction locking and commit at the concurrency control level.
 
 use super::{NOW, Primary, insert, key, names, replace};
 use crate::concurrency::{
@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
 impl Primary {
-    /// `db.a` has the rows 1 and 2, `db.b` one whose `u` is `x`.
+    /// Creates rows 1 and 2 in `db.a`, and one row with `u: "x"` in `db.b`.
     fn with_rows() -> Primary {
         let mut primary = Primary::new();
         let rows = vec![insert(doc! { "_id": 1, "n": 0 }), insert(doc! { "_id": 2, "n": 0 })];
@@ -25,7 +25,7 @@ impl Primary {
         primary
     }
 
-    /// `db.collated` is empty, and its rows are keyed by their revisions.
+    /// Creates the empty collection `db.collated`, whose rows are keyed by revision.
     fn with_collated() -> Primary {
         let mut primary = Primary::new();
         let options = doc! { "collation": {
@@ -51,7 +51,7 @@ impl Primary {
         self.control.begin_transaction(state, (SESSION, 3), LeftOutFrom::WITH_OTHERS)
     }
 
-    /// Writes in a transaction, and claims what it writes.
+    /// Writes in a transaction and acquires the write locks.
     fn write_in(
         &mut self,
         transaction: &mut Transaction,
@@ -65,7 +65,7 @@ impl Primary {
         Ok(names(&verdicts)[0])
     }
 
-    /// Puts `n` into a row of `db.a` as the transaction sees it.
+    /// Sets `n` in a row of `db.a` within the transaction.
     fn set_in(
         &mut self,
         transaction: &mut Transaction,
@@ -103,7 +103,7 @@ fn code<T>(outcome: Result<T, BatchRefusal>) -> Code {
     match outcome {
         Err(BatchRefusal::Error(error)) => error.code(),
         Err(other) => panic!("{other:?}"),
-        Ok(_) => panic!("it was let through"),
+        Ok(_) => panic!("expected an error"),
     }
 }
 
@@ -111,12 +111,12 @@ fn claimant<T>(outcome: Result<T, BatchRefusal>) -> TransactionId {
     match outcome {
         Err(BatchRefusal::Claimed { by, .. }) => by,
         Err(other) => panic!("{other:?}"),
-        Ok(_) => panic!("nobody was in the way"),
+        Ok(_) => panic!("expected a lock conflict"),
     }
 }
 
 #[test]
-fn a_transaction_sees_what_it_writes_and_everybody_else_its_commit_in_one_entry() {
+fn transaction_reads_own_writes_and_commits_atomically() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     assert_eq!(primary.set_in(&mut transaction, 1, 1).unwrap(), "accepted");
@@ -133,16 +133,16 @@ fn a_transaction_sees_what_it_writes_and_everybody_else_its_commit_in_one_entry(
     assert_eq!(primary.proposed.len(), 1);
     let effects = &primary.proposed[0].effects;
     assert_eq!(effects.commits(), Some((&SESSION, 3)));
-    assert_eq!(primary.doc("a", 1), Some(own.clone()), "it is pending");
+    assert_eq!(primary.doc("a", 1), Some(own.clone()), "writers must see the pending commit");
     primary.apply();
     assert_eq!((primary.doc("a", 1), primary.row("b", 9).is_some()), (Some(own), true));
     let header = primary.documents.view().session_header(&SESSION).unwrap().unwrap();
     assert!(header.is_of_transaction() && header.number == 3);
 }
 
-/// However much of it was left for whoever looks.
+/// Covers changes that are materialised lazily.
 #[test]
-fn a_transaction_reads_its_writes_row_by_row_and_all_together() {
+fn lookups_and_scans_see_own_writes() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     let numbers = |transaction: &mut Transaction| {
@@ -178,7 +178,7 @@ fn a_transaction_reads_its_writes_row_by_row_and_all_together() {
 }
 
 #[test]
-fn what_is_never_read_is_written_all_the_same() {
+fn unread_writes_are_committed() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     for id in [1, 2] {
@@ -194,11 +194,11 @@ fn what_is_never_read_is_written_all_the_same() {
 }
 
 #[test]
-fn a_transaction_knows_about_how_long_its_entry_will_be() {
+fn transaction_estimates_its_entry_size() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     for (id, text) in [(1, "x".repeat(1000)), (2, "x".repeat(10_000))] {
-        // The second time the log has enough with what differs from a document as long as the other.
+        // The second update keeps the document's length, so only its diff is logged.
         for n in 1..=2 {
             let seen = row_in(&mut transaction, "a", id).unwrap();
             let change = update(id, seen, doc! { "_id": id, "n": n, "text": text.as_str() });
@@ -210,11 +210,11 @@ fn a_transaction_knows_about_how_long_its_entry_will_be() {
     let effects = primary.proposed[0].effects.effects.iter();
     let rows = effects.filter(|effect| effect.row_revision().is_some());
     let bytes: usize = rows.map(|effect| effect.encoded_bytes() + effect.left_out_bytes()).sum();
-    assert!(told.abs_diff(bytes) < 100, "{told} for {bytes}");
+    assert!(told.abs_diff(bytes) < 100, "estimated {told} bytes, actual {bytes}");
 }
 
 #[test]
-fn a_transaction_that_takes_several_entries_is_pending_until_the_last_one() {
+fn split_transaction_is_pending_until_last_entry() {
     let mut primary = Primary::with_rows();
     primary.control.set_entry_sizes(EntrySizes { whole_bytes_max: 0, part_bytes: 1 });
     let mut transaction = primary.begin();
@@ -234,14 +234,14 @@ fn a_transaction_that_takes_several_entries_is_pending_until_the_last_one() {
     let after = doc! { "_id": 1, "n": 2 };
     for (time, part) in &entry.parts {
         let first_row = entry.parts[0].1.effects[0].row_revision().unwrap();
-        assert!(*time < first_row, "what is applied would be taken for the rows");
+        assert!(*time < first_row, "part timestamps must precede row timestamps");
         primary.apply_one(*time, part);
-        assert_eq!(primary.doc("a", 1), Some(after.clone()), "it is pending");
+        assert_eq!(primary.doc("a", 1), Some(after.clone()), "writers must see the pending commit");
         let (view, collection) = (primary.documents.view(), primary.collection("a").id);
         let old = Lookup::applied(&view, *time, collection, &key(1)).unwrap().row.unwrap();
         assert_eq!(old.doc.as_raw().to_document(), doc! { "_id": 1, "n": 0 });
     }
-    // Whoever writes next writes over all of it.
+    // The next writer sees the whole transaction.
     let seen = primary.row("a", 1).unwrap();
     let change = replace(1, seen, doc! { "_id": 1, "n": 3 });
     assert_eq!(primary.write(BatchMode::Ordered, vec![("a", vec![change])]), ["accepted"]);
@@ -252,7 +252,7 @@ fn a_transaction_that_takes_several_entries_is_pending_until_the_last_one() {
 }
 
 #[test]
-fn who_writes_a_row_that_a_transaction_has_written_is_refused_or_waits() {
+fn write_to_locked_row_conflicts_or_waits() {
     let mut primary = Primary::with_rows();
     let (mut first, mut second) = (primary.begin(), primary.begin());
     primary.set_in(&mut first, 1, 1).unwrap();
@@ -267,7 +267,7 @@ fn who_writes_a_row_that_a_transaction_has_written_is_refused_or_waits() {
 }
 
 #[test]
-fn what_was_written_since_a_transaction_began_it_does_not_write_over() {
+fn row_modified_after_transaction_start_conflicts() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     let seen = primary.row("a", 1).unwrap();
@@ -285,7 +285,7 @@ fn what_was_written_since_a_transaction_began_it_does_not_write_over() {
 }
 
 #[test]
-fn a_unique_value_is_claimed_like_a_row() {
+fn unique_values_are_locked_like_rows() {
     let mut primary = Primary::with_rows();
     let (mut first, mut second) = (primary.begin(), primary.begin());
     let new = |id: i32, u: &str| insert(doc! { "_id": id, "u": u });
@@ -303,7 +303,7 @@ fn a_unique_value_is_claimed_like_a_row() {
 }
 
 #[test]
-fn within_a_transaction_rows_go_and_come_and_hand_their_values_on() {
+fn transaction_reuses_released_unique_values() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     let remove = |transaction: &mut Transaction, id: i32| {
@@ -329,7 +329,7 @@ fn within_a_transaction_rows_go_and_come_and_hand_their_values_on() {
 }
 
 #[test]
-fn what_a_transaction_changes_or_deletes_it_does_not_keep() {
+fn transaction_does_not_retain_old_documents() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     let [first, second] = [1, 2].map(|id| row_in(&mut transaction, "a", id).unwrap());
@@ -342,7 +342,7 @@ fn what_a_transaction_changes_or_deletes_it_does_not_keep() {
     primary.commit(&mut transaction).unwrap();
     let Some(Effect::DeleteRow { id: Some(id), .. }) = primary.proposed[0].effects.effects.first()
     else {
-        panic!("the log is to tell which document is gone");
+        panic!("the delete effect must carry the document's _id");
     };
     assert_eq!(id.as_raw().to_document(), doc! { "_id": 1 });
     primary.apply();
@@ -352,7 +352,7 @@ fn what_a_transaction_changes_or_deletes_it_does_not_keep() {
 }
 
 #[test]
-fn two_that_read_what_the_other_writes_both_commit() {
+fn write_skew_is_allowed() {
     let mut primary = Primary::with_rows();
     let (mut first, mut second) = (primary.begin(), primary.begin());
     primary.set_in(&mut first, 1, 1).unwrap();
@@ -365,7 +365,7 @@ fn two_that_read_what_the_other_writes_both_commit() {
 }
 
 #[test]
-fn a_transaction_does_not_outlive_the_epoch_in_which_it_began() {
+fn epoch_change_aborts_transaction() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     primary.set_in(&mut transaction, 1, 1).unwrap();
@@ -377,7 +377,7 @@ fn a_transaction_does_not_outlive_the_epoch_in_which_it_began() {
 }
 
 #[test]
-fn a_collection_that_a_transaction_makes_has_ids_that_nobody_else_gets() {
+fn created_collection_gets_reserved_ids() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     let ids = primary.control.reserve_ids(&primary.documents.catalog(), 1).unwrap();
@@ -403,7 +403,7 @@ fn a_collection_that_a_transaction_makes_has_ids_that_nobody_else_gets() {
 }
 
 #[test]
-fn a_collection_that_was_altered_ends_the_transactions_that_write_there() {
+fn catalog_change_conflicts_with_transaction_writes() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     let id = primary.collection("a").id;
@@ -420,7 +420,7 @@ fn a_collection_that_was_altered_ends_the_transactions_that_write_there() {
 }
 
 #[test]
-fn rows_that_are_keyed_by_their_revision_get_their_real_keys_with_the_commit() {
+fn commit_replaces_provisional_row_keys() {
     let mut primary = Primary::with_collated();
     let mut transaction = primary.begin();
     let first = insert(doc! { "_id": "a", "n": 0 });
@@ -447,7 +447,7 @@ fn rows_that_are_keyed_by_their_revision_get_their_real_keys_with_the_commit() {
 }
 
 #[test]
-fn transactions_that_change_what_they_have_inserted_are_not_in_each_others_way() {
+fn provisional_row_keys_do_not_conflict() {
     let mut primary = Primary::with_collated();
     let mut both = [primary.begin(), primary.begin()];
     for (transaction, id) in both.iter_mut().zip(["a", "b"]) {
@@ -466,7 +466,7 @@ fn transactions_that_change_what_they_have_inserted_are_not_in_each_others_way()
     assert_eq!(primary.documents.view().counts(collection).unwrap().documents, 2);
 }
 
-/// The row of `db.collated`, which has no other.
+/// Returns the only row of `db.collated`.
 fn only_row(view: &ReadView, transaction: &Transaction) -> Option<(Vec<u8>, CurrentRow)> {
     let collection = view.catalog().find_by_name("db", "collated").unwrap().id;
     let mut found = None;
@@ -481,7 +481,7 @@ fn only_row(view: &ReadView, transaction: &Transaction) -> Option<(Vec<u8>, Curr
 }
 
 #[test]
-fn a_session_is_told_of_a_commit_as_of_every_numbered_write() {
+fn commit_is_recorded_like_retryable_write() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     primary.set_in(&mut transaction, 1, 1).unwrap();

@@ -1,7 +1,5 @@
-//! What a transaction writes, among what others write.
-//!
-//! Owns the claims and the commit: who was quicker, who has to wait, and the entry in which everything takes its
-//! place.
+//! Transaction locking and commit: write conflict detection against other writers, and planning of
+//! the commit's log entry.
 
 use super::{MADE_UP, Transaction, UncommittedChange};
 use crate::concurrency::batch::Draft;
@@ -18,8 +16,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 impl ConcurrencyControl {
-    /// Ids for a collection and so many indexes, which nobody else gets. Where the transaction does not
-    /// commit, they are never used.
+    /// Reserves ids for one collection and `indexes` indexes. The ids stay unused if the
+    /// transaction aborts.
     pub fn reserve_ids(
         &mut self,
         catalog: &Catalog,
@@ -35,12 +33,12 @@ impl ConcurrencyControl {
         Ok(next)
     }
 
-    /// Gives out no id of an index below this one.
+    /// Ensures that no index id below `first` is assigned.
     pub fn begin_index_ids(&mut self, first: IndexId) {
         self.reserved.index = self.reserved.index.max(first);
     }
 
-    /// The catalogue for whoever plans a change of it, in which all ids are taken that were reserved.
+    /// Returns the catalog with all reserved ids marked as used, for planning a catalog change.
     pub fn with_reserved_ids(&self, catalog: Arc<Catalog>) -> Arc<Catalog> {
         let next = catalog.next_ids();
         if next.collection >= self.reserved.collection && next.index >= self.reserved.index {
@@ -51,7 +49,8 @@ impl ConcurrencyControl {
         Arc::new(own)
     }
 
-    /// Claims what a transaction has written since the last time. `read` is the live state.
+    /// Acquires write locks for the transaction's changes since the last call. `read` is the live
+    /// state.
     pub fn claim(
         &mut self,
         read: &ReadView,
@@ -76,7 +75,8 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// Whether nobody else has written the row or taken one of its values since the transaction read them.
+    /// Returns true if no other writer has modified or locked the row or its new unique values
+    /// since the transaction read them.
     fn may_write(
         &self,
         read: &ReadView,
@@ -101,7 +101,8 @@ impl ConcurrencyControl {
                 None => {}
             }
             let Some(index) = collection.index(*index) else { continue };
-            // The transaction saw nobody who has it. If somebody does, it has taken it from him itself.
+            // The value was free in the transaction's view, so any current owner must be a row that
+            // this transaction has written.
             let holder = self.value_holder(read, collection, row_key, index, value)?;
             if holder.is_some_and(|holder| self.claims.row(collection.id, &holder) != Some(id)) {
                 return Ok(false);
@@ -110,7 +111,8 @@ impl ConcurrencyControl {
         Ok(true)
     }
 
-    /// Fails with the transaction that whoever writes this has to wait for.
+    /// Fails if a transaction has locked the change's row or one of its unique values. The error
+    /// names the transaction to wait for.
     pub(in crate::concurrency) fn check_unclaimed(
         &self,
         collection: CollectionId,
@@ -127,8 +129,8 @@ impl ConcurrencyControl {
         by.map_or(Ok(()), |by| Err(BatchRefusal::Claimed { by, collection }))
     }
 
-    /// The same for changes of the catalogue: what a transaction writes was planned for collections as they
-    /// are.
+    /// Fails if a catalog change affects a collection that an open transaction has written to,
+    /// since those writes were planned against the current definition.
     pub fn check_unclaimed_by_rows(&self, effects: &[Effect]) -> Result<(), BatchRefusal> {
         let touches_rows = |effect: &&Effect| {
             let is_apart =
@@ -145,28 +147,28 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Somebody who has written to a collection and not committed yet.
+    /// Returns any open transaction that has written to the collection.
     pub fn claimant_in(&self, collection: CollectionId) -> Option<TransactionId> {
         self.claims.in_collection(collection)
     }
 
-    /// Whether a transaction has written to a collection before.
+    /// Returns true if the transaction holds locks in the collection.
     pub fn is_in(&self, id: TransactionId, collection: CollectionId) -> bool {
         self.claims.is_in(id, collection)
     }
 
-    /// Whether others may have to wait for a transaction.
+    /// Returns true if the transaction holds any write locks.
     pub fn has_claims(&self, id: TransactionId) -> bool {
         self.claims.has(id)
     }
 
-    /// Nothing comes of a transaction any more.
+    /// Ends a transaction and releases its locks.
     pub fn end_transaction(&mut self, id: TransactionId) {
         self.claims.release(id);
     }
 
-    /// Plans the entry that commits a transaction, as [`ConcurrencyControl::admit`] does that of a batch.
-    /// Where this fails for any reason but [`BatchRefusal::CatalogBusy`], the transaction is over.
+    /// Validates a transaction and plans the log entry that commits it. Any failure other than
+    /// `CatalogBusy` aborts the transaction.
     pub fn commit(
         &mut self,
         read: &ReadView,
@@ -226,8 +228,8 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// A row that the transaction has written before has another revision by now, and its key may be made
-    /// of that.
+    /// Replaces the provisional revision of a row that the transaction wrote earlier, and any row
+    /// key derived from it, with the real one.
     fn make_real(
         &self,
         collection: &Collection,
@@ -254,19 +256,20 @@ impl ConcurrencyControl {
         }
         Err(BatchRefusal::Error(CommandError::new(
             Code::InterruptedDueToReplStateChange,
-            "writes were lost or another primary was elected since the transaction began",
+            "transaction was interrupted because pending writes were lost or a new primary was \
+             elected",
         )))
     }
 }
 
-/// The key of the row that is written, unless the transaction has inserted it: nobody else knows that one, and
-/// its key may be made up, as that of another transaction's row is.
+/// Returns the row key to lock, or `None` if the transaction inserted the row itself. Such a key
+/// may be provisional and collide with another transaction's.
 fn contested_row(change: &PreparedChange) -> Option<&[u8]> {
     let is_own = change.seen.as_ref().is_some_and(|seen| seen.arrival > MADE_UP);
     change.row_key.as_deref().filter(|_| !is_own)
 }
 
-/// Fails unless a collection is what it was when the transaction began, but for what was noted of its rows.
+/// Fails if the collection's name, options or indexes changed since the transaction started.
 fn check_same(catalog: &Catalog, then: &Collection) -> Result<(), BatchRefusal> {
     let is_same = |now: &Arc<Collection>| {
         let mut indexes = now.indexes.iter().zip(&then.indexes);
@@ -287,8 +290,8 @@ fn check_same(catalog: &Catalog, then: &Collection) -> Result<(), BatchRefusal> 
     )))
 }
 
-/// Fails if somebody else has made a collection of the same name, or a database of nearly the same; or, after
-/// another member has led, something of the same id.
+/// Fails if a collection or index created by the transaction now conflicts with the catalog: the
+/// same name, a database name differing only in case, or (after a leader change) the same id.
 fn check_made(catalog: &Catalog, made: &[Effect]) -> Result<(), BatchRefusal> {
     let has_index = |id: IndexId| catalog.collections().any(|other| other.index(id).is_some());
     let is_taken = |effect: &Effect| match effect {
@@ -304,7 +307,7 @@ fn check_made(catalog: &Catalog, made: &[Effect]) -> Result<(), BatchRefusal> {
     if made.iter().any(is_taken) { Err(conflict().into()) } else { Ok(()) }
 }
 
-/// The error for a transaction that somebody else was quicker than.
+/// Returns MongoDB's `WriteConflict` error.
 fn conflict() -> CommandError {
     CommandError::new(
         Code::WriteConflict,

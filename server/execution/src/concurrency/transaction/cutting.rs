@@ -1,10 +1,9 @@
-//! Transactions that are too large for one entry of the log.
+//! Splitting of large transactions into several log entries.
 //!
-//! Owns where they are cut, and what their parts tell of each other (`storage/documents/src/effect.rs` has what
-//! becomes of them). The entries go into the log one right behind the other, so whoever writes next waits for
-//! all of them, as it would for one that large. Why not one: everybody would have to hold it whole, several
-//! times over; a link that broke would begin it anew; and a member that syncs and sends hundreds of megabytes at
-//! once does nothing else meanwhile.
+//! The parts are proposed consecutively, so later writers wait for all of them, and the last entry
+//! makes them visible. A single large entry would have to be buffered whole several times over,
+//! would be resent in full after a broken connection, and would stall a member while it syncs and
+//! sends hundreds of megabytes.
 
 use crate::concurrency::{ConcurrencyControl, PlannedEntry, Transaction};
 use quire_documents::{
@@ -12,35 +11,36 @@ use quire_documents::{
 };
 use quire_log::Timestamp;
 
-/// How much of a transaction goes into one entry.
+/// Size thresholds for splitting a transaction into log entries.
 #[derive(Clone, Copy, Debug)]
 pub struct EntrySizes {
-    /// Up to so many bytes it is one entry as a whole.
+    /// Transactions up to this size are logged as one entry.
     pub whole_bytes_max: usize,
-    /// About so large its parts are otherwise, but for a row that is larger.
+    /// Target size of each part of a split transaction. A single large row may exceed it.
     pub part_bytes: usize,
 }
 
 impl Default for EntrySizes {
-    /// A part fits into one message between members, of which several are on their way at once.
+    /// A part fits into one replication message, so several parts can be in flight at once.
     fn default() -> EntrySizes {
         EntrySizes { whole_bytes_max: 16 << 20, part_bytes: 960 << 10 }
     }
 }
 
 impl ConcurrencyControl {
-    /// Cuts transactions at other sizes.
+    /// Overrides the thresholds for splitting transactions.
     pub fn set_entry_sizes(&mut self, entry_sizes: EntrySizes) {
         self.entry_sizes = entry_sizes;
     }
 
-    /// Whether the commit of a transaction takes several entries.
+    /// Returns true if the transaction's commit needs several log entries.
     pub fn takes_several(&self, transaction: &Transaction) -> bool {
         transaction.pending_bytes() > self.entry_sizes.whole_bytes_max
     }
 
-    /// Times for the parts of a transaction of so many changes, the first of which is given; `None` where it is
-    /// one entry. They are before those of its rows: when the parts are applied, no row is.
+    /// Reserves timestamps for the parts of a split transaction and returns the first, or `None` if
+    /// it fits in one entry. They precede the row timestamps, so applying a part does not mark any
+    /// row as applied.
     pub(super) fn reserve_part_times(
         &mut self,
         (bytes, changes): (usize, usize),
@@ -54,7 +54,7 @@ impl ConcurrencyControl {
         Some(first)
     }
 
-    /// The entry that commits a transaction at the last time that was given out, with its parts before it.
+    /// Builds the commit entry, at the last assigned timestamp, together with its preceding parts.
     pub(super) fn entry_in_parts(
         &self,
         catalog: &Catalog,
@@ -92,7 +92,7 @@ impl ConcurrencyControl {
     }
 }
 
-/// The place of the part that comes behind these effects.
+/// Returns the position of the part that follows `effects`.
 fn behind(place: TransactionPart, effects: &[Effect]) -> TransactionPart {
     let operations = effects.iter().filter(|effect| effect.is_operation()).count();
     let last_time = effects.iter().rev().find_map(Effect::row_revision);
@@ -104,8 +104,8 @@ fn behind(place: TransactionPart, effects: &[Effect]) -> TransactionPart {
     }
 }
 
-/// Divides effects into parts of about so many bytes. Each ends with a row, because what stands before a row may
-/// belong to it.
+/// Splits effects into parts of about `part_bytes`. Parts end after a row, because the effects
+/// before a row (such as its pre-image) may belong to it.
 fn cut(effects: Vec<Effect>, part_bytes: usize) -> Vec<Vec<Effect>> {
     let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::new(), 0_usize);
     for effect in effects {
@@ -133,7 +133,7 @@ mod tests {
 
     const COLLECTION: CollectionId = CollectionId(1);
 
-    /// An insert whose document has so many bytes and some.
+    /// Returns an insert whose document is slightly larger than `bytes`.
     fn insert(revision: u64, bytes: usize) -> Effect {
         Effect::InsertRow {
             collection: COLLECTION,
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_ends_with_the_row_that_fills_it() {
+    fn part_ends_with_row_that_fills_it() {
         let small = || (1..=6).map(|n| insert(n, 10)).collect::<Vec<_>>();
         assert_eq!(lengths(small(), 1), [1; 6]);
         assert_eq!(lengths(small(), 1000), [6]);
@@ -165,13 +165,13 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_before_a_row_stays_with_it() {
+    fn pre_image_stays_with_its_row() {
         let effects = vec![image(), insert(1, 1), image(), insert(2, 1)];
         assert_eq!(lengths(effects, 1), [2, 2]);
     }
 
     #[test]
-    fn a_part_knows_what_comes_before_it() {
+    fn part_counts_preceding_effects() {
         let first = TransactionPart {
             session: SessionKey { id: [1; 16], user: [2; 32] },
             number: 1,

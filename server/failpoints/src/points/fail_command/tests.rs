@@ -12,7 +12,7 @@ fn read(data: &Document) -> Result<FailCommand, i32> {
     read.map_err(|error| error.code().number())
 }
 
-/// An insert of an application on its first connection.
+/// An insert on an application's first connection.
 const INSERT: SeenRequest<'_> = SeenRequest {
     command: "insert",
     aliases: &[],
@@ -31,7 +31,7 @@ fn concerns(mut data: Document, request: &SeenRequest<'_>) -> bool {
 }
 
 #[test]
-fn a_command_is_meant_by_any_of_its_names() {
+fn commands_match_by_name_or_alias() {
     for (names, request, wanted) in [
         (vec!["insert"], INSERT, true),
         (vec!["find", "insert", "saslContinue", "nonesuch"], INSERT, true),
@@ -46,18 +46,18 @@ fn a_command_is_meant_by_any_of_its_names() {
     }
     assert!(concerns(doc! { "failAllCommands": true }, &INSERT));
     assert!(!concerns(doc! { "failAllCommands": false, "failCommands": [] }, &INSERT));
-    assert!(!concerns(doc! {}, &INSERT), "it names none");
+    assert!(!concerns(doc! {}, &INSERT), "no command is listed");
 }
 
 #[test]
-fn the_command_that_switches_points_is_immune() {
+fn configure_fail_point_is_exempt() {
     let switching = SeenRequest { command: "configureFailPoint", ..INSERT };
     assert!(!concerns(doc! { "failCommands": ["configureFailPoint"] }, &switching));
     assert!(!concerns(doc! { "failAllCommands": true }, &switching));
 }
 
 #[test]
-fn every_filter_must_let_a_request_pass() {
+fn request_must_match_every_filter() {
     let of_a_server = SeenRequest { is_internal: true, ..INSERT };
     let nameless = SeenRequest { app_name: None, ..INSERT };
     for (filter, request, wanted) in [
@@ -84,7 +84,7 @@ fn every_filter_must_let_a_request_pass() {
 }
 
 #[test]
-fn the_strongest_outcome_counts_and_waiting_goes_before_it() {
+fn outcomes_follow_precedence_after_blocking() {
     let outcome = |mut data: Document| {
         data.insert("failCommands", ["insert"]);
         let read = read(&data).unwrap();
@@ -114,7 +114,7 @@ fn the_strongest_outcome_counts_and_waiting_goes_before_it() {
 }
 
 #[test]
-fn what_would_do_nothing_is_not_entered() {
+fn no_op_configuration_is_not_entered() {
     let concerns = |data: Document, takes_write_concern| {
         read(&data).unwrap().concerns(&INSERT, takes_write_concern)
     };
@@ -122,13 +122,13 @@ fn what_would_do_nothing_is_not_entered() {
     assert!(!concerns(data.clone(), true));
     data.insert("writeConcernError", doc! { "code": 64 });
     assert!(concerns(data.clone(), true));
-    assert!(!concerns(data.clone(), false), "it takes no write concern");
+    assert!(!concerns(data.clone(), false), "the command does not support a write concern");
     data.extend(doc! { "blockConnection": true, "blockTimeMS": 1 });
     assert!(concerns(data, false));
 }
 
 #[test]
-fn bad_data_is_refused_with_its_code() {
+fn invalid_data_is_rejected_with_code() {
     let table = [
         (doc! { "failCommands": "insert" }, 14),
         (doc! { "failCommands": [1] }, 14),
@@ -147,7 +147,7 @@ fn bad_data_is_refused_with_its_code() {
 }
 
 #[test]
-fn labels_may_be_none_at_all() {
+fn empty_error_labels_differ_from_absent() {
     let labels = |labels: Vec<&str>| {
         read(&doc! { "failCommands": [], "errorCode": 1, "errorLabels": labels }).unwrap().labels
     };

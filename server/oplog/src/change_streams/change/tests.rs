@@ -9,7 +9,7 @@ use quire_log::Timestamp;
 
 const COLLECTION: CollectionId = CollectionId(3);
 
-/// What is told of an entry with these effects.
+/// Returns the change events of a log entry with these effects.
 fn events(effects: Vec<Effect>) -> Vec<Document> {
     let namespace = Namespace::new("db", "c").unwrap();
     let known = CollectionName { id: COLLECTION, uuid: [5; 16], namespace, series_fields: None };
@@ -38,14 +38,14 @@ fn times(events: &[Document]) -> Vec<u32> {
 }
 
 #[test]
-fn each_write_of_a_command_has_its_own_time() {
+fn each_write_has_own_cluster_time() {
     let told = events(vec![insert(1, 4), insert(2, 7)]);
     assert_eq!(times(&told), [4, 7]);
     assert!(told.iter().all(|event| event.get("txnNumber").is_none()));
 }
 
 #[test]
-fn the_writes_of_a_transaction_happen_at_once_and_in_order() {
+fn transaction_events_share_time_and_keep_order() {
     let commit = Effect::RecordStatements {
         session: SessionKey { id: [1; 16], user: [2; 32] },
         number: 6,
@@ -56,7 +56,7 @@ fn the_writes_of_a_transaction_happen_at_once_and_in_order() {
     assert_eq!(times(&told), [7, 7]);
     let text =
         |event: &Document| event.get_document("_id").unwrap().get_str("_data").unwrap().to_owned();
-    assert!(text(&told[0]) < text(&told[1]), "their places tell them apart");
+    assert!(text(&told[0]) < text(&told[1]), "resume tokens must be ordered");
     let expected = doc! {
         "_id": told[1].get_document("_id").unwrap().clone(),
         "operationType": "insert",

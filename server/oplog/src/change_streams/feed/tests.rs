@@ -15,7 +15,7 @@ fn note(bytes: usize) -> Effect {
     Effect::Noop { note: DocBuf::from(&doc! {"x": "x".repeat(bytes)}) }
 }
 
-/// A log of so many notes, of about `bytes` each.
+/// Builds a log of `entries` no-op entries of about `bytes` each.
 fn log(entries: u64, bytes: usize) -> Arc<SegmentLog> {
     log_of((0..entries).map(|_| vec![note(bytes)]))
 }
@@ -42,30 +42,30 @@ fn read(feed: &ChangeFeed, next: u64, through: u64) -> Vec<u64> {
 }
 
 #[test]
-fn entries_are_read_once_for_all() {
+fn entries_are_shared_between_streams() {
     let feed = ChangeFeed::new(log(10, 1));
     let first = feed.read(3, 5).unwrap();
     assert_eq!(read(&feed, 3, 5), [3, 4, 5]);
     let again = feed.read(4, 5).unwrap();
-    assert!(Arc::ptr_eq(&first[1], &again[0]), "the second stream finds what the first has read");
-    assert_eq!(read(&feed, 4, 4), [4], "nobody sees what is not applied in his view");
+    assert!(Arc::ptr_eq(&first[1], &again[0]), "the second read must hit the cache");
+    assert_eq!(read(&feed, 4, 4), [4], "entries after `through` must not be returned");
     assert_eq!(read(&feed, 6, 7), [6, 7]);
-    assert_eq!(read(&feed, 1, 2), [1, 2], "who is behind reads for himself");
+    assert_eq!(read(&feed, 1, 2), [1, 2], "a lagging stream reads the log directly");
     assert_eq!(read(&feed, 3, 7), [3, 4, 5, 6, 7]);
-    assert_eq!(read(&feed, 9, 10), [9, 10], "who is far ahead begins anew");
+    assert_eq!(read(&feed, 9, 10), [9, 10], "a read far ahead resets the cache");
     assert_eq!(read(&feed, 3, 4), [3, 4]);
     assert!(read(&feed, 11, 10).is_empty());
 }
 
 #[test]
-fn a_stream_does_not_pass_by_what_the_log_lacks() {
+fn missing_entries_fail_instead_of_being_skipped() {
     let log = log(10, 1);
     let feed = ChangeFeed::new(log.clone());
     let refused = || feed.read(11, 20).err().map(|error| error.code().number());
     assert_eq!(
         refused(),
         Some(234),
-        "a copy of the state is there, and the log still ends before it"
+        "a snapshot is installed but the log has not been reset"
     );
     log.restart_after(LogIndex(20), Term(1)).unwrap();
     assert_eq!(refused(), Some(234));
@@ -73,7 +73,7 @@ fn a_stream_does_not_pass_by_what_the_log_lacks() {
 }
 
 #[test]
-fn what_is_kept_is_bounded() {
+fn cache_is_bounded() {
     const BYTES: usize = 1 << 20;
     let entries = 2 * RECENT_BYTES_MAX as u64 / BYTES as u64;
     let feed = ChangeFeed::new(log(entries, BYTES));
@@ -87,12 +87,12 @@ fn what_is_kept_is_bounded() {
     assert_eq!(feed.read_parts(1, entries).unwrap().len(), 1);
     feed.let_go();
     for kept in [&feed.recent, &feed.parts] {
-        assert!(kept.lock().entries.is_empty(), "nobody watches");
+        assert!(kept.lock().entries.is_empty(), "caches are cleared when no stream is open");
     }
 }
 
 #[test]
-fn an_entry_is_read_once_however_long_it_is() {
+fn oversized_entry_is_still_cached() {
     let feed = ChangeFeed::new(log(3, RECENT_BYTES_MAX + 1));
     for next in 1..=3 {
         let [first, again] = [(); 2].map(|()| feed.read(next, 3).unwrap());
@@ -102,7 +102,7 @@ fn an_entry_is_read_once_however_long_it_is() {
 }
 
 #[test]
-fn events_that_are_longer_than_their_changes_are_not_kept() {
+fn large_events_are_not_cached() {
     let collection = CollectionId(1);
     let namespace = Namespace::new("db", "c").unwrap();
     let known = CollectionName { id: collection, uuid: [5; 16], namespace, series_fields: None };
@@ -139,7 +139,7 @@ fn events_that_are_longer_than_their_changes_are_not_kept() {
 }
 
 #[test]
-fn a_stream_begins_only_where_all_behind_is_kept() {
+fn seek_requires_complete_history() {
     let entries = 3 * FIRST_ENTRIES;
     let log = log(entries, 1);
     let applied = AppliedPosition {
@@ -149,7 +149,7 @@ fn a_stream_begins_only_where_all_behind_is_kept() {
     };
     let feed = ChangeFeed::new(log.clone());
     let seek = |seconds| -> Result<u64> { feed.seek(Timestamp::new(seconds, 1), applied) };
-    assert_eq!(seek(1).unwrap(), 1, "nothing was ever forgotten");
+    assert_eq!(seek(1).unwrap(), 1, "the log was never truncated");
     assert_eq!(seek(105).unwrap(), 5);
     assert_eq!(seek(900).unwrap(), entries + 1);
     log.compact(LogIndex(9)).unwrap();
@@ -159,11 +159,11 @@ fn a_stream_begins_only_where_all_behind_is_kept() {
     assert_eq!(seek(first_time).unwrap(), first);
     assert_eq!(seek(first_time - 1).unwrap_err().code().number(), 286);
     log.compact(LogIndex(entries)).unwrap();
-    assert!(seek(100 + entries as u32 + 1).is_ok(), "with what comes next");
+    assert!(seek(100 + entries as u32 + 1).is_ok(), "a stream can start at the next entry");
 }
 
 #[test]
-fn a_stream_misses_nothing_when_the_log_is_cut_while_it_begins() {
+fn seek_is_safe_during_log_truncation() {
     const ENTRIES: u64 = 2_000;
     let log = log(ENTRIES, 1);
     let feed = ChangeFeed::new(log.clone());
@@ -180,7 +180,7 @@ fn a_stream_misses_nothing_when_the_log_is_cut_while_it_begins() {
                 Ok(found) => assert_eq!(found, wanted),
                 Err(refused) => {
                     assert_eq!(refused.code().number(), 286);
-                    assert!(log.first_index().0 > wanted, "{wanted} was there all the time");
+                    assert!(log.first_index().0 > wanted, "entry {wanted} was never truncated");
                 }
             }
         }
@@ -188,7 +188,7 @@ fn a_stream_misses_nothing_when_the_log_is_cut_while_it_begins() {
 }
 
 #[test]
-fn a_transaction_whose_first_parts_are_forgotten_is_not_told() {
+fn partially_truncated_transaction_loses_history() {
     const PARTS: u32 = 9;
     let commit = Timestamp::new(102 + PARTS, 1);
     let part = |n: u32| {
@@ -211,7 +211,7 @@ fn a_transaction_whose_first_parts_are_forgotten_is_not_told() {
     let seek = |time: Timestamp| feed.seek(time, applied);
     let committed = u64::from(PARTS) + 2;
     assert_eq!(seek(commit).unwrap(), committed);
-    // Once in its middle, and then so that the commit alone is left.
+    // Truncate in the middle of the transaction, then so that only the commit remains.
     for through in [5, committed - 1] {
         log.compact(LogIndex(through)).unwrap();
         assert_eq!(log.first_index(), LogIndex(through + 1));

@@ -1,11 +1,12 @@
-//! Changes of the catalogue, as the commands that the oplog has for them.
+//! Converts catalog changes to oplog commands.
 
 use super::{Operation, Target, note, target};
 use crate::oplog_view::Modification;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_documents::{CollectionId, Effect, Effects, IndexId, Layout, Namespace};
 
-/// `None` where the entry does not tell what it is about, or when the effect is no such change.
+/// Returns the oplog command for a catalog effect. `None` for other effects, or if the entry does
+/// not name the target.
 pub(super) fn of<'a>(
     content: &'a Effects,
     effect: &'a Effect,

@@ -1,6 +1,7 @@
-//! Changes of a time series in the oplog.
+//! Converts time series changes to oplog operations.
 //!
-//! MongoDB stores a time series as a collection of buckets and a view of it. Its `applyOps` needs operations on both.
+//! MongoDB stores a time series as a bucket collection and a view, so `applyOps` needs operations
+//! on both.
 
 use super::Operation;
 use crate::oplog_view::Modification;
@@ -93,7 +94,8 @@ fn command(
     b.finish()
 }
 
-/// `options` are those of the time series afterwards, if they changed.
+/// Converts a `collMod` on a time series. `options` are the new collection options, if they
+/// changed.
 fn modify(
     namespace: &Namespace,
     request: RawDoc<'_>,

@@ -1,7 +1,7 @@
-//! The commit of a transaction, as the oplog has it.
+//! Converts a committed transaction to `applyOps` oplog entries.
 //!
-//! Owns that its operations are one command, `applyOps`, or several where one would be too large. What takes
-//! several entries of the log is told by the same commands, as if it were one.
+//! A transaction is one `applyOps` command, or a chain of them if it is too large, however many log
+//! entries it spans.
 
 use super::{
     Operation, OplogOperation, Stamp, append_operation, append_session, append_time, operation,
@@ -11,22 +11,22 @@ use quire_documents::{Effects, SessionKey, TransactionPart};
 use quire_log::{Entry, Timestamp};
 use quire_replset::OpTime;
 
-/// The operations in one command have about so many bytes at most.
+/// Approximate maximum size of the operations in one `applyOps` command.
 const BYTES_MAX: usize = 12 << 20;
 
-/// What an entry has of a transaction.
+/// The portion of a transaction that one log entry holds.
 pub(super) struct ToldTransaction<'a> {
     session: &'a SessionKey,
     number: i64,
     commit: Timestamp,
-    /// How many operations were told before, and when the last of them took place.
+    /// Number of operations in earlier parts, and the timestamp of the last one.
     before: (u64, Timestamp),
-    /// Nothing of it comes behind.
+    /// Whether this is the transaction's last part.
     is_last: bool,
 }
 
 impl<'a> ToldTransaction<'a> {
-    /// All of it.
+    /// Describes a transaction that fits in one log entry.
     pub(super) fn whole(
         entry: &Entry,
         (session, number): (&'a SessionKey, i64),
@@ -41,7 +41,7 @@ impl<'a> ToldTransaction<'a> {
         ToldTransaction { session, number: *number, commit: *commit, before, is_last }
     }
 
-    /// The commands for what an entry has of it.
+    /// Returns the `applyOps` commands for this entry's portion of the transaction.
     pub(super) fn operations(&self, entry: &Entry, content: &Effects) -> Vec<OplogOperation> {
         let stamp = |time| Stamp { time, term: entry.term, wall: content.wall_millis };
         let (mut count, time_before) = self.before;
@@ -63,7 +63,7 @@ impl<'a> ToldTransaction<'a> {
             let mut b = DocBuilder::new();
             append_operation(&mut b, &operation);
             let doc = b.finish();
-            // Only behind a row is there a time that nothing else has.
+            // Split only after a row write, whose revision provides a unique timestamp.
             let is_full = bytes.saturating_add(doc.as_bytes().len()) > BYTES_MAX;
             if is_full && last_time != Timestamp::ZERO {
                 shown.push(command(&part, last_time, CommandEnd::More));
@@ -112,12 +112,12 @@ impl<'a> ToldTransaction<'a> {
     }
 }
 
-/// Whether a command has all operations.
+/// The position of an `applyOps` command in its transaction's chain.
 enum CommandEnd {
     Whole,
-    /// Others follow.
+    /// More commands follow (`partialTxn`).
     More,
-    /// It is the last one, of so many operations together.
+    /// The last command of a chain, with the total number of operations.
     Last {
         count: u64,
     },

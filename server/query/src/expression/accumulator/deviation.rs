@@ -6,10 +6,10 @@ use crate::expression::value::{NULL, Value};
 use quire_bson::{Bson, Number};
 use quire_errors::Result;
 
-/// The standard deviation by Welford's recurrence, which needs one pass and stays accurate.
+/// Computes the standard deviation in one pass with Welford's numerically stable algorithm.
 #[derive(Debug)]
 pub struct Deviation {
-    /// 0 for the whole population, 1 for a sample.
+    /// Delta degrees of freedom: 0 for a population, 1 for a sample.
     lost_degrees: u64,
     count: u64,
     mean: f64,

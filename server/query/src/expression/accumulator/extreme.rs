@@ -8,7 +8,7 @@ use quire_collation::ValueOrder;
 use quire_errors::Result;
 use std::cmp::Ordering;
 
-/// The smallest or the largest value seen; null and missing do not count.
+/// Tracks the minimum or maximum value, ignoring null and missing values.
 #[derive(Debug)]
 pub struct Extreme {
     wanted: Ordering,
@@ -25,7 +25,7 @@ impl Extreme {
         Extreme { wanted: Ordering::Greater, ..Extreme::min(order) }
     }
 
-    /// The best value so far.
+    /// Returns the minimum or maximum so far.
     pub fn best(&self) -> Option<&Bson> {
         self.best.as_ref()
     }

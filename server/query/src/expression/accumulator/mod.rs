@@ -1,6 +1,5 @@
-//! Values gathered from many: what `$sum`, `$avg`, `$min`, `$max`, the deviations and the percentiles
-//! keep while they see one value after the other. Used by the expressions of these names and by
-//! `$group`.
+//! Accumulator state for `$sum`, `$avg`, `$min`, `$max`, standard deviations and percentiles.
+//! Shared by `$group` and the expressions with the same names.
 
 mod deviation;
 mod extreme;
@@ -24,17 +23,17 @@ use quire_errors::Result;
 pub trait Accumulator: std::fmt::Debug + Send {
     fn add(&mut self, value: Evaluated<'_>) -> Result<()>;
 
-    /// The result; the state is used up.
+    /// Returns the result, consuming the state.
     fn finish(&mut self) -> Value;
 
-    /// All that it has seen, to be put into a file; the state is used up.
+    /// Serialises the state for spilling to disk, consuming it.
     fn save(&mut self) -> Bson;
 
-    /// Has seen what another one saved, and nothing else. `None` when nobody saved that.
+    /// Replaces the state with one produced by `save`. Returns `None` if `saved` is malformed.
     fn load(&mut self, saved: Bson) -> Option<()>;
 }
 
-/// A value that may be missing, as it is saved.
+/// Serialises a possibly missing value for spilling.
 pub(crate) fn save_value(value: Value) -> Bson {
     Bson::Array(value.into_iter().collect())
 }
@@ -50,7 +49,7 @@ fn save_bytes(bytes: Vec<u8>) -> Bson {
     Bson::Binary(Binary { subtype: BinarySubtype::Generic, bytes })
 }
 
-/// An accumulator that also tells the result of the values so far.
+/// An accumulator that can report its result without being consumed.
 pub trait RunningResult: Accumulator {
     fn so_far(&self) -> Value;
 }

@@ -1,10 +1,10 @@
-//! A sum that numbers can leave again, as they do in a window that moves over documents.
+//! A sum that supports removal, for sliding windows in `$setWindowFields`.
 
 use super::sum::{Compensated, decimal_of};
 use quire_bson::{Decimal, Number};
 
-/// What is in it now decides about the result: an infinity that left is forgotten, and so is what
-/// doubles lost in rounding once the last of them has gone.
+/// A sliding-window sum. Removed infinities and NaNs leave no trace, and rounding error is reset
+/// when the last double is removed.
 #[derive(Debug)]
 pub struct MovingSum {
     integers: i128,
@@ -48,7 +48,7 @@ impl MovingSum {
         }
     }
 
-    /// Takes out a number that was added.
+    /// Removes a previously added number.
     pub fn remove(&mut self, number: Number) {
         for count in self.counts_of(number).into_iter().flatten() {
             *count = count.saturating_sub(1);
@@ -68,7 +68,7 @@ impl MovingSum {
         }
     }
 
-    /// The counts that a number is in.
+    /// Returns the counters that this number contributes to.
     fn counts_of(&mut self, number: Number) -> [Option<&mut u64>; 3] {
         let by_type = match number {
             Number::Int32(_) | Number::Int64(_) => None,
@@ -84,12 +84,13 @@ impl MovingSum {
         [Some(&mut self.count), by_type, special]
     }
 
-    /// How many numbers are in it.
+    /// Returns the number of values in the window.
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// The sum. Integers are as short as they can be, whatever they were.
+    /// Returns the sum. An integer sum uses the narrowest type that fits, regardless of the input
+    /// types.
     pub fn total(&self) -> Number {
         if let Some(infinite) = self.infinite() {
             return infinite;
@@ -113,7 +114,7 @@ impl MovingSum {
         }
     }
 
-    /// The sum where no finite number can change it.
+    /// Returns the sum if it is determined by a NaN or an infinity.
     fn infinite(&self) -> Option<Number> {
         let [double, decimal] = match (self.positive_infinities > 0, self.negative_infinities > 0) {
             _ if self.nan_count > 0 => [Number::Double(f64::NAN), Number::Decimal(Decimal::NAN)],
@@ -127,7 +128,7 @@ impl MovingSum {
         Some(if self.decimal_count > 0 { decimal } else { double })
     }
 
-    /// The sum over the number of numbers, unless there are none.
+    /// Returns the mean, or `None` if the window is empty.
     pub fn average(&self) -> Option<Number> {
         if self.count == 0 {
             return None;
@@ -147,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_left_leaves_no_trace() {
+    fn removed_values_leave_no_trace() {
         let mut sum = MovingSum::default();
         sum.add(Number::Int64(7));
         assert_eq!(sum.total().to_bson(), quire_bson::Bson::Int32(7));
@@ -166,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_integer_that_needs_more_bits_comes_back() {
+    fn integer_sum_recovers_from_overflow() {
         let mut sum = MovingSum::default();
         for integer in [i64::MIN, i64::MIN, 1] {
             sum.add(Number::Int64(integer));

@@ -6,15 +6,14 @@ use crate::expression::value::Value;
 use quire_bson::{Bson, Number};
 use quire_errors::Result;
 
-/// Which percentiles are asked for, each from 0 to 1.
+/// The requested percentiles, each between 0 and 1.
 #[derive(Clone, Debug)]
 pub enum Shares {
     Median,
     Each(Vec<f64>),
 }
 
-/// The numbers below which these shares of all numbers lie. MongoDB estimates them for large groups;
-/// here they are exact.
+/// Computes exact percentiles. MongoDB approximates them for large groups.
 #[derive(Debug)]
 pub struct Percentiles {
     shares: Shares,
@@ -26,17 +25,18 @@ impl Percentiles {
         Percentiles { shares, numbers: Vec::new() }
     }
 
-    /// Of one number alone all are that number, whatever it is.
+    /// Creates an accumulator with one number, which is then every percentile, even if it is NaN.
     pub fn of_one(shares: Shares, number: f64) -> Percentiles {
         Percentiles { shares, numbers: vec![number] }
     }
 
-    /// How many numbers there are.
+    /// Returns the number of values accumulated.
     pub fn count(&self) -> usize {
         self.numbers.len()
     }
 
-    /// The first of the sorted numbers that has at least this share at or below it.
+    /// Returns the nearest-rank percentile: the first sorted number with at least this fraction of
+    /// all numbers at or below it.
     fn at(&self, share: f64) -> Bson {
         let rank = (share * self.numbers.len() as f64).ceil() as usize;
         self.numbers.get(rank.saturating_sub(1)).map_or(Bson::Null, |number| Bson::Double(*number))
@@ -45,7 +45,7 @@ impl Percentiles {
 
 impl Accumulator for Percentiles {
     fn add(&mut self, value: Evaluated<'_>) -> Result<()> {
-        // What is no number has no rank among them.
+        // Ignore non-numeric values and NaN.
         let number = value.number().map(Number::to_f64);
         self.numbers.extend(number.filter(|number| !number.is_nan()));
         Ok(())

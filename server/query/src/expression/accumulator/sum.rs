@@ -1,4 +1,4 @@
-//! Sums that neither lose small addends beside large ones nor depend on the order of integers.
+//! `$sum` and `$avg`, with exact integer arithmetic and compensated summation of doubles.
 
 use super::{Accumulator, RunningResult, save_bytes};
 use crate::expression::evaluated::Evaluated;
@@ -7,10 +7,10 @@ use crate::expression::value::{NULL, Value};
 use quire_bson::{Bson, Decimal, Number};
 use quire_errors::Result;
 
-/// `$sum`: what is no number does not count.
+/// The `$sum` accumulator. Ignores non-numeric values.
 #[derive(Debug, Default)]
 pub struct Sum {
-    /// Integers are added exactly: 2^64 of the largest would fit.
+    /// The exact integer sum, which can hold 2^64 maximal longs.
     integers: i128,
     doubles: Compensated,
     decimals: Option<Decimal>,
@@ -20,23 +20,26 @@ pub struct Sum {
 }
 
 impl Sum {
-    /// The sum of some integers, and whether a long one was among them. How many there were is not told.
+    /// Creates a sum from an integer total. `has_long` is true if any addend was a long. The count
+    /// is not restored.
     pub(crate) fn of_integers(total: i64, has_long: bool) -> Sum {
         Sum { integers: total.into(), seen_long: has_long, ..Sum::default() }
     }
 
-    /// The same of doubles.
+    /// Creates a sum from a total of doubles. The count is not restored.
     pub(crate) fn of_doubles(doubles: Compensated) -> Sum {
         Sum { doubles, seen_double: true, ..Sum::default() }
     }
 
-    /// What [`Sum::of_doubles`] takes, where there was nothing else but zeros.
+    /// Returns the argument for [`Sum::of_doubles`], if the sum has only doubles and ints that
+    /// total zero.
     pub(crate) fn as_doubles(&self) -> Option<Compensated> {
         let has_others = self.integers != 0 || self.seen_long || self.decimals.is_some();
         (self.seen_double && !has_others).then_some(self.doubles)
     }
 
-    /// What [`Sum::of_integers`] takes, where there was nothing else.
+    /// Returns the arguments for [`Sum::of_integers`], if the sum has only integers and fits in an
+    /// `i64`.
     pub(crate) fn as_integers(&self) -> Option<(i64, bool)> {
         let has_others = self.seen_double || self.decimals.is_some();
         let total = i64::try_from(self.integers).ok().filter(|_| !has_others)?;
@@ -57,7 +60,7 @@ impl Sum {
             Number::Decimal(addend) => {
                 self.decimals = Some(match self.decimals {
                     Some(sum) => sum + addend,
-                    // From zero on, so that no sum is minus zero.
+                    // Start from zero, so that the sum is never negative zero.
                     None => Decimal::ZERO + addend,
                 });
             }
@@ -74,7 +77,7 @@ impl Sum {
     fn as_decimal(&self) -> Option<Decimal> {
         let mut total = self.decimals?;
         if self.seen_double {
-            // Both parts in full: a sum knows more digits than one double shows.
+            // Add both parts, since a compensated sum has more precision than one double.
             total = total + Decimal::from_f64_34_digits(self.doubles.sum);
             total = total + Decimal::from_f64_34_digits(self.doubles.lost);
         }
@@ -99,7 +102,7 @@ impl Sum {
 pub(super) fn decimal_of(integer: i128) -> Decimal {
     match i64::try_from(integer) {
         Ok(n) => Decimal::from(n),
-        // Two parts of 62 bits and a factor, each exact.
+        // Split at 2^62, so that both parts and the factor convert exactly.
         Err(_) => {
             let unit = 1_i64 << 62;
             let parts = (integer / i128::from(unit), integer % i128::from(unit));
@@ -164,7 +167,7 @@ impl RunningResult for Sum {
     }
 }
 
-/// `$avg`: the sum over the number of numbers, null when there was none.
+/// The `$avg` accumulator. Returns null if there were no numbers.
 #[derive(Debug, Default)]
 pub struct Average {
     sum: Sum,
@@ -204,8 +207,8 @@ impl RunningResult for Average {
     }
 }
 
-/// A sum of doubles with the rounding errors kept beside it (Neumaier), so that it is as if the
-/// additions had twice the precision.
+/// A compensated sum of doubles (Neumaier's algorithm), with about twice the precision of plain
+/// addition.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Compensated {
     pub(super) sum: f64,
@@ -215,7 +218,7 @@ pub(crate) struct Compensated {
 impl Compensated {
     pub(crate) fn add(&mut self, x: f64) {
         let sum = self.sum + x;
-        // Beside infinities and NaN there is nothing to compensate, and it would spoil them.
+        // Skip compensation for infinities and NaN, where it would produce NaN.
         if sum.is_finite() {
             let (large, small) =
                 if self.sum.abs() >= x.abs() { (self.sum, x) } else { (x, self.sum) };
@@ -227,7 +230,7 @@ impl Compensated {
     pub(super) fn add_integer(&mut self, n: i128) {
         let high = n as f64;
         self.add(high);
-        // The cast rounds to at most 53 bits, so the rest is small and casts exactly.
+        // The cast keeps at most 53 bits, so the remainder is small and converts exactly.
         if let Some(rest) = n.checked_sub(high as i128) {
             self.add(rest as f64);
         }
@@ -245,19 +248,19 @@ mod tests {
     fn sum(values: impl IntoIterator<Item = Bson>) -> Bson {
         let mut sum = Sum::default();
         for value in values {
-            sum.add_number(Number::from_bson(&value).expect("a number"));
+            sum.add_number(Number::from_bson(&value).expect("the value should be a number"));
         }
         sum.total()
     }
 
     #[test]
-    fn a_small_addend_is_not_lost_beside_a_large_one() {
+    fn small_addend_survives_large_addends() {
         let values = [1e100, 1.0, -1e100].map(Bson::Double);
         assert_eq!(sum(values), Bson::Double(1.0));
     }
 
     #[test]
-    fn integers_stay_integers_and_grow_into_the_next_type() {
+    fn integer_sum_widens_on_overflow() {
         assert_eq!(sum([Bson::Int32(1), Bson::Int32(2)]), Bson::Int32(3));
         assert_eq!(sum([Bson::Int32(i32::MAX), Bson::Int32(1)]), Bson::Int64(1 << 31));
         assert_eq!(sum([Bson::Int64(1), Bson::Int32(2)]), Bson::Int64(3));
@@ -268,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overflow_on_the_way_does_not_matter_when_the_total_fits() {
+    fn intermediate_overflow_is_harmless() {
         let values = [i64::MAX, 1, -2].map(Bson::Int64);
         assert_eq!(sum(values), Bson::Int64(i64::MAX - 1));
     }

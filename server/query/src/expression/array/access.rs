@@ -1,5 +1,5 @@
-//! Reaching into arrays: `$arrayElemAt`, `$first`, `$last`, `$in`, `$indexOfArray`, `$isArray`,
-//! `$size`, `$slice`.
+//! Array access operators: `$arrayElemAt`, `$first`, `$last`, `$in`, `$indexOfArray`, `$isArray`,
+//! `$size` and `$slice`.
 
 use super::elements;
 use crate::expression::numeric::exact_i32;
@@ -66,7 +66,8 @@ fn element_at(array: Value, index: Value) -> Result<Value> {
     Ok(position(index, items.len()).and_then(|at| items.into_iter().nth(at)))
 }
 
-/// An index counted from the end when negative; `None` outside the array.
+/// Resolves an array index, counting from the end if negative. Returns `None` if it is out of
+/// bounds.
 fn position(index: i32, len: usize) -> Option<usize> {
     let from = usize::try_from(index.unsigned_abs()).ok()?;
     if index >= 0 { (from < len).then_some(from) } else { len.checked_sub(from) }
@@ -111,7 +112,7 @@ fn index_of(order: &ValueOrder, operands: Vec<Value>) -> Result<Value> {
     Ok(found.map_or(Some(Bson::Int32(-1)), |at| int(start.saturating_add(at))))
 }
 
-/// The start or end operand of the `$indexOf…` operators.
+/// Validates the start or end operand of an `$indexOf…` operator.
 pub(crate) fn index_operand(value: &Value, name: &str, which: &str) -> Result<usize> {
     let index = value.as_ref().and_then(exact_i32).ok_or_else(|| {
         CommandError::location(
@@ -146,7 +147,7 @@ fn size(array: Value) -> Result<Value> {
 }
 
 fn slice(operands: Vec<Value>) -> Result<Value> {
-    // A null third operand counts only when the first two are what they should be.
+    // A null third operand yields null only after the first two have been validated.
     if operands.iter().take(2).any(is_nullish) {
         return Ok(NULL);
     }

@@ -1,5 +1,5 @@
-//! Making arrays and turning them into objects: `$arrayToObject`, `$objectToArray`, `$concatArrays`,
-//! `$range`, `$reverseArray`.
+//! Array construction and conversion: `$arrayToObject`, `$objectToArray`, `$concatArrays`, `$range`
+//! and `$reverseArray`.
 
 use super::elements;
 use crate::expression::memory::check_elements;
@@ -56,7 +56,7 @@ fn object_to_array(value: Value) -> Result<Value> {
     match value {
         value if is_nullish(&value) => Ok(NULL),
         Some(Bson::Document(doc)) => {
-            // Each field becomes a document of two.
+            // Each field becomes a two-field document.
             check_elements(doc.len().saturating_mul(5), "$objectToArray")?;
             let pairs = doc.into_iter().map(|(key, value)| {
                 let mut pair = Document::new();
@@ -125,7 +125,7 @@ fn inconsistent(number: i32, first: &str, found: &Bson) -> CommandError {
     )
 }
 
-/// One element in the form `["key", value]`.
+/// Parses an element of the form `["key", value]`.
 fn pair(item: Bson) -> Result<(String, Bson)> {
     let Bson::Array(pair) = item else {
         return Err(inconsistent(40396, "Array", &item));
@@ -152,7 +152,7 @@ fn pair(item: Bson) -> Result<(String, Bson)> {
     }
 }
 
-/// One element in the form `{k: "key", v: value}`.
+/// Parses an element of the form `{k: "key", v: value}`.
 fn key_and_value(item: Bson) -> Result<(String, Bson)> {
     let Bson::Document(mut doc) = item else {
         return Err(inconsistent(40391, "Object", &item));

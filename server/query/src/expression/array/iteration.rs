@@ -1,4 +1,4 @@
-//! Running an expression for each element: `$map`, `$filter`, `$reduce`.
+//! Array iteration operators: `$map`, `$filter` and `$reduce`.
 
 use super::elements;
 use crate::Vocabulary;
@@ -32,7 +32,7 @@ fn not_an_array(number: i32, name: &str) -> impl FnOnce(Option<&Bson>) -> Comman
     }
 }
 
-/// The name of the variable that holds the element.
+/// Returns the name of the element variable, `this` by default.
 fn element_name<'v>(name: Option<RawValue<'v>>) -> Result<&'v str> {
     let Some(name) = name else { return Ok("this") };
     let name = name.as_str().ok_or_else(|| {
@@ -45,8 +45,8 @@ fn element_name<'v>(name: Option<RawValue<'v>>) -> Result<&'v str> {
     Ok(name)
 }
 
-/// What is computed for each element. Its variables are the element, what the operator adds, and where there
-/// is one the index.
+/// The expression evaluated for each array element. Its variables are the element, any that the
+/// operator adds, and optionally the index.
 #[derive(Debug)]
 struct ElementExpression {
     node: ExpressionNode,
@@ -54,7 +54,7 @@ struct ElementExpression {
 }
 
 impl ElementExpression {
-    /// Parses it with the variable for the index, which has this name if the client gave it one.
+    /// Parses the per-element expression. `index` overrides the name of the index variable, `IDX`.
     fn parse(
         parser: &mut Parser<'_>,
         node: RawValue<'_>,
@@ -76,7 +76,7 @@ impl ElementExpression {
     }
 }
 
-/// The name that the client gave to the index. Before there was one, the argument was as unknown as any other.
+/// Parses `arrayIndexAs`, which is an unknown argument before MongoDB 8.3.
 fn index_name<'v>(
     parser: &Parser<'_>,
     name: Option<RawValue<'v>>,
@@ -89,7 +89,7 @@ fn index_name<'v>(
     }
 }
 
-/// Refuses an index that has the name of another variable.
+/// Rejects an index variable with the same name as the element variable.
 fn check_index(number: i32, index: Option<&str>, variable: &str) -> Result<()> {
     if index != Some(variable) {
         return Ok(());

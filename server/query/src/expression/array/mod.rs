@@ -1,5 +1,4 @@
-//! Operators on arrays, by what they do: reach into them, turn them into something else, run an
-//! expression for each element, pick the best elements.
+//! Array operators: element access, conversion, iteration and selection.
 
 mod access;
 mod conversion;
@@ -18,7 +17,7 @@ use super::value::Value;
 use quire_bson::Bson;
 use quire_errors::{CommandError, Result};
 
-/// The elements of an operand that must be an array, or the operator's refusal.
+/// Returns the elements of an array operand, or the operator's error if it is not an array.
 fn elements(value: Value, refuse: impl FnOnce(Option<&Bson>) -> CommandError) -> Result<Vec<Bson>> {
     match value {
         Some(Bson::Array(items)) => Ok(items),

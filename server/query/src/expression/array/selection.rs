@@ -1,4 +1,4 @@
-//! Picking elements: `$firstN`, `$lastN`, `$minN`, `$maxN`, `$sortArray`.
+//! Array selection and sorting: `$firstN`, `$lastN`, `$minN`, `$maxN` and `$sortArray`.
 
 use super::elements;
 use crate::expression::arguments::named;
@@ -67,7 +67,7 @@ impl LazyOperator for PickN {
     }
 }
 
-/// Reads the `n` of the operators and accumulators that pick `n` values.
+/// Validates the `n` argument of `$firstN` and similar operators and accumulators.
 pub(crate) fn count_of(n: Option<&Bson>) -> Result<usize> {
     let Some(count) = n.and_then(exact_i64) else {
         let is_number = n.and_then(Number::from_bson).is_some();
@@ -104,7 +104,7 @@ fn parse_n(
     ))
 }
 
-/// The two named operands that all operators and accumulators ending in N have.
+/// Parses the `n` and `input` arguments of `$firstN` and similar operators and accumulators.
 pub(crate) fn n_and_input<'v>(name: &str, operands: RawValue<'v>) -> Result<[RawValue<'v>; 2]> {
     let [n, input] = named(
         operands,
@@ -169,8 +169,8 @@ impl LazyOperator for SortArray {
     }
 }
 
-/// The value at a path that leads through objects only; null when there is none. Unlike `$sort`, which
-/// sorts documents by an array's smallest or largest element, `$sortArray` compares arrays whole.
+/// Returns the value at a path through objects only, or null if missing. Unlike `$sort`, which uses
+/// an array's smallest or largest element, `$sortArray` compares whole arrays.
 fn field<'v>(item: &'v Bson, path: &str) -> &'v Bson {
     let step = |value: &'v Bson, name| value.as_document().and_then(|doc| doc.get(name));
     path.split('.').try_fold(item, step).unwrap_or(&Bson::Null)

@@ -1,4 +1,4 @@
-//! `$zip`: arrays side by side become rows.
+//! `$zip`: transposes arrays.
 
 use super::elements;
 use crate::expression::arguments::named;

@@ -31,7 +31,7 @@ pub(super) fn to_text(data: &Binary, format: Option<Format>) -> Result<String> {
     }
 }
 
-/// Where the hyphens of a UUID stand, in bytes.
+/// Byte ranges of the hyphen-separated groups of a UUID.
 const GROUPS: [std::ops::Range<usize>; 5] = [0..4, 4..6, 6..8, 8..10, 10..16];
 
 pub(in crate::expression) fn uuid_text(bytes: &[u8]) -> Option<String> {
@@ -64,7 +64,7 @@ pub(super) fn from_text(
         Format::Utf8 => Some(text.as_bytes().to_vec()),
         Format::Uuid => uuid_bytes(text),
     };
-    let bytes = bytes.ok_or_else(|| refuse("it does not have the expected format"))?;
+    let bytes = bytes.ok_or_else(|| refuse("the string does not match the specified format"))?;
     Ok(Bson::Binary(Binary { subtype, bytes }))
 }
 

@@ -1,4 +1,4 @@
-//! How binary data is written as a text or holds a number.
+//! Options of `$convert`: `format`, `byteOrder` and `base`.
 
 use crate::Vocabulary;
 use crate::expression::numeric::exact_i64;
@@ -6,23 +6,23 @@ use crate::expression::value::{show, type_name};
 use quire_bson::Bson;
 use quire_errors::{CommandError, Result};
 
-/// What a conversion is told beside the target.
+/// The options of a conversion, other than its target type.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct How {
     pub(super) format: Option<Format>,
     pub(super) byte_order: ByteOrder,
-    /// In which digits a string has a number, where it is said.
+    /// The numeric base for conversions to and from strings, if specified.
     pub(super) base: Option<NumberBase>,
     pub(super) vocabulary: Vocabulary,
 }
 
 impl How {
-    /// Whether numbers may become binary data, and the reverse.
+    /// Returns true if the emulated version converts between numbers and binary data.
     pub(super) fn has_packed_numbers(self) -> bool {
         self.vocabulary >= Vocabulary::Of8_1
     }
 
-    /// Whether arrays and objects may become something else, and the reverse.
+    /// Returns true if the emulated version converts to and from arrays and objects.
     pub(super) fn has_structures(self) -> bool {
         self.vocabulary >= Vocabulary::Of8_3
     }

@@ -1,4 +1,5 @@
-//! JSON from strings, which are anybody's: nesting and memory have bounds, and the time is looked at.
+//! JSON parser for `$convert`. The input is untrusted, so nesting and memory are limited and
+//! parsing is interruptible.
 
 use super::{NO_ON_ERROR, failure};
 use crate::expression::memory::check_elements;
@@ -12,9 +13,10 @@ pub(super) fn read(text: &str) -> Result<Bson> {
     let value = reader.value(0)?;
     reader.skip_space();
     if reader.at < text.len() {
-        return Err(reader.refuse("there is something behind the value"));
+        return Err(reader.refuse("unexpected characters after the JSON value"));
     }
-    // An element takes some bytes more in BSON than the two that are the least in JSON.
+    // A JSON element can be as short as two bytes but takes several more in BSON, so only long
+    // input can exceed the limit.
     if text.len() > USER_BYTES_MAX / 8 && DocBuf::of_value(&value).as_bytes().len() > USER_BYTES_MAX
     {
         return Err(failure(format!("Result exceeds maximum BSON size limit of {USER_BYTES_MAX}")));
@@ -25,7 +27,7 @@ pub(super) fn read(text: &str) -> Result<Bson> {
 struct JsonReader<'t> {
     text: &'t str,
     at: usize,
-    /// How many were read so far.
+    /// Number of values parsed so far.
     values: usize,
 }
 
@@ -44,7 +46,7 @@ impl JsonReader<'_> {
         }
     }
 
-    /// Goes on behind a character, if it is there.
+    /// Skips whitespace and consumes `expected` if it is next.
     fn take(&mut self, expected: u8) -> bool {
         self.skip_space();
         let is_there = self.peek() == Some(expected);
@@ -57,7 +59,7 @@ impl JsonReader<'_> {
         self.values += 1;
         check_elements(self.values, "$convert")?;
         if depth >= DEPTH_MAX {
-            return Err(self.refuse("it is nested too deeply"));
+            return Err(self.refuse("nesting is too deep"));
         }
         self.skip_space();
         match self.peek() {
@@ -74,7 +76,7 @@ impl JsonReader<'_> {
             [("true", Bson::Boolean(true)), ("false", Bson::Boolean(false)), ("null", Bson::Null)];
         let rest = self.text.get(self.at..).unwrap_or_default();
         let Some((word, value)) = words.into_iter().find(|(word, _)| rest.starts_with(word)) else {
-            return Err(self.refuse("a value is expected"));
+            return Err(self.refuse("expected a value"));
         };
         self.at += word.len();
         Ok(value)
@@ -92,7 +94,7 @@ impl JsonReader<'_> {
                 return Ok(items);
             }
             if !self.take(b',') {
-                return Err(self.refuse("',' or ']' is expected"));
+                return Err(self.refuse("expected ',' or ']'"));
             }
         }
     }
@@ -106,21 +108,21 @@ impl JsonReader<'_> {
         loop {
             self.skip_space();
             if self.peek() != Some(b'"') {
-                return Err(self.refuse("a name in quotes is expected"));
+                return Err(self.refuse("expected a quoted field name"));
             }
             let name = self.string()?;
             if name.contains('\0') {
-                return Err(self.refuse("a name may not have a null byte"));
+                return Err(self.refuse("field name contains a null byte"));
             }
             if !self.take(b':') {
-                return Err(self.refuse("':' is expected"));
+                return Err(self.refuse("expected ':'"));
             }
             object.insert(name, self.value(depth)?);
             if self.take(b'}') {
                 return Ok(object);
             }
             if !self.take(b',') {
-                return Err(self.refuse("',' or '}' is expected"));
+                return Err(self.refuse("expected ',' or '}'"));
             }
         }
     }
@@ -131,13 +133,13 @@ impl JsonReader<'_> {
         loop {
             let rest = self.text.get(self.at..).unwrap_or_default();
             let plain = rest.find(|c: char| matches!(c, '"' | '\\') || c < ' ');
-            let Some(plain) = plain else { return Err(self.refuse("a string does not end")) };
+            let Some(plain) = plain else { return Err(self.refuse("unterminated string")) };
             out.push_str(rest.get(..plain).unwrap_or_default());
             self.at += plain + 1;
             match rest.as_bytes().get(plain) {
                 Some(b'"') => return Ok(out),
                 Some(b'\\') => out.push(self.escaped()?),
-                _ => return Err(self.refuse("a string has a control character")),
+                _ => return Err(self.refuse("unescaped control character in string")),
             }
         }
     }
@@ -153,11 +155,11 @@ impl JsonReader<'_> {
             Some(b'b') => '\u{8}',
             Some(b'f') => '\u{c}',
             Some(b'u') => self.code_point()?,
-            _ => return Err(self.refuse("there is no such escape")),
+            _ => return Err(self.refuse("invalid escape sequence")),
         })
     }
 
-    /// A character by its number, which takes two of them beyond the first 65536.
+    /// Parses a `\u` escape, which is a surrogate pair for code points above U+FFFF.
     fn code_point(&mut self) -> Result<char> {
         let first = self.four_digits()?;
         let code = match first {
@@ -165,13 +167,13 @@ impl JsonReader<'_> {
                 self.at += 2;
                 let second = self.four_digits()?.wrapping_sub(0xDC00);
                 if second >= 0x400 {
-                    return Err(self.refuse("half a character is left alone"));
+                    return Err(self.refuse("unpaired UTF-16 surrogate"));
                 }
                 0x1_0000 + ((first - 0xD800) << 10) + second
             }
             _ => first,
         };
-        char::from_u32(code).ok_or_else(|| self.refuse("half a character is left alone"))
+        char::from_u32(code).ok_or_else(|| self.refuse("unpaired UTF-16 surrogate"))
     }
 
     fn four_digits(&mut self) -> Result<u32> {
@@ -179,16 +181,16 @@ impl JsonReader<'_> {
         let digits = digits.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
         let number = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
         self.at += 4;
-        number.ok_or_else(|| self.refuse("four hexadecimal digits are expected"))
+        number.ok_or_else(|| self.refuse("expected four hexadecimal digits"))
     }
 
-    /// The shortest integer that holds it, or a double.
+    /// Parses a number as the narrowest integer type that fits, or else as a double.
     fn number(&mut self) -> Result<Bson> {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let is_part = |c: char| matches!(c, '0'..='9' | '-' | '+' | '.' | 'e' | 'E');
         let text = rest.get(..rest.find(|c| !is_part(c)).unwrap_or(rest.len())).unwrap_or_default();
         if !is_json_number(text) {
-            return Err(self.refuse("a number is not well formed"));
+            return Err(self.refuse("malformed number"));
         }
         self.at += text.len();
         if let Ok(n) = text.parse() {
@@ -199,12 +201,12 @@ impl JsonReader<'_> {
         }
         match text.parse::<f64>() {
             Ok(x) if x.is_finite() => Ok(Bson::Double(x)),
-            _ => Err(self.refuse("a number is out of range")),
+            _ => Err(self.refuse("number is out of range")),
         }
     }
 }
 
-/// JSON has neither `+1` nor `01`, `1.` or `.5`.
+/// Checks JSON number syntax, which excludes `+1`, `01`, `1.` and `.5`.
 fn is_json_number(text: &str) -> bool {
     let text = text.strip_prefix('-').unwrap_or(text);
     let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));

@@ -1,4 +1,5 @@
-//! Values as JSON. What it has no type for is a string, as `$toString` gives it.
+//! JSON serialisation for `$convert`. Types that JSON lacks are written as strings, as by
+//! `$toString`.
 
 use super::how::{ByteOrder, Format, How};
 use super::{failure, other};
@@ -10,7 +11,7 @@ use quire_bson::{Bson, Number};
 use quire_errors::Result;
 use std::fmt::Write;
 
-/// How `$toString` converts.
+/// The conversion options that `$toString` uses.
 const USUAL: How = How {
     format: Some(Format::Auto),
     byte_order: ByteOrder::Little,

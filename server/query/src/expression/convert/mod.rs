@@ -1,4 +1,5 @@
-//! Converting between types: `$convert`, its short forms `$toInt` and the like, `$type`, `$isNumber`.
+//! Type conversion and inspection: `$convert`, shorthands such as `$toInt`, `$type` and
+//! `$isNumber`.
 
 mod binary;
 mod how;
@@ -22,7 +23,7 @@ use quire_bson::Bson;
 use quire_errors::{Code, CommandError, Result};
 use target::ConversionTarget;
 
-/// A conversion that the value does not allow; `onError` catches exactly these.
+/// Returns a `ConversionFailure`, the only kind of error that `onError` catches.
 fn failure(message: impl AsRef<str>) -> CommandError {
     CommandError::new(Code::ConversionFailure, message.as_ref())
 }
@@ -36,7 +37,7 @@ fn unsupported(value: &Bson, target: &str) -> CommandError {
     ))
 }
 
-/// Converts a value that is not null.
+/// Converts a non-null value to the target type.
 fn convert(value: Bson, target: &ConversionTarget, how: How) -> Result<Bson> {
     Ok(match target {
         ConversionTarget::Double => Bson::Double(number::to_double(&value, how)?),

@@ -16,7 +16,7 @@ fn not_a_number(text: &str, why: &str) -> CommandError {
     failure(format!("Failed to parse number '{text}' {NO_ON_ERROR}: {why}"))
 }
 
-/// The integer part of a number that an integer of 64 bits holds.
+/// Truncates a number to an `i64`. Fails for NaN, infinity or overflow.
 fn integer(value: &Bson, number: Number) -> Result<i64> {
     if number.is_nan() {
         return Err(failure(format!("Attempt to convert NaN value to integer type {NO_ON_ERROR}")));
@@ -34,7 +34,7 @@ fn integer(value: &Bson, number: Number) -> Result<i64> {
     number.to_i64_truncating().ok_or_else(|| overflow(value))
 }
 
-/// Reads a decimal integer that must be the whole text.
+/// Parses the whole string as a decimal integer.
 fn parse_integer(text: &str) -> Result<i128> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     if text.is_empty() {
@@ -55,13 +55,13 @@ fn parse_integer(text: &str) -> Result<i128> {
     text.parse().map_err(|_| not_a_number(text, "Overflow"))
 }
 
-/// Reads a number that must be an integer, whatever type it becomes.
+/// Parses an integer in the given base. Fractions are rejected whatever the target type.
 fn parse_in(base: NumberBase, text: &str) -> Result<i64> {
     let why = "Did not consume whole string.";
     i64::from_str_radix(text, base as u32).map_err(|_| not_a_number(text, why))
 }
 
-/// Writes an integer in other digits.
+/// Formats an integer in the given base.
 pub(super) fn write_in(base: NumberBase, number: Number) -> Result<String> {
     let refuse = |why| failure(format!("{why} {NO_ON_ERROR}"));
     let whole = number.to_exact_i64().ok_or_else(|| {
@@ -159,7 +159,8 @@ fn parse_double(text: &str) -> Result<f64> {
     Ok(x)
 }
 
-/// Reads a number as C writes it in base 16, `+0x1.8p1`. MongoDB refuses those that begin with `0x`.
+/// Parses a C-style hexadecimal float such as `+0x1.8p1`. Like MongoDB, rejects strings that start
+/// with `0x`.
 fn parse_hexadecimal(text: &str) -> Option<f64> {
     if text.starts_with("0x") {
         return None;
@@ -172,14 +173,14 @@ fn parse_hexadecimal(text: &str) -> Option<f64> {
     if !all.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return None;
     }
-    // Four bits for each digit behind the point, of which there are at most 16.
+    // Each fractional digit is four bits; there are at most 16 digits.
     let magnitude = u64::from_str_radix(&all, 16).ok()? as f64;
     let exponent = exponent.parse::<i32>().ok()?.checked_sub(4 * fraction.len() as i32)?;
     let x = magnitude * 2_f64.powi(exponent);
     Some(if text.starts_with('-') { -x } else { x })
 }
 
-/// Whether a number was read as infinity or zero that is neither by its text.
+/// Returns true if parsing overflowed to infinity or underflowed to zero.
 fn is_out_of_range(text: &str, is_infinite: bool, is_zero: bool) -> bool {
     let names_infinity = text.to_ascii_lowercase().contains("inf");
     let digits = text.split(['e', 'E']).next().unwrap_or_default();

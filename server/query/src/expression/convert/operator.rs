@@ -1,4 +1,4 @@
-//! The operators: `$convert` and its short forms, `$type`, `$isNumber`.
+//! Parsing and evaluation of `$convert`, its shorthands, `$type` and `$isNumber`.
 
 use super::how::{ByteOrder, Format, How, NumberBase};
 use super::target::ConversionTarget;
@@ -98,7 +98,7 @@ struct Convert {
     to: OperandSetting<ConversionTarget>,
     on_error: Option<ExpressionNode>,
     on_null: Option<ExpressionNode>,
-    /// Read only when there is something to convert.
+    /// Evaluated only if the input is not null.
     format: Option<ExpressionNode>,
     byte_order: Option<ExpressionNode>,
     base: Option<ExpressionNode>,
@@ -142,7 +142,7 @@ impl Convert {
     }
 }
 
-/// `{$toInt: <input>}` and the like.
+/// Parses a shorthand such as `{$toInt: <input>}`.
 fn parse_short(
     parser: &mut Parser<'_>,
     name: &'static str,

@@ -1,4 +1,4 @@
-//! Conversions to strings, object ids, dates and binary data.
+//! Conversions to strings, ObjectIds, dates and binary data.
 
 use super::how::How;
 use super::{
@@ -34,7 +34,7 @@ pub(super) fn to_text(value: Bson, how: How) -> Result<String> {
     })
 }
 
-/// What only people read, and JSON.
+/// Converts documents and arrays to JSON, and the remaining types to their display form.
 fn text_of_other(value: Bson) -> Result<String> {
     Ok(match value {
         Bson::Document(_) | Bson::Array(_) => json_writer::write(&value)?,
@@ -78,8 +78,8 @@ pub(super) fn to_binary(value: Bson, subtype: &Bson, how: How) -> Result<Bson> {
             Err(failure("Conversions between different BinData subtypes are not supported"))
         }
         Bson::Array(items) if how.has_structures() => {
-            // Only a vector says what its elements are, so MongoDB makes one whatever subtype is asked for. One
-            // that there is not is refused all the same.
+            // MongoDB always produces the vector subtype, since only it records the element type.
+            // The requested subtype is still validated.
             subtype::read(subtype)?;
             vector::from_array(&items, how.byte_order)
         }

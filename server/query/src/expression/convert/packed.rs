@@ -1,4 +1,4 @@
-//! Numbers as the bytes that machines keep them in, and back.
+//! Conversions between numbers and their binary representation in BinData.
 
 use super::how::ByteOrder;
 use super::{failure, unsupported};
@@ -18,7 +18,7 @@ pub(super) fn from_number(value: &Bson, subtype: BinarySubtype, order: ByteOrder
     Ok(Bson::Binary(Binary { subtype, bytes }))
 }
 
-/// The bytes, the least significant first.
+/// Returns the bytes in little-endian order.
 fn little_end_first(data: &Binary, order: ByteOrder) -> Vec<u8> {
     let mut bytes = data.bytes.clone();
     if order == ByteOrder::Big {
@@ -34,7 +34,7 @@ fn wrong_length(data: &Binary) -> CommandError {
     ))
 }
 
-/// An integer of one, two, four or eight bytes, at most so many.
+/// Decodes an integer of 1, 2, 4 or 8 bytes, up to `max_bytes`.
 pub(super) fn to_integer(data: &Binary, order: ByteOrder, most: usize) -> Result<i64> {
     let bytes = little_end_first(data, order);
     let whole = match *bytes.as_slice() {
@@ -47,7 +47,7 @@ pub(super) fn to_integer(data: &Binary, order: ByteOrder, most: usize) -> Result
     Ok(whole)
 }
 
-/// A floating-point number of four or eight bytes.
+/// Decodes a floating-point number of 4 or 8 bytes.
 pub(super) fn to_double(data: &Binary, order: ByteOrder) -> Result<f64> {
     let bytes = little_end_first(data, order);
     match *bytes.as_slice() {

@@ -1,4 +1,4 @@
-//! The `subtype` of the binary data that `$convert` makes.
+//! The BinData `subtype` argument of `$convert`.
 
 use crate::expression::numeric::exact_i32;
 use crate::expression::value::{is_number, type_name};
@@ -9,7 +9,7 @@ pub(super) fn uuid() -> Bson {
     Bson::Int32(4)
 }
 
-/// Reads a subtype, which is looked at only when there is something to convert.
+/// Parses a BinData subtype. Called only if the input is not null.
 pub(super) fn read(subtype: &Bson) -> Result<BinarySubtype> {
     if !is_number(subtype) {
         return Err(CommandError::location(

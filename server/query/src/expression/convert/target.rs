@@ -1,4 +1,4 @@
-//! What a value is converted to.
+//! The target type of `$convert`.
 
 use super::super::numeric::exact_i64;
 use super::super::value::{is_number, type_name};
@@ -17,13 +17,13 @@ pub(super) enum ConversionTarget {
     Decimal,
     Array,
     Object,
-    /// With the subtype, as it was given.
+    /// BinData, with the unvalidated subtype argument.
     Binary(Bson),
-    /// A type that nothing is converted to, by its name.
+    /// A type that cannot be a conversion target, identified by name.
     Unsupported(&'static str),
 }
 
-/// All types by number and name.
+/// All BSON types, by number and name.
 const TYPES: &[(i64, &str, ConversionTarget)] = &[
     (-1, "minKey", ConversionTarget::Unsupported("minKey")),
     (1, "double", ConversionTarget::Double),
@@ -49,7 +49,8 @@ const TYPES: &[(i64, &str, ConversionTarget)] = &[
 ];
 
 impl ConversionTarget {
-    /// Reads the `to` operand: a name, a number, or an object with `type` and `subtype`.
+    /// Parses the `to` argument: a type name, a type number, or an object with `type` and
+    /// `subtype`.
     pub(super) fn read(to: &Bson, _: &str) -> Result<ConversionTarget> {
         match to {
             Bson::String(name) => by_name(name),

@@ -1,5 +1,7 @@
-//! Arrays of numbers as binary data of the subtype for vectors, and back: a byte for the type of the
-//! elements, one for how many bits of the last byte do not count, and the elements.
+//! Conversions between numeric arrays and BinData vectors.
+//!
+//! A vector consists of an element type byte, a byte with the number of padding bits, and the
+//! elements.
 
 use super::failure;
 use super::how::ByteOrder;
@@ -22,7 +24,7 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
         ));
     }
     let [kind, padding, elements @ ..] = data.bytes.as_slice() else {
-        return refuse(10_506_601, "A vector in binary data has at least two bytes");
+        return refuse(10_506_601, "BinData vector must be at least 2 bytes long");
     };
     let bits = if *kind == BITS { 8 } else { 1 };
     check_elements(elements.len().saturating_mul(bits), "$convert")?;
@@ -30,18 +32,18 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
         BITS => {
             let bits = elements.iter().flat_map(|byte| (0..8).rev().map(move |at| byte >> at & 1));
             let Some(count) = (elements.len() * 8).checked_sub((*padding).into()) else {
-                return refuse(10_506_605, "A vector of bits has more padding than bits");
+                return refuse(10_506_605, "Packed bit vector has more padding than bits");
             };
             Ok(bits.take(count).map(|bit| Bson::Boolean(bit == 1)).collect())
         }
         BYTES | FLOATS if *padding != 0 => {
-            refuse(10_506_606, "Only a vector of bits may have padding")
+            refuse(10_506_606, "Padding is only allowed in packed bit vectors")
         }
         BYTES => Ok(elements.iter().map(|byte| Bson::Int32(byte.cast_signed().into())).collect()),
         FLOATS => {
             let (floats, rest) = elements.as_chunks::<4>();
             if !rest.is_empty() {
-                return refuse(10_506_602, "A vector of floats ends within one");
+                return refuse(10_506_602, "Float vector length is not a multiple of 4");
             }
             let read = |bytes: &[u8; 4]| match order {
                 ByteOrder::Little => f32::from_le_bytes(*bytes),
@@ -49,11 +51,11 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
             };
             Ok(floats.iter().map(|bytes| Bson::Double(read(bytes).into())).collect())
         }
-        _ => refuse(10_506_600, "A vector in binary data has elements of an unknown type"),
+        _ => refuse(10_506_600, "BinData vector has an unknown element type"),
     }
 }
 
-/// The elements take as little room as all of them can have.
+/// Encodes an array as a vector, using the smallest element type that fits all values.
 pub(super) fn from_array(items: &[Bson], order: ByteOrder) -> Result<Bson> {
     let kinds: Vec<u8> = items.iter().map(kind_of).collect::<Result<_>>()?;
     let bytes = if kinds.contains(&FLOATS) {

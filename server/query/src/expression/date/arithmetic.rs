@@ -1,7 +1,7 @@
-//! `$dateAdd`, `$dateSubtract`.
+//! `$dateAdd` and `$dateSubtract`.
 //!
-//! Days, weeks, months and years are counted by the calendar of the time zone; hours and less are
-//! spans of time.
+//! Days, weeks, months and years follow the time zone's calendar. Hours and smaller units are fixed
+//! durations.
 
 use super::calendar::{Civil, MILLIS_PER_DAY, days_in_month};
 use super::unit::Unit;
@@ -60,7 +60,7 @@ impl LazyOperator for Shift {
     }
 }
 
-/// A point in time moved by so many units.
+/// Adds `amount` units to a date.
 pub(super) fn moved(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Result<i64> {
     if !is_in_reach(unit, amount) {
         return Err(CommandError::location(
@@ -74,10 +74,10 @@ pub(super) fn moved(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Result<
     })
 }
 
-/// The days that dates reach over, all of them.
+/// The number of days in the full range of BSON dates.
 const DAYS_MAX: i64 = 213_503_982_335;
 
-/// Whether so many units are not more than the distance between two dates can be.
+/// Returns true if `amount` units do not exceed the full range of dates.
 fn is_in_reach(unit: Unit, amount: i64) -> bool {
     let years = DAYS_MAX / 365 + 1;
     let most = match unit {

@@ -1,8 +1,8 @@
-//! The proleptic Gregorian calendar over all dates that 64 bits of milliseconds can name.
+//! The proleptic Gregorian calendar, over the full range of 64-bit millisecond dates.
 
 pub(super) const MILLIS_PER_DAY: i64 = 86_400_000;
 
-/// A point in time by the calendar and the clock of some zone.
+/// A calendar date and time of day in some time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Civil {
     pub(super) year: i64,
@@ -17,7 +17,7 @@ pub(super) struct Civil {
 }
 
 impl Civil {
-    /// Reads local milliseconds: those since the epoch, as if the zone were UTC.
+    /// Converts local milliseconds (since the epoch, as if the zone were UTC) to calendar fields.
     pub(super) fn from_millis(local: i64) -> Civil {
         let (year, month, day) = date_of(local.div_euclid(MILLIS_PER_DAY));
         let clock = local.rem_euclid(MILLIS_PER_DAY);
@@ -32,13 +32,13 @@ impl Civil {
         }
     }
 
-    /// The local milliseconds. Every part may be out of its usual range and then carries over into
-    /// the next larger one; `None` when the result is too far away.
+    /// Returns local milliseconds, or `None` on overflow. Out-of-range fields carry over into the
+    /// next larger one.
     pub(super) fn to_millis(self) -> Option<i64> {
         let months = self.year.checked_mul(12)?.checked_add(self.month.checked_sub(1)?)?;
         let first = day_number(months.div_euclid(12), months.rem_euclid(12) + 1)?;
         let days = first.checked_add(self.day.checked_sub(1)?)?;
-        // Wider than the result: the first of a day may lie beyond the end that its hours reach.
+        // Use 128 bits: the start of a day may be out of range while a later time on it is not.
         let wide = i128::from;
         let millis = wide(days) * wide(MILLIS_PER_DAY)
             + wide(self.hour) * 3_600_000
@@ -48,32 +48,33 @@ impl Civil {
         i64::try_from(millis).ok()
     }
 
-    /// Days since the epoch.
+    /// Returns the number of days since the epoch.
     pub(super) fn days(self) -> i64 {
         day_number(self.year, self.month).map_or(0, |first| first.saturating_add(self.day - 1))
     }
 
-    /// 1 to 366.
+    /// Returns the day of the year, from 1 to 366.
     pub(super) fn day_of_year(self) -> i64 {
         self.days() - day_number(self.year, 1).unwrap_or(0) + 1
     }
 
-    /// 1 for Monday to 7 for Sunday.
+    /// Returns the ISO weekday, from 1 (Monday) to 7 (Sunday).
     pub(super) fn iso_day_of_week(self) -> i64 {
         iso_day_of_week(self.days())
     }
 
-    /// 1 for Sunday to 7 for Saturday.
+    /// Returns the weekday, from 1 (Sunday) to 7 (Saturday).
     pub(super) fn day_of_week(self) -> i64 {
         self.iso_day_of_week() % 7 + 1
     }
 
-    /// Weeks that start on Sunday; days before the first Sunday are in week 0.
+    /// Returns the week of the year. Weeks start on Sunday, and days before the first Sunday are in
+    /// week 0.
     pub(super) fn week(self) -> i64 {
         (self.day_of_year() + 7 - self.day_of_week()) / 7
     }
 
-    /// The ISO 8601 week and the year it belongs to: a week is where its Thursday is.
+    /// Returns the ISO 8601 week-year and week. A week belongs to the year of its Thursday.
     pub(super) fn iso_week(self) -> (i64, i64) {
         let thursday = self.days() - self.iso_day_of_week() + 4;
         let (year, ..) = date_of(thursday);
@@ -82,12 +83,12 @@ impl Civil {
     }
 }
 
-/// 1 for Monday to 7 for Sunday, of a day counted from the epoch, which was a Thursday.
+/// Returns the ISO weekday (1 is Monday) of a day counted from the epoch, which was a Thursday.
 pub(super) fn iso_day_of_week(days: i64) -> i64 {
     (days.rem_euclid(7) + 3) % 7 + 1
 }
 
-/// The Monday of the first ISO week of a year, in days since the epoch.
+/// Returns the Monday of a year's first ISO week, in days since the epoch.
 pub(super) fn first_iso_monday(year: i64) -> Option<i64> {
     // The fourth of January is always in the first week.
     let fourth = day_number(year, 1)?.checked_add(3)?;
@@ -107,8 +108,8 @@ const DAYS_PER_ERA: i64 = 146_097;
 /// Days from the first of March of year 0 to the epoch.
 const EPOCH_SHIFT: i64 = 719_468;
 
-/// The days from the epoch to the first of a month. Years start in March here, so that the leap day
-/// is the last of its year, and repeat every 400 years.
+/// Returns the days from the epoch to the first of a month. Uses 400-year eras with years starting
+/// in March, so that the leap day comes last.
 fn day_number(year: i64, month: i64) -> Option<i64> {
     let year = if month <= 2 { year.checked_sub(1)? } else { year };
     let era = year.div_euclid(400);
@@ -119,7 +120,7 @@ fn day_number(year: i64, month: i64) -> Option<i64> {
     era.checked_mul(DAYS_PER_ERA)?.checked_add(day_of_era - EPOCH_SHIFT)
 }
 
-/// Year, month and day of a day counted from the epoch.
+/// Returns the year, month and day of a day counted from the epoch.
 fn date_of(days: i64) -> (i64, i64, i64) {
     let days = days.saturating_add(EPOCH_SHIFT);
     let era = days.div_euclid(DAYS_PER_ERA);
@@ -139,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_day_of_eight_centuries_is_read_as_it_was_written() {
+    fn days_round_trip_over_eight_centuries() {
         let mut expected = (1600, 1, 1);
         let start = day_number(1600, 1).unwrap();
         for days in start..start + 2 * DAYS_PER_ERA {
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn weeks_are_counted_by_both_rules() {
+    fn sunday_and_iso_week_numbers() {
         let civil = |year, month, day| Civil {
             year,
             month,
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_the_range_do_not_overflow() {
+    fn extreme_dates_do_not_overflow() {
         for millis in [i64::MIN, i64::MAX, 0, -1] {
             assert_eq!(Civil::from_millis(millis).to_millis(), Some(millis));
         }

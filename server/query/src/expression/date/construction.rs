@@ -14,7 +14,7 @@ use quire_errors::{Code, CommandError, Result};
 
 pub(crate) const TABLE: Family = &[("$dateFromParts", Syntax::Own(parse))];
 
-/// Which calendar the parts belong to.
+/// Whether the parts are a calendar date or an ISO week date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Calendar {
     Natural,
@@ -53,7 +53,7 @@ impl LazyOperator for FromParts {
         }
         let utc = self.local_millis(days, clock).and_then(|local| zone.to_utc(local));
         utc.map(date).ok_or_else(|| {
-            CommandError::new(Code::Overflow, "$dateFromParts gives a date out of range")
+            CommandError::new(Code::Overflow, "$dateFromParts result is out of range")
         })
     }
 }
@@ -76,7 +76,7 @@ impl FromParts {
     }
 }
 
-/// The values of some parts, in order; `None` when one is null.
+/// Evaluates date parts in order. Returns `None` if any is null.
 fn parts<const N: usize>(
     nodes: &[Option<ExpressionNode>; N],
     names: [&str; N],
@@ -103,7 +103,7 @@ fn part(value: &Bson, name: &str) -> Result<i64> {
             ),
         )
     })?;
-    // Seconds and milliseconds may count from far away, and years have bounds of their own.
+    // Seconds and milliseconds are unbounded, and years have their own range check.
     let bounded = !matches!(name, "year" | "isoWeekYear" | "second" | "millisecond");
     if bounded && !(-32_768..=32_767).contains(&n) {
         return Err(CommandError::location(

@@ -1,4 +1,4 @@
-//! `$dateDiff`: how many boundaries of a unit lie between two points in time.
+//! `$dateDiff`: counts the unit boundaries between two dates.
 
 use super::calendar::{Civil, MILLIS_PER_DAY, iso_day_of_week};
 use super::division::Division;
@@ -45,7 +45,8 @@ fn difference(
     match unit {
         Unit::Millis(1) => end.checked_sub(start),
         Unit::Millis(unit) => {
-            // Boundaries are those of the local clock, but a change of clocks is no time passed.
+            // Boundaries follow the local clock, but an offset change such as daylight saving is
+            // not elapsed time.
             let clocks = (to - end).checked_sub(from - start)?;
             let local = to.div_euclid(unit).checked_sub(from.div_euclid(unit))?;
             local.checked_sub(clocks / unit)

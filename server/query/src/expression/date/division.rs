@@ -1,5 +1,4 @@
-//! By what `$dateDiff` and `$dateTrunc` divide time: a unit, the clocks of a time zone, and the day on
-//! which weeks start.
+//! The `unit`, `timezone` and `startOfWeek` arguments shared by `$dateDiff` and `$dateTrunc`.
 
 use super::Zone;
 use super::unit::{Unit, Weekday};
@@ -9,7 +8,7 @@ use crate::expression::setting::OperandSetting;
 use quire_bson::RawValue;
 use quire_errors::Result;
 
-/// The operands that say so.
+/// The parsed `unit`, `timezone` and `startOfWeek` arguments.
 #[derive(Debug)]
 pub(super) struct Division {
     unit: OperandSetting<Unit>,
@@ -41,13 +40,13 @@ impl Division {
         self.unit.is_constant() && self.zone.is_constant() && self.start_of_week.is_constant()
     }
 
-    /// What holds for a document; `None` when something of it is null.
+    /// Evaluates the arguments for a document. Returns `None` if any is null.
     pub(super) fn evaluate(
         &self,
         scope: &mut EvaluationScope<'_>,
     ) -> Result<Option<(Unit, Zone, Weekday)>> {
         let Some(unit) = self.unit.evaluate(scope)? else { return Ok(None) };
-        // Only weeks ask for it.
+        // `startOfWeek` is evaluated only if the unit is weeks.
         let week = match unit {
             Unit::WEEK => self.start_of_week.evaluate(scope)?,
             _ => Some(Weekday::SUNDAY),

@@ -1,4 +1,4 @@
-//! Date formats such as `%Y-%m-%d`: written by `$dateToString`, read by `$dateFromString`.
+//! Date format strings such as `%Y-%m-%d`, for `$dateToString` and `$dateFromString`.
 
 use super::calendar::{Civil, MILLIS_PER_DAY, first_iso_monday};
 use super::zone::{Zone, named_offset, parse_offset};
@@ -53,7 +53,7 @@ enum Piece {
     Specifier(char),
 }
 
-/// A checked format for writing.
+/// A validated format for `$dateToString`.
 #[derive(Clone, Debug)]
 pub(super) struct DateWriter(Vec<Piece>);
 
@@ -76,7 +76,7 @@ impl DateWriter {
     }
 }
 
-/// The name of a month, 1 to 12.
+/// Returns the name of a month, numbered from 1 to 12.
 pub(super) fn month_name_of(month: i64) -> &'static str {
     usize::try_from(month - 1).ok().and_then(|at| MONTHS.get(at)).copied().unwrap_or_default()
 }
@@ -117,11 +117,11 @@ fn four_digits(year: i64) -> Result<i64> {
     ))
 }
 
-/// A checked format for reading.
+/// A validated format for `$dateFromString`.
 #[derive(Clone, Debug)]
 pub(super) struct DateReader(Vec<Piece>);
 
-/// What was read so far.
+/// The date fields parsed so far.
 #[derive(Default)]
 struct Fields {
     year: Option<i64>,
@@ -132,7 +132,7 @@ struct Fields {
     iso_week: Option<i64>,
     iso_day: Option<i64>,
     clock: Clock,
-    /// Seconds east of Greenwich.
+    /// Offset from UTC, in seconds east.
     offset: Option<i64>,
 }
 
@@ -149,8 +149,8 @@ impl DateReader {
         pieces(format, "dGHjLmMSuVYzZbB").map(DateReader)
     }
 
-    /// The point in time that `text` names, or what is wrong with it. `zone` counts where the text
-    /// does not name its offset itself; naming one beside a zone that is not UTC is refused.
+    /// Parses `text` into UTC milliseconds. `zone` applies if the text has no offset; an offset
+    /// combined with a non-UTC zone is an error.
     pub(super) fn read(&self, text: &str, zone: &Zone) -> Result<i64, String> {
         let mut fields = Fields::default();
         let mut rest = text;
@@ -202,7 +202,8 @@ fn called(specifier: char) -> &'static str {
 }
 
 impl Fields {
-    /// Reads one field off the front; `None` when it is not there.
+    /// Parses one field from the start of `text` and returns the remainder, or `None` if it does
+    /// not match.
     fn read<'t>(&mut self, specifier: char, text: &'t str) -> Option<&'t str> {
         let number = |most: usize, bounds: std::ops::RangeInclusive<i64>| {
             let digits = text.bytes().take(most).take_while(u8::is_ascii_digit).count();
@@ -258,7 +259,7 @@ impl Fields {
                     .and_then(|time| days.checked_mul(MILLIS_PER_DAY)?.checked_add(time))
             }
             (None, Some(year)) => match self.day_of_year {
-                // MongoDB is a day too late here: what it writes with `%j` it does not read back.
+                // MongoDB parses `%j` one day too late, so its own output does not round-trip.
                 Some(day) => Civil { year, day, ..clock }.to_millis(),
                 None => match (self.month, self.day) {
                     (Some(month), Some(day)) => Civil { year, month, day, ..clock }.to_millis(),
@@ -284,7 +285,7 @@ fn incomplete() -> String {
     "an incomplete date/time string has been found, with elements missing".to_owned()
 }
 
-/// Reads up to three digits behind a point: `81` is 810 milliseconds.
+/// Parses up to three fractional digits: `81` is 810 milliseconds.
 fn fraction(text: &str) -> Option<(i64, &str)> {
     let digits = text.bytes().take(3).take_while(u8::is_ascii_digit).count();
     let (fraction, rest) = text.split_at_checked(digits)?;
@@ -298,7 +299,7 @@ fn store<'t>(slot: &mut i64, found: Option<(i64, &'t str)>) -> Option<&'t str> {
     Some(rest)
 }
 
-/// The number of the month that `text` starts with the name of.
+/// Parses a leading month name and returns its number.
 pub(super) fn month_name(text: &str, full: bool) -> Option<(i64, &str)> {
     (1..).zip(MONTHS).find_map(|(number, name)| {
         let name = if full { name } else { name.get(..3)? };
@@ -307,7 +308,7 @@ pub(super) fn month_name(text: &str, full: bool) -> Option<(i64, &str)> {
     })
 }
 
-/// Seconds of `+hhmm`, `+hh:mm`, `GMT+hh` or `CEST`.
+/// Parses a UTC offset (`+hhmm`, `+hh:mm`, `GMT+hh` or a name such as `CEST`) into seconds.
 fn offset(text: &str) -> Option<(i64, &str)> {
     let text = text.trim_start_matches([' ', '\t']);
     let number = text.strip_prefix("GMT").unwrap_or(text);
@@ -322,7 +323,7 @@ fn offset(text: &str) -> Option<(i64, &str)> {
     })
 }
 
-/// Seconds of `+mmm`, minutes.
+/// Parses a UTC offset in minutes (`+mmm`) into seconds.
 fn minutes_offset(text: &str) -> Option<(i64, &str)> {
     let sign = match text.as_bytes().first()? {
         b'+' => 1,

@@ -1,7 +1,7 @@
-//! Dates: milliseconds since the epoch, read and written by the calendar of a time zone.
+//! Date operators. A date is milliseconds since the Unix epoch, interpreted in a time zone.
 //!
-//! Dates reach further than any year of four digits, so the calendar is computed here; only the
-//! rules of named zones come from the time zone database, which is compiled in.
+//! BSON dates extend beyond four-digit years, so calendar arithmetic is implemented here. Only the
+//! rules of named zones come from the built-in time zone database.
 
 mod arithmetic;
 mod calendar;
@@ -32,26 +32,26 @@ use calendar::Civil;
 use quire_bson::{Bson, DateTime};
 use quire_errors::{CommandError, Result};
 
-/// The date in ISO 8601 with milliseconds, as messages and conversions show it.
+/// Formats a date as ISO 8601 with milliseconds, for messages and conversions.
 pub(crate) fn iso_string(when: DateTime) -> String {
     let millis = when.timestamp_millis();
     let Civil { year, month, day, hour, minute, second, millisecond } = Civil::from_millis(millis);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millisecond:03}Z")
 }
 
-/// `Jan  1 00:00:00`, in UTC.
+/// Formats a date like `Jan  1 00:00:00`, in UTC.
 pub(crate) fn short_time(millis: i64) -> String {
     let Civil { month, day, hour, minute, second, .. } = Civil::from_millis(millis);
     let name = format::month_name_of(month).get(..3).unwrap_or_default();
     format!("{name} {day:>2} {hour:02}:{minute:02}:{second:02}")
 }
 
-/// The milliseconds of a value that stands for a point in time: a date, a timestamp or an object id.
+/// Returns the milliseconds since the epoch of a date, timestamp or ObjectId.
 pub(super) fn point_in_time(value: &Bson) -> Option<i64> {
     match value {
         Bson::DateTime(when) => Some(when.timestamp_millis()),
         Bson::Timestamp(at) => Some(i64::from(at.time) * 1000),
-        // Its seconds count from the epoch both ways, so that half of all ids are from before.
+        // An ObjectId's seconds are signed, so half of all ids predate 1970.
         Bson::ObjectId(id) => {
             let [a, b, c, d, ..] = id.bytes();
             Some(i64::from(i32::from_be_bytes([a, b, c, d])) * 1000)
@@ -69,7 +69,7 @@ fn require_date(value: Option<&Bson>) -> Result<i64> {
     })
 }
 
-/// A date that an operator takes under the name `field`.
+/// Converts an operator's `field` argument to a date, or fails.
 fn required_date(value: &Bson, operator: &str, field: &str) -> Result<i64> {
     point_in_time(value).ok_or_else(|| {
         CommandError::location(

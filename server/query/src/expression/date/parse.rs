@@ -1,11 +1,11 @@
-//! Dates in the forms that need no format: ISO 8601 and what people write.
+//! Parsing of date strings without a format: ISO 8601 and common human-readable forms.
 
 use super::calendar::{Civil, days_in_month};
 use super::format::{MONTHS, month_name};
 use super::zone::{Zone, named_offset, parse_offset};
 
-/// The point in time that `text` names, or what is wrong with it. `zone` counts where the text does
-/// not name its offset itself; naming one beside a zone that is not UTC is refused.
+/// Parses `text` into UTC milliseconds. `zone` applies if the text has no offset; an offset
+/// combined with a non-UTC zone is an error.
 pub(in crate::expression) fn parse_date(text: &str, zone: &Zone) -> Result<i64, String> {
     let trimmed =
         text.trim_matches(|c: char| c.is_ascii_whitespace() || matches!(c, '\0' | '\u{a0}'));
@@ -50,13 +50,13 @@ pub(in crate::expression) fn parse_date(text: &str, zone: &Zone) -> Result<i64, 
 
 type Days = (i64, i64, i64);
 
-/// The calendar date at the front of the text.
+/// Parses the calendar date at the start of the text.
 fn date(text: &str) -> Option<(Days, &str)> {
     let forms = [year_first, compact, slashed, day_first, worded];
     forms.into_iter().find_map(|form| form(text))
 }
 
-/// Puts the year of `Wed Jan 31 12:05:28 +03:30 1996`, as clocks and mails have it, before the time.
+/// Moves the year before the time in dates such as `Wed Jan 31 12:05:28 +03:30 1996`.
 fn year_last(text: &str) -> Option<String> {
     let text = match text.split_once(' ') {
         Some((day_name, rest)) if is_day_name(day_name) => rest.trim_start(),
@@ -73,14 +73,14 @@ fn year_last(text: &str) -> Option<String> {
     Some(format!("{days} {year}{time}"))
 }
 
-/// So many digits at the front, between a least and a most number of them.
+/// Parses a leading number of `min` to `max` digits.
 fn digits(text: &str, least: usize, most: usize) -> Option<(i64, &str)> {
     let count = text.bytes().take(most).take_while(u8::is_ascii_digit).count();
     let (number, rest) = text.split_at_checked(count)?;
     if count < least { None } else { Some((number.parse().ok()?, rest)) }
 }
 
-/// `2024-05-06`, `2024/5/6`, `2024-May-06`.
+/// Parses `2024-05-06`, `2024/5/6` or `2024-May-06`.
 fn year_first(text: &str) -> Option<(Days, &str)> {
     let (sign, text) = text.strip_prefix('-').map_or((1, text), |text| (-1, text));
     let (year, rest) = digits(text, 4, 4)?;
@@ -91,13 +91,13 @@ fn year_first(text: &str) -> Option<(Days, &str)> {
     Some(((year, month, day), rest))
 }
 
-/// `20240506`.
+/// Parses `20240506`.
 fn compact(text: &str) -> Option<(Days, &str)> {
     let (number, rest) = digits(text, 8, 8)?;
     Some(((number / 10_000, number / 100 % 100, number % 100), rest))
 }
 
-/// `5/6/2024`, `5/6/24`, the month first.
+/// Parses `5/6/2024` or `5/6/24`, with the month first.
 fn slashed(text: &str) -> Option<(Days, &str)> {
     let (month, rest) = digits(text, 1, 2)?;
     let (day, rest) = digits(rest.strip_prefix('/')?, 1, 2)?;
@@ -106,13 +106,13 @@ fn slashed(text: &str) -> Option<(Days, &str)> {
     Some(((year, month, day), rest))
 }
 
-/// A year of two digits: the first seventy are of this century.
+/// Parses a two-digit year: 00 to 69 are in the 2000s, the rest in the 1900s.
 fn short_year(text: &str) -> Option<(i64, &str)> {
     let (year, rest) = digits(text, 2, 2)?;
     Some((year + if year < 70 { 2000 } else { 1900 }, rest))
 }
 
-/// `6-5-2024`, `6.5.2024`, the day first.
+/// Parses `6-5-2024` or `6.5.2024`, with the day first.
 fn day_first(text: &str) -> Option<(Days, &str)> {
     let (day, rest) = digits(text, 1, 2)?;
     let (month, rest) = digits(rest.strip_prefix(['-', '.'])?, 1, 2)?;
@@ -120,7 +120,7 @@ fn day_first(text: &str) -> Option<(Days, &str)> {
     Some(((year, month, day), rest))
 }
 
-/// `May 6, 2024`, `May 6th, 2024`, `6 May 2024`, `Mon, 06 May 2024`.
+/// Parses `May 6, 2024`, `May 6th, 2024`, `6 May 2024` or `Mon, 06 May 2024`.
 fn worded(text: &str) -> Option<(Days, &str)> {
     let text = match text.split_once(',') {
         Some((day_name, rest)) if is_day_name(day_name) => rest.trim_start(),
@@ -138,7 +138,7 @@ fn worded(text: &str) -> Option<(Days, &str)> {
     Some(((year, month, day), rest))
 }
 
-/// What comes behind the letters of `4th`, if there are any.
+/// Skips an ordinal suffix, such as the `th` of `4th`.
 fn behind_ordinal(text: &str) -> &str {
     let endings = ["st", "nd", "rd", "th"];
     match text.split_at_checked(2) {
@@ -157,7 +157,7 @@ fn is_day_name(text: &str) -> bool {
     start.is_some_and(|start| known.contains(&start.as_str()))
 }
 
-/// A year with a month, or a month alone: something is missing.
+/// Returns true if the text is only a year and month, or only a month name.
 fn looks_incomplete(text: &str) -> bool {
     let year_and_month = digits(text, 4, 4)
         .and_then(|(_, rest)| digits(rest.strip_prefix('-')?, 1, 2))
@@ -165,7 +165,7 @@ fn looks_incomplete(text: &str) -> bool {
     year_and_month || MONTHS.iter().any(|month| month.eq_ignore_ascii_case(text))
 }
 
-/// Reads `10:20[:30[.456]]`, `102030`, `10:20 am`, `10am` or `noon`, if there is a clock at the front.
+/// Parses an optional leading time: `10:20[:30[.456]]`, `102030`, `10:20 am`, `10am` or `noon`.
 fn clock<'t>(text: &'t str, civil: &mut Civil) -> Option<&'t str> {
     for (name, hour) in [("noon", 12), ("midnight", 0)] {
         if let Some((start, rest)) = text.split_at_checked(name.len())
@@ -197,7 +197,7 @@ fn clock<'t>(text: &'t str, civil: &mut Civil) -> Option<&'t str> {
     in_range(civil).then_some(rest)
 }
 
-/// Reads the `am` or `p.m.` of a clock with twelve hours.
+/// Parses a 12-hour suffix such as `am` or `p.m.`.
 fn half_day<'t>(text: &'t str, civil: &mut Civil) -> Option<&'t str> {
     let (half, rest) = text.trim_start().split_at_checked(1)?;
     let rest = rest.strip_prefix('.').unwrap_or(rest).strip_prefix(['m', 'M'])?;
@@ -218,7 +218,7 @@ fn in_range(civil: &Civil) -> bool {
     civil.hour <= 24 && civil.minute < 60 && civil.second <= 60
 }
 
-/// Reads `.456`; digits beyond milliseconds are cut off.
+/// Parses fractional seconds such as `.456`, truncating to milliseconds.
 fn fraction<'t>(text: &'t str, civil: &mut Civil) -> &'t str {
     let Some(digits) = text.strip_prefix(['.', ',']) else { return text };
     let count = digits.bytes().take_while(u8::is_ascii_digit).count();

@@ -1,4 +1,4 @@
-//! Parts of a date: `$year`, `$month`, ..., and all of them: `$dateToParts`.
+//! Date part operators such as `$year` and `$month`, and `$dateToParts`.
 
 use super::calendar::Civil;
 use super::{Zone, require_date};
@@ -34,7 +34,7 @@ pub(crate) const TABLE: Family = &[
     part!("$year", |civil| small(civil.year)),
 ];
 
-/// A part as an int; years far away need a long.
+/// Returns a date part as an int, or as a long if it does not fit.
 fn small(n: i64) -> Bson {
     crate::expression::numeric::int_or_long(n, false)
 }
@@ -58,7 +58,7 @@ impl LazyOperator for Part {
     }
 }
 
-/// A date by the calendar of a zone.
+/// Converts a UTC date to calendar fields in a time zone.
 fn local(name: &str, utc: i64, zone: &Zone) -> Result<Civil> {
     match zone.to_local(utc) {
         Some(local) => Ok(Civil::from_millis(local)),
@@ -66,7 +66,7 @@ fn local(name: &str, utc: i64, zone: &Zone) -> Result<Civil> {
     }
 }
 
-/// Takes `<date>`, `[<date>]` and `{date: …, timezone: …}`.
+/// Parses the forms `<date>`, `[<date>]` and `{date: …, timezone: …}`.
 fn parse(
     parser: &mut Parser<'_>,
     name: &'static str,

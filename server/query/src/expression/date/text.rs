@@ -22,7 +22,7 @@ const LOCAL_FORMAT: &str = "%Y-%m-%dT%H:%M:%S.%L";
 #[derive(Debug)]
 struct ToString {
     date: ExpressionNode,
-    /// `None` when none was given: the default depends on the zone.
+    /// `None` if unspecified, in which case the default depends on the time zone.
     format: Option<OperandSetting<DateWriter>>,
     zone: OperandSetting<Zone>,
     on_null: Option<ExpressionNode>,
@@ -31,7 +31,7 @@ struct ToString {
 impl LazyOperator for ToString {
     fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
         let when = self.date.evaluate(scope)?;
-        // What is wrong with the format or the zone is told even beside a null date.
+        // An invalid format or time zone is an error even if the date is null.
         let format = self.format.as_ref().map(|format| format.evaluate(scope)).transpose()?;
         let zone = self.zone.evaluate(scope)?;
         let Some(when) = present(when) else { return on_null(self.on_null.as_ref(), scope) };

@@ -1,4 +1,4 @@
-//! Units of time for stages: they move dates by them, as `$dateAdd` does in UTC.
+//! Time units for pipeline stages, which shift dates like `$dateAdd` in UTC.
 
 use super::Zone;
 use super::arithmetic::moved;
@@ -14,12 +14,12 @@ impl TimeUnit {
         Unit::named(name).map(TimeUnit)
     }
 
-    /// The date that lies so many units behind another one; dates are milliseconds since the epoch.
+    /// Adds `amount` units to a date given in milliseconds since the epoch.
     pub(crate) fn shift(self, at: i64, amount: i64) -> Result<i64> {
         moved(at, self.0, amount, &Zone::UTC)
     }
 
-    /// Its length. Months have none, nor have quarters and years: some are longer than others.
+    /// Returns the unit's length, or `None` for months, quarters and years, which vary.
     pub(crate) fn millis(self) -> Option<i64> {
         match self.0 {
             Unit::Months(_) => None,

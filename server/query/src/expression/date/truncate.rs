@@ -1,4 +1,4 @@
-//! `$dateTrunc`: the start of the span of time that a date lies in.
+//! `$dateTrunc`: truncates a date to the start of its bin.
 
 use super::calendar::{Civil, MILLIS_PER_DAY, iso_day_of_week};
 use super::division::Division;
@@ -18,11 +18,11 @@ pub(crate) const TABLE: Family = &[("$dateTrunc", Syntax::Own(parse))];
 
 const NAME: &str = "$dateTrunc";
 
-/// 2000-01-01, from which spans of several units are counted: a Saturday.
+/// The reference date for bins: 2000-01-01, a Saturday.
 const REFERENCE_DAY: i64 = 10_957;
 const REFERENCE_YEAR: i64 = 2000;
 
-/// MongoDB counts no more units than this of a day or longer.
+/// MongoDB's maximum `binSize` for units of a day or longer.
 const LONG_BIN_MAX: i64 = 100_000_000_000;
 
 #[derive(Debug)]
@@ -63,7 +63,7 @@ fn truncate(utc: i64, unit: Unit, bin: i64, zone: &Zone, week: Weekday) -> Resul
     let overflow = |number| move || CommandError::location(number, "dateTrunc overflowed");
     if let Unit::Millis(millis) = unit {
         let span = bin.checked_mul(millis).ok_or_else(overflow(5_439_002))?;
-        // Spans of less than a day are counted in time that passes, whatever clocks show meanwhile.
+        // Units shorter than a day use elapsed time, ignoring daylight saving changes.
         let reference = REFERENCE_DAY * MILLIS_PER_DAY;
         let reference = reference - zone.offset_at(reference);
         let passed = utc.checked_sub(reference).ok_or_else(overflow(5_439_000))?;

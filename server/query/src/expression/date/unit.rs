@@ -1,4 +1,4 @@
-//! Units of time and days of the week, as the date operators name them.
+//! Time units and weekday names for the date operators.
 
 use crate::expression::value::type_name;
 use quire_bson::Bson;
@@ -6,11 +6,11 @@ use quire_errors::{CommandError, Result};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unit {
-    /// So many months: 12, 3 or 1.
+    /// A number of months: 12, 3 or 1.
     Months(i64),
-    /// So many days: 7 or 1.
+    /// A number of days: 7 or 1.
     Days(i64),
-    /// So many milliseconds: an hour or less.
+    /// A number of milliseconds, for units of an hour or less.
     Millis(i64),
 }
 
@@ -32,14 +32,14 @@ impl Unit {
         })
     }
 
-    /// The unit of this name.
+    /// Parses a unit name such as `day`.
     pub(super) fn named(name: &str) -> Result<Unit> {
         Unit::parse(name).ok_or_else(|| {
             CommandError::failed_to_parse(format!("unknown time unit value: {name}"))
         })
     }
 
-    /// Reads a `unit` operand.
+    /// Parses a `unit` argument.
     pub(super) fn read(value: &Bson, operator: &str) -> Result<Unit> {
         let name = string(value, operator, "unit", 5_439_013)?;
         Unit::named(name).map_err(|error| {
@@ -63,14 +63,14 @@ fn string<'v>(value: &'v Bson, operator: &str, field: &str, refusal: i32) -> Res
 const DAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-/// 1 for Monday to 7 for Sunday.
+/// An ISO weekday, from 1 (Monday) to 7 (Sunday).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Weekday(pub(super) i64);
 
 impl Weekday {
     pub(super) const SUNDAY: Weekday = Weekday(7);
 
-    /// Reads a `startOfWeek` operand.
+    /// Parses a `startOfWeek` argument.
     pub(super) fn read(value: &Bson, operator: &str) -> Result<Weekday> {
         let name = string(value, operator, "startOfWeek", 5_439_015)?;
         let wanted = name.to_ascii_lowercase();

@@ -10,7 +10,7 @@ use crate::expression::value::type_name;
 
 #[derive(Clone, Debug)]
 pub(in crate::expression) enum Zone {
-    /// Seconds east of Greenwich.
+    /// A fixed offset from UTC, in seconds east.
     Fixed(i64),
     Named(TimeZone),
 }
@@ -18,7 +18,8 @@ pub(in crate::expression) enum Zone {
 impl Zone {
     pub(in crate::expression) const UTC: Zone = Zone::Fixed(0);
 
-    /// Parses `UTC`, `+05:30`, `+0530`, `+05` and `Europe/Berlin`, spelled as it is in the database.
+    /// Parses `UTC`, an offset (`+05:30`, `+0530`, `+05`) or a case-sensitive IANA name such as
+    /// `Europe/Berlin`.
     pub(in crate::expression) fn parse(name: &str) -> Option<Zone> {
         if name == "UTC" {
             return Some(Zone::UTC);
@@ -30,7 +31,7 @@ impl Zone {
         (zone.iana_name() == Some(name)).then_some(Zone::Named(zone))
     }
 
-    /// Reads a `timezone` operand.
+    /// Parses a `timezone` argument.
     pub(super) fn read(value: &Bson, _: &str) -> Result<Zone> {
         let Bson::String(name) = value else {
             return Err(CommandError::location(
@@ -47,12 +48,12 @@ impl Zone {
         matches!(self, Zone::Fixed(0))
     }
 
-    /// Milliseconds east of Greenwich at a point in time.
+    /// Returns the UTC offset at an instant, in milliseconds east.
     pub(super) fn offset_at(&self, utc: i64) -> i64 {
         match self {
             Zone::Fixed(seconds) => seconds * 1000,
             Zone::Named(zone) => {
-                // The database knows years 1 to 9999; beyond, its first and last rules hold on.
+                // Outside the range of the time zone database, use its first or last rule.
                 let at = Timestamp::from_millisecond(utc).unwrap_or(if utc < 0 {
                     Timestamp::MIN
                 } else {
@@ -63,13 +64,13 @@ impl Zone {
         }
     }
 
-    /// The local milliseconds of a point in time.
+    /// Converts UTC milliseconds to local milliseconds.
     pub(super) fn to_local(&self, utc: i64) -> Option<i64> {
         utc.checked_add(self.offset_at(utc))
     }
 
-    /// The point in time of local milliseconds. A time that a change of clocks skips moves on by as
-    /// much; of one that comes twice the first is meant.
+    /// Converts local milliseconds to UTC. A time skipped by a daylight saving change moves forward
+    /// by the gap; an ambiguous time resolves to its first occurrence.
     pub(super) fn to_utc(&self, local: i64) -> Option<i64> {
         let before = self.offset_at(local.saturating_sub(MILLIS_PER_DAY));
         let after = self.offset_at(local.saturating_add(MILLIS_PER_DAY));
@@ -82,7 +83,7 @@ impl Zone {
     }
 }
 
-/// Seconds of `±hh`, `±hhmm` or `±hh:mm`.
+/// Parses `±hh`, `±hhmm` or `±hh:mm` into seconds.
 pub(super) fn parse_offset(text: &str) -> Option<i64> {
     let (sign, digits) = match text.split_at_checked(1)? {
         ("+", digits) => (1, digits),
@@ -104,7 +105,8 @@ pub(super) fn parse_offset(text: &str) -> Option<i64> {
     Some(sign * (hours * 3600 + minutes * 60))
 }
 
-/// Seconds east of Greenwich of the zones that texts name by letters. Names of places are not taken.
+/// UTC offsets, in seconds, of the time zone abbreviations accepted in date strings. IANA names are
+/// not accepted there.
 const ABBREVIATIONS: [(&str, i64); 15] = [
     ("Z", 0),
     ("GMT", 0),
@@ -123,7 +125,7 @@ const ABBREVIATIONS: [(&str, i64); 15] = [
     ("PST", -28_800),
 ];
 
-/// Seconds east of Greenwich of a zone that has a short name, or the letter that ships and armies know it by.
+/// Returns the UTC offset, in seconds, of a time zone abbreviation or military zone letter.
 pub(super) fn named_offset(name: &str) -> Option<i64> {
     let known = ABBREVIATIONS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
     if let Some((_, seconds)) = known {
@@ -146,11 +148,11 @@ mod tests {
     const HOUR: i64 = 3_600_000;
     /// 2023-03-26T01:00:00Z, when Berlin went from +1 to +2.
     const SPRING: i64 = 1_679_792_400_000;
-    /// 2023-10-29T01:00:00Z, when it went back.
+    /// 2023-10-29T01:00:00Z, when Berlin went from +2 back to +1.
     const AUTUMN: i64 = 1_698_541_200_000;
 
     #[test]
-    fn offsets_are_read_in_all_forms() {
+    fn offsets_parse_in_all_forms() {
         for (text, seconds) in [("+05:30", 19800), ("-0330", -12600), ("+02", 7200), ("-00:00", 0)]
         {
             assert_eq!(parse_offset(text), Some(seconds), "{text}");
@@ -161,11 +163,12 @@ mod tests {
     }
 
     #[test]
-    fn a_named_zone_changes_its_clocks() {
+    fn named_zone_handles_daylight_saving() {
         let berlin = Zone::parse("Europe/Berlin").unwrap();
         assert_eq!(berlin.offset_at(SPRING - 1), HOUR);
         assert_eq!(berlin.offset_at(SPRING), 2 * HOUR);
-        // 02:30 was skipped and is 03:30; 02:30 in autumn came twice and is the first.
+        // In spring 02:30 is skipped and becomes 03:30. In autumn it occurs twice and resolves to
+        // the first.
         let skipped = SPRING + HOUR + HOUR / 2;
         assert_eq!(berlin.to_utc(skipped), Some(SPRING + HOUR / 2));
         let twice = AUTUMN + HOUR + HOUR / 2;
@@ -174,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_zones_are_none() {
+    fn unknown_zone_names_are_rejected() {
         for name in ["Europe/Atlantis", "europe/berlin", "EUROPE/BERLIN", "utc", "Z", "", "+5"] {
             assert!(Zone::parse(name).is_none(), "{name}");
         }

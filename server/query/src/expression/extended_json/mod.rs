@@ -1,4 +1,4 @@
-//! `$serializeEJSON` and `$deserializeEJSON`: BSON as values that JSON has too, and back.
+//! `$serializeEJSON` and `$deserializeEJSON`: conversion between BSON and Extended JSON values.
 
 mod read;
 mod write;
@@ -76,7 +76,7 @@ fn failure(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::ConversionFailure, message)
 }
 
-/// One level further down, if there may be one.
+/// Returns the next nesting depth, or fails at the limit.
 fn deeper(depth: usize) -> Result<usize> {
     if depth < DEPTH_MAX {
         return Ok(depth + 1);
@@ -84,7 +84,7 @@ fn deeper(depth: usize) -> Result<usize> {
     Err(failure(format!("Result exceeds maximum depth limit of {DEPTH_MAX} levels of nesting")))
 }
 
-/// Refuses what no document could hold.
+/// Rejects a value that exceeds the maximum BSON size.
 fn checked(value: Bson) -> Result<Bson> {
     let is_small = !matches!(value, Bson::Document(_) | Bson::Array(_));
     if is_small || DocBuf::of_value(&value).as_bytes().len() <= USER_BYTES_MAX {
@@ -93,7 +93,7 @@ fn checked(value: Bson) -> Result<Bson> {
     Err(failure(format!("Result exceeds maximum BSON size limit of {USER_BYTES_MAX}")))
 }
 
-/// Reads the operands of either, of which `input` has to be there.
+/// Parses the named arguments of either operator.
 fn operands<'v, const N: usize>(
     name: &str,
     operands: RawValue<'v>,

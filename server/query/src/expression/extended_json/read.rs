@@ -1,4 +1,4 @@
-//! Objects that name a type become values of that type.
+//! Extended JSON deserialisation: converts type wrapper objects into BSON values.
 
 use super::{deeper, failure};
 use crate::expression::convert::uuid_bytes;
@@ -16,12 +16,12 @@ use quire_errors::Result;
 
 type Read = fn(Bson) -> Option<Bson>;
 
-/// What names a type, what its value has to be, and how that is read.
+/// For each type wrapper: its key, a description of the expected value, and its parser.
 const TYPES: &[(&str, &str, Read)] = &[
-    ("$binary", "an object of 'base64' and 'subType'", binary),
+    ("$binary", "an object with 'base64' and 'subType' fields", binary),
     ("$code", "a string", |value| string(value).map(Bson::JavaScriptCode)),
     ("$date", "an ISO-8601 string, or a 64-bit signed integer as a string", date),
-    ("$dbPointer", "an object of '$ref' and '$id'", pointer),
+    ("$dbPointer", "an object with '$ref' and '$id' fields", pointer),
     ("$maxKey", "the integer 1", |value| (exact_i64(&value)? == 1).then_some(Bson::MaxKey)),
     ("$minKey", "the integer 1", |value| (exact_i64(&value)? == 1).then_some(Bson::MinKey)),
     ("$numberDecimal", "a string specifying a number", decimal),
@@ -35,9 +35,9 @@ const TYPES: &[(&str, &str, Read)] = &[
     ("$oid", "a 24 character hexadecimal string", |value| {
         ObjectId::parse_str(string(value)?).ok().map(Bson::ObjectId)
     }),
-    ("$regularExpression", "an object of 'pattern' and 'options'", regex),
+    ("$regularExpression", "an object with 'pattern' and 'options' fields", regex),
     ("$symbol", "a string", |value| string(value).map(Bson::Symbol)),
-    ("$timestamp", "an object of 't' and 'i'", timestamp),
+    ("$timestamp", "an object with 't' and 'i' fields", timestamp),
     ("$undefined", "true", |value| (value == Bson::Boolean(true)).then_some(Bson::Undefined)),
     ("$uuid", "a valid UUID string", |value| {
         let bytes = uuid_bytes(&string(value)?)?;
@@ -45,7 +45,7 @@ const TYPES: &[(&str, &str, Read)] = &[
     }),
 ];
 
-/// Names that say something beside one of those, and nothing elsewhere.
+/// Keys that are valid only as part of a type wrapper.
 const BESIDE: [&str; 3] = ["$id", "$ref", "$scope"];
 
 pub(super) fn value(value: Bson, depth: usize) -> Result<Bson> {
@@ -104,7 +104,7 @@ fn string(value: Bson) -> Option<String> {
     if let Bson::String(text) = value { Some(text) } else { None }
 }
 
-/// The two fields of an object that has no others.
+/// Returns the two named fields of an object, if it has no others.
 fn pair(value: Bson, names: [&str; 2]) -> Option<[Bson; 2]> {
     let Bson::Document(mut doc) = value else { return None };
     let [first, second] = names.map(|name| doc.remove(name));
@@ -155,7 +155,7 @@ fn date(value: Bson) -> Option<Bson> {
     Some(Bson::DateTime(DateTime::from_millis(millis)))
 }
 
-/// Infinities and what is no number are told by one name each.
+/// The only accepted spellings of NaN and the infinities.
 const SPECIAL: [&str; 3] = ["NaN", "Infinity", "-Infinity"];
 
 fn double(value: Bson) -> Option<Bson> {

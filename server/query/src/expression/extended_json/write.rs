@@ -1,4 +1,4 @@
-//! What JSON has no type for becomes an object that names the type: `{$oid: "…"}`.
+//! Extended JSON serialisation: wraps types that JSON lacks in objects such as `{$oid: "…"}`.
 
 use super::deeper;
 use crate::expression::convert::uuid_text;
@@ -12,10 +12,10 @@ use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Binary, BinarySubtype, Bson, DateTime, Document, RawValue, doc};
 use quire_errors::Result;
 
-/// What an object of one field takes in memory.
+/// Approximate memory used by one type wrapper object.
 const NAMED_BYTES: usize = 4 * size_of::<Bson>();
 
-/// Whether JSON's own numbers are good enough for ours.
+/// The Extended JSON mode. Relaxed mode uses plain JSON numbers where possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Notation {
     Canonical,
@@ -23,7 +23,8 @@ pub(super) enum Notation {
 }
 
 impl Notation {
-    /// The value in JSON's types. `made` counts the bytes of the objects that name a type.
+    /// Converts a value to Extended JSON. `wrapper_bytes` accumulates the memory used by type
+    /// wrappers.
     pub(super) fn value(self, value: Bson, depth: usize, made: &mut usize) -> Result<Bson> {
         checkpoint()?;
         let named = match value {
@@ -70,7 +71,8 @@ impl Notation {
         doc.into_iter().map(|(name, value)| Ok((name, self.value(value, depth, made)?))).collect()
     }
 
-    /// As a text where people write such dates, and JSON is for them.
+    /// Writes a date as an ISO 8601 string in relaxed mode for years 1970 to 9999, and otherwise as
+    /// `$numberLong`.
     fn date(self, when: DateTime) -> Bson {
         const FIRST_OF_YEAR_10000: i64 = 253_402_300_800_000;
         let millis = when.timestamp_millis();

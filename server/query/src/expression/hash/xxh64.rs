@@ -1,4 +1,4 @@
-//! XXH64 with a seed of zero: quick, and no protection from who wants two inputs with one digest.
+//! XXH64 with seed zero: a fast, non-cryptographic hash.
 
 const P1: u64 = 0x9E37_79B1_85EB_CA87;
 const P2: u64 = 0xC2B2_AE3D_27D4_EB4F;
@@ -6,7 +6,7 @@ const P3: u64 = 0x1656_67B1_9E37_79F9;
 const P4: u64 = 0x85EB_CA77_C2B2_AE63;
 const P5: u64 = 0x27D4_EB2F_1656_67C5;
 
-/// Four lanes take eight bytes each in turn; what is left is mixed in behind them.
+/// Computes XXH64: four lanes consume 32-byte stripes, and the remaining bytes are then mixed in.
 pub(super) fn digest(bytes: &[u8]) -> u64 {
     let (stripes, rest) = bytes.as_chunks::<32>();
     let mut hash = if stripes.is_empty() { P5 } else { hash_stripes(stripes) };
@@ -54,7 +54,7 @@ mod tests {
     use super::digest;
 
     #[test]
-    fn digests_are_those_of_everybody_else() {
+    fn digests_match_reference_vectors() {
         for (text, expected) in [
             ("", 0xEF46_DB37_51D8_E999),
             ("a", 0xD24E_C4F1_A98C_6E5B),

@@ -1,4 +1,4 @@
-//! Constant parts of an expression: computed once, and what fails in them.
+//! Constant folding, and deferred reporting of its errors.
 
 use super::Parser;
 use crate::expression::node::{EvaluationScope, ExpressionNode};
@@ -8,14 +8,14 @@ use crate::limits::working_memory::WorkingMemory;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
-/// An operand that may turn out never to be evaluated, and what failed in its constant parts.
+/// An operand that may be unreachable, with its constant folding errors.
 pub(in crate::expression) struct Branch {
     node: ExpressionNode,
     failures: Vec<CommandError>,
 }
 
 impl Parser<'_> {
-    /// Parses a whole expression; gives also which fields it reads.
+    /// Parses a complete expression. Also returns the fields that it reads and its memory charge.
     pub(in crate::expression) fn whole(
         mut self,
         value: RawValue<'_>,
@@ -27,7 +27,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Notes that a constant part has no value.
+    /// Records a constant folding error.
     pub(in crate::expression) fn fail(&mut self, error: CommandError) {
         self.failures.push(match self.fold_context {
             Some(context) => error.context(context),
@@ -41,13 +41,13 @@ impl Parser<'_> {
         Ok(Branch { node, failures: self.failures.split_off(before) })
     }
 
-    /// Takes a branch that may be evaluated: its failures count.
+    /// Keeps a reachable branch, along with its constant folding errors.
     pub(in crate::expression) fn keep(&mut self, branch: Branch) -> ExpressionNode {
         self.failures.extend(branch.failures);
         branch.node
     }
 
-    /// Replaces a node whose operands are all constants by its value.
+    /// Replaces a node whose operands are all constant with its value.
     pub(super) fn fold(&mut self, node: ExpressionNode) -> ExpressionNode {
         let constant = match &node {
             ExpressionNode::Object(fields) => fields.iter().all(|(_, node)| node.is_constant()),
@@ -72,7 +72,8 @@ impl Parser<'_> {
         if constant { self.compute(node) } else { node }
     }
 
-    /// Parses an operator of its own kind; the settings of the one around it are kept apart.
+    /// Parses an operator that has its own parser, isolating its option errors from those of the
+    /// enclosing operator.
     pub(super) fn own(
         &mut self,
         parse: ParseOperands,
@@ -85,12 +86,13 @@ impl Parser<'_> {
         node
     }
 
-    /// Notes that a constant setting of the operator at hand cannot be read.
+    /// Records an invalid constant option of the current operator.
     pub(in crate::expression) fn refuse_setting(&mut self, error: CommandError) {
         self.refused_settings.push(error);
     }
 
-    /// Folds an operator of its own kind, which knows whether all it uses is constant.
+    /// Folds an operator that has its own parser. `constant` is true if all its operands are
+    /// constant.
     pub(in crate::expression) fn fold_operator(
         &mut self,
         node: ExpressionNode,

@@ -1,7 +1,7 @@
-//! What `$path`, `$$variable` and `$$variable.path` mean.
+//! Name resolution for `$path`, `$$variable` and `$$variable.path`.
 //!
-//! Owns the order in which a name is looked for: among the variables that the expression gives itself,
-//! those that get their values when it is evaluated, and those of the command, which are constant.
+//! Variables are looked up in this order: the expression's local variables, late-bound variables,
+//! then the command's constant variables.
 
 use super::Parser;
 use crate::expression::field_path::ExpressionPath;
@@ -10,7 +10,7 @@ use crate::expression::variables;
 use quire_errors::{CommandError, Result};
 
 impl Parser<'_> {
-    /// Parses with more variables in scope.
+    /// Runs `parse` with additional variables in scope.
     pub(in crate::expression) fn with_variables<T>(
         &mut self,
         names: &[&str],
@@ -36,7 +36,8 @@ impl Parser<'_> {
             return Ok(self.current(ExpressionPath::parse(path)?));
         };
         let (name, path) = match variable.split_once('.') {
-            // A point at the end is refused for what it is, not for the nothing behind it.
+            // Parse the whole text, so that the error reports the trailing dot rather than an empty
+            // path.
             Some((name, "")) => (name, ExpressionPath::parse(variable)?),
             Some((name, path)) => (name, ExpressionPath::parse(path)?),
             None => (variable, ExpressionPath::default()),
@@ -57,7 +58,7 @@ impl Parser<'_> {
         Ok(ExpressionNode::Constant(value.and_then(|value| path.in_value(&value))))
     }
 
-    /// A path from CURRENT: the document, unless an operator or the command has bound it anew.
+    /// Resolves a path from `$$CURRENT`, which is the document unless it has been rebound.
     fn current(&mut self, path: ExpressionPath) -> ExpressionNode {
         if let Some(slot) = self.slot("CURRENT") {
             return ExpressionNode::Variable(slot, path);
@@ -73,7 +74,7 @@ impl Parser<'_> {
         }
     }
 
-    /// A path from the document, which is read from then on.
+    /// Resolves a path in the document and records the field as read.
     fn field(&mut self, path: ExpressionPath) -> ExpressionNode {
         self.reads.add(&path);
         ExpressionNode::Field(path)

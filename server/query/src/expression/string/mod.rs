@@ -1,5 +1,5 @@
-//! Operators on strings. Positions are counted in bytes or in code points, as the name says; lengths
-//! of results are bounded, because operands may double a string at every level.
+//! String operators. Offsets are in bytes or code points, depending on the operator. Result lengths
+//! are limited, because nested expressions can double a string at every level.
 
 mod regex;
 mod search;
@@ -18,7 +18,7 @@ use super::value::{Value, general, is_nullish, type_name};
 use quire_bson::{Bson, Timestamp};
 use quire_errors::{CommandError, Result};
 
-/// What one computed string may take in memory.
+/// Maximum size of a computed string.
 const STRING_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 fn check_length(len: usize) -> Result<()> {
@@ -27,15 +27,15 @@ fn check_length(len: usize) -> Result<()> {
     }
     Err(CommandError::location(
         13548,
-        format!("a computed string would take {len} bytes, past the 64MB limit."),
+        format!("computed string of {len} bytes exceeds the 64MB limit."),
     ))
 }
 
-/// The digits that a double keeps as a text.
+/// Significant digits kept when a double is coerced to a string.
 const DOUBLE_DIGITS: usize = 6;
 
-/// The text of an operand for those operators that take numbers and dates for text too. Null and
-/// missing are the empty string.
+/// Coerces an operand, including numbers and dates, to a string. Null and missing become the empty
+/// string.
 fn coerce(value: Value) -> Result<String> {
     Ok(match value {
         value if is_nullish(&value) => String::new(),
@@ -55,7 +55,7 @@ fn coerce(value: Value) -> Result<String> {
     })
 }
 
-/// `Jan  1 00:00:01:1`, the increment in hexadecimal digits.
+/// Formats a timestamp like `Jan  1 00:00:01:1`, with the increment in hexadecimal.
 fn timestamp_text(at: Timestamp) -> String {
     format!("{}:{:x}", short_time(i64::from(at.time) * 1000), at.increment)
 }

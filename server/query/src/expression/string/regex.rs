@@ -41,14 +41,14 @@ struct Find {
     input: ExpressionNode,
     regex: ExpressionNode,
     options: Option<ExpressionNode>,
-    /// The pattern, when it is the same for every document.
+    /// The precompiled pattern, if it is constant.
     compiled: Option<RegexPattern>,
 }
 
 impl LazyOperator for Find {
     fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
         let input = self.input.evaluate(scope)?;
-        // What is wrong with the pattern is told before what is wrong with the input.
+        // Pattern errors take precedence over input errors.
         let pattern;
         let compiled = match &self.compiled {
             Some(compiled) => Some(compiled),
@@ -79,7 +79,7 @@ impl LazyOperator for Find {
 }
 
 impl Find {
-    /// Reads `regex` and `options`; `None` when the regex is null.
+    /// Evaluates and compiles `regex` and `options`. Returns `None` if the regex is null.
     fn pattern(&self, scope: &mut EvaluationScope<'_>) -> Result<Option<RegexPattern>> {
         let name = self.name;
         let regex = self.regex.evaluate(scope)?;
@@ -142,7 +142,7 @@ impl Find {
                     bytes = bytes.saturating_add(hit.bytes());
                     memory::check(bytes, self.name)?;
                     all.extend(hit.describe(input, &mut count));
-                    // Behind the last character nothing is looked for, not even the empty match.
+                    // Do not search at the end of the input, not even for an empty match.
                     if from >= input.len() {
                         break;
                     }
@@ -165,7 +165,7 @@ fn refuse_nul(pattern: &str, options: &str, name: &str) -> Result<()> {
     ))
 }
 
-/// Compiles a pattern; what is wrong with it is told in the operator's words.
+/// Compiles a pattern, converting errors to the operator's codes and messages.
 fn compile(pattern: &str, options: &str, name: &str) -> Result<RegexPattern> {
     RegexPattern::new(pattern, options).map_err(|error| match error.code() {
         Code::Location(51108) => {
@@ -193,7 +193,7 @@ impl CharacterCount {
     }
 }
 
-/// Where one match and its groups lie, in bytes.
+/// The byte ranges of a match and its capture groups.
 struct Hit {
     whole: Range<usize>,
     groups: Vec<Option<Range<usize>>>,
@@ -207,7 +207,7 @@ impl Hit {
         Ok(Some(Hit { whole, groups: groups.collect() }))
     }
 
-    /// The size of its description: a document of three fields, and a copy of each group.
+    /// Estimates the size of the result document, including a copy of each capture group.
     fn bytes(&self) -> usize {
         let text: usize = self.groups.iter().flatten().map(Range::len).sum();
         (8 + self.groups.len()) * size_of::<Bson>() + self.whole.len() + text
@@ -226,7 +226,8 @@ impl Hit {
         Some(Bson::Document(found))
     }
 
-    /// Where the next search starts: behind the match, and one character further when it is empty.
+    /// Returns the offset for the next search: the end of the match, or one character later if it
+    /// is empty.
     fn next_start(&self, input: &str) -> usize {
         let end = self.whole.end;
         if !self.whole.is_empty() {

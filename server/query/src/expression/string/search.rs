@@ -41,12 +41,12 @@ pub(crate) const TABLE: Family = &[
 
 type Replace = fn(Value, Value, Value) -> Result<Value>;
 
-/// The refusals of an input, of what is to be found and of a replacement that are no strings.
+/// Error codes for a non-string `input`, `find` and `replacement`.
 const NOT_A_STRING: [i32; 3] = [51746, 51745, 51744];
-/// Those that `$replaceOne` has since 8.1.
+/// The error codes that `$replaceOne` uses for non-string arguments since MongoDB 8.1.
 const NOT_A_STRING_NEWER: [i32; 3] = [10_503_904, 10_503_901, 10_503_902];
 
-/// The operands of both searches; `None` when the answer is null.
+/// The operands of `$indexOfBytes` and `$indexOfCP`.
 struct Search {
     value: String,
     wanted: String,
@@ -82,7 +82,7 @@ fn index_of_bytes(operands: Vec<Value>) -> Result<Value> {
         return Ok(NULL);
     };
     let end = search.end.unwrap_or(usize::MAX).min(search.value.len());
-    // Bounds may fall inside a character, so bytes are searched.
+    // Search bytes, because the bounds may fall inside a character.
     let window = search.value.as_bytes().get(search.start..end);
     let at = window.and_then(|window| memmem::find(window, search.wanted.as_bytes()));
     Ok(found(at, search.start))
@@ -96,7 +96,7 @@ fn index_of_code_points(operands: Vec<Value>) -> Result<Value> {
     if value.is_empty() && wanted.is_empty() && start == 0 {
         return Ok(Some(Bson::Int32(0)));
     }
-    // The bounds are those of where the text begins, which may end behind them.
+    // The bounds apply to the start of the match, which may extend past the end bound.
     let rest = value.char_indices().nth(start).and_then(|(byte, _)| value.get(byte..));
     let before = rest.and_then(|rest| rest.split_once(wanted.as_str())).map(|(before, _)| before);
     let at = before.map(|before| start + before.chars().count());

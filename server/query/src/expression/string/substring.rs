@@ -1,4 +1,4 @@
-//! Parts of strings: `$substr`, `$substrBytes`, `$substrCP`.
+//! Substring operators: `$substr`, `$substrBytes` and `$substrCP`.
 
 use super::coerce;
 use crate::expression::numeric::{coerced_i64, exact_i32};

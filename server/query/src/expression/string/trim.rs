@@ -14,8 +14,7 @@ pub(crate) const TABLE: Family = &[
     ("$trim", Syntax::Own(|parser, name, operands| parse(parser, name, operands, true, true))),
 ];
 
-/// What is trimmed when `chars` is not given: MongoDB's list of white space, which has the NUL too.
-/// Sorted, as every list here.
+/// The default for `chars`: MongoDB's whitespace list, including NUL. Sorted for binary search.
 const WHITE_SPACE: [char; 20] = [
     '\0', '\t', '\n', '\u{b}', '\u{c}', '\r', ' ', '\u{a0}', '\u{1680}', '\u{2000}', '\u{2001}',
     '\u{2002}', '\u{2003}', '\u{2004}', '\u{2005}', '\u{2006}', '\u{2007}', '\u{2008}', '\u{2009}',

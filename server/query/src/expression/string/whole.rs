@@ -1,5 +1,5 @@
-//! Whole strings: `$concat`, `$split`, `$strLenBytes`, `$strLenCP`, `$strcasecmp`, `$toLower`,
-//! `$toUpper`.
+//! Basic string operators: `$concat`, `$split`, `$strLenBytes`, `$strLenCP`, `$strcasecmp`,
+//! `$toLower` and `$toUpper`.
 
 use super::{check_length, coerce};
 use crate::expression::memory::check_elements;
@@ -49,7 +49,7 @@ fn length(value: Value, name: &str, number: i32, count: fn(&str) -> usize) -> Re
 }
 
 fn compare_ignoring_case(a: Value, b: Value) -> Result<Value> {
-    // Only ASCII has case here, as in $toLower and $toUpper.
+    // Only ASCII letters are case-folded, as in `$toLower` and `$toUpper`.
     let (a, b) = (coerce(a)?.to_ascii_uppercase(), coerce(b)?.to_ascii_uppercase());
     Ok(Some(Bson::Int32(a.cmp(&b) as i32)))
 }

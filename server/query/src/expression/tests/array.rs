@@ -1,4 +1,4 @@
-//! Tables of cases: array.
+//! Tests of array and set operators.
 
 use super::*;
 use quire_bson::bson;
@@ -8,7 +8,7 @@ fn document() -> Document {
 }
 
 #[test]
-fn elements_are_reached_from_both_ends() {
+fn elements_are_indexed_from_both_ends() {
     gives(
         document(),
         [
@@ -89,7 +89,7 @@ fn elements_are_reached_from_both_ends() {
 }
 
 #[test]
-fn arrays_are_made_and_turned_into_objects() {
+fn array_construction_and_object_conversion() {
     gives(
         document(),
         [
@@ -155,13 +155,13 @@ fn arrays_are_made_and_turned_into_objects() {
 }
 
 #[test]
-fn a_range_that_would_fill_the_memory_is_refused() {
+fn huge_range_exceeds_memory_limit() {
     let error = failure(bson!({ "$range": [0, i32::MAX] }), doc! {});
     assert_eq!(error.code().number(), 146);
 }
 
 #[test]
-fn lists_that_repeat_a_variable_cannot_fill_the_memory() {
+fn exponential_let_exceeds_memory_limit() {
     let mut expression = bson!("$$x");
     for _ in 0..12 {
         expression =
@@ -175,7 +175,7 @@ fn lists_that_repeat_a_variable_cannot_fill_the_memory() {
 }
 
 #[test]
-fn expressions_run_for_each_element() {
+fn map_filter_reduce_and_zip() {
     gives(
         document(),
         [
@@ -246,7 +246,7 @@ fn expressions_run_for_each_element() {
 }
 
 #[test]
-fn the_best_elements_are_picked() {
+fn top_n_selection_and_sort_array() {
     gives(
         document(),
         [
@@ -288,7 +288,7 @@ fn the_best_elements_are_picked() {
 }
 
 #[test]
-fn sets_ignore_order_and_repetition() {
+fn set_operators_ignore_order_and_duplicates() {
     gives(
         document(),
         [
@@ -337,7 +337,7 @@ fn sets_ignore_order_and_repetition() {
 }
 
 #[test]
-fn objects_are_sorted_by_whole_arrays() {
+fn sort_array_compares_whole_arrays() {
     gives(
         doc! { "l": [{ "a": [3, 1] }, { "b": 1 }, { "a": [2] }, { "a": null }, { "a": { "b": 1 } }] },
         [
@@ -354,7 +354,7 @@ fn objects_are_sorted_by_whole_arrays() {
 }
 
 #[test]
-fn values_nest_no_deeper_than_documents() {
+fn reduce_enforces_nesting_limit() {
     let reduced = |steps: i32, step: Bson| {
         let reduce = bson!({
             "$reduce": { "input": { "$range": [0, steps] }, "initialValue": 0, "in": step }
@@ -368,7 +368,7 @@ fn values_nest_no_deeper_than_documents() {
 }
 
 #[test]
-fn variables_do_not_nest_deeper_than_documents() {
+fn let_enforces_nesting_limit() {
     let around = |value: Bson| (0..100).fold(value, |value, _| bson!([value]));
     let mut expression = bson!({ "$size": "$$v" });
     for _ in 0..3 {

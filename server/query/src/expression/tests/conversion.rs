@@ -1,4 +1,4 @@
-//! Tables of cases: conversion.
+//! Tests of type conversion operators.
 
 use super::*;
 use quire_bson::{Binary, BinarySubtype, DateTime, Decimal128, ObjectId, bson};
@@ -14,7 +14,7 @@ fn decimal(text: &str) -> Bson {
 const HEX: &str = "65a1b2c3d4e5f60718293a4b";
 
 #[test]
-fn short_forms_convert_between_all_types() {
+fn shorthands_convert_between_types() {
     let id = ObjectId::parse_str(HEX).unwrap();
     let uuid = Binary { subtype: BinarySubtype::Uuid, bytes: (0..16).collect() };
     let uuid_text = "00010203-0405-0607-0809-0a0b0c0d0e0f";
@@ -93,7 +93,7 @@ fn short_forms_convert_between_all_types() {
 }
 
 #[test]
-fn convert_takes_a_type_by_name_or_number_and_catches_failures() {
+fn convert_handles_type_forms_and_on_error() {
     let binary = Binary { subtype: BinarySubtype::Generic, bytes: b"hi?".to_vec() };
     gives(
         doc! { "b": binary.clone() },

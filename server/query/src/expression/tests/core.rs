@@ -1,10 +1,11 @@
-//! Tables of cases: core.
+//! Tests of field paths, variables, literals, boolean and conditional operators, and constant
+//! folding.
 
 use super::*;
 use quire_bson::{DateTime, Timestamp, bson};
 
 #[test]
-fn paths_read_documents_and_map_over_arrays() {
+fn field_paths_traverse_documents_and_arrays() {
     let document = doc! {
         "a": { "b": { "c": 1 } },
         "list": [{ "x": 1 }, { "y": 2 }, { "x": { "z": 3 } }, 4, [{ "x": 5 }]],
@@ -28,7 +29,7 @@ fn paths_read_documents_and_map_over_arrays() {
 }
 
 #[test]
-fn system_and_command_variables_have_their_values() {
+fn system_and_command_variables_resolve() {
     gives(
         doc! { "a": 1 },
         [
@@ -60,7 +61,7 @@ fn literals_keep_their_shape() {
 }
 
 #[test]
-fn malformed_expressions_are_refused() {
+fn malformed_expressions_are_rejected() {
     fails(
         doc! {},
         [
@@ -99,7 +100,7 @@ fn malformed_expressions_are_refused() {
 }
 
 #[test]
-fn nesting_is_bounded() {
+fn nesting_depth_is_limited() {
     let mut deep = bson!("$a");
     for _ in 0..150 {
         deep = bson!({ "$not": [deep] });
@@ -112,7 +113,7 @@ fn nesting_is_bounded() {
 }
 
 #[test]
-fn variables_of_let_see_the_outer_scope_only() {
+fn let_variables_see_only_outer_scope() {
     gives(
         doc! { "a": 1, "b": { "a": 2 } },
         [
@@ -154,7 +155,7 @@ fn variables_of_let_see_the_outer_scope_only() {
 }
 
 #[test]
-fn booleans_follow_truth_and_stop_early() {
+fn boolean_operators_short_circuit() {
     gives(
         doc! { "zero": 0.0, "one": 1, "s": "x" },
         [
@@ -171,7 +172,7 @@ fn booleans_follow_truth_and_stop_early() {
 }
 
 #[test]
-fn comparisons_use_the_order_of_all_types() {
+fn comparisons_use_bson_type_order() {
     gives(
         doc! { "a": 1, "b": 1.0, "s": "x" },
         [
@@ -189,7 +190,7 @@ fn comparisons_use_the_order_of_all_types() {
 }
 
 #[test]
-fn only_the_branch_that_counts_is_evaluated() {
+fn only_selected_branch_is_evaluated() {
     gives(
         doc! { "a": 1, "s": "x" },
         [
@@ -245,7 +246,7 @@ fn only_the_branch_that_counts_is_evaluated() {
 }
 
 #[test]
-fn random_numbers_repeat_with_the_seed_and_differ_within_it() {
+fn rand_is_deterministic_per_seed() {
     let pair = || evaluate(bson!([{ "$rand": {} }, { "$rand": {} }]), doc! {}).unwrap();
     let first = pair();
     assert_eq!(first, pair());
@@ -255,7 +256,7 @@ fn random_numbers_repeat_with_the_seed_and_differ_within_it() {
 }
 
 #[test]
-fn a_failing_constant_is_told_as_a_failed_optimisation_of_the_pipeline() {
+fn folding_error_has_optimisation_prefix() {
     let holder = DocBuf::from(&doc! { "e": { "$divide": [1, 0] } });
     let error = Expression::parse_in_pipeline(holder.as_raw().get("e").unwrap(), &constants());
     assert_eq!(
@@ -264,9 +265,9 @@ fn a_failing_constant_is_told_as_a_failed_optimisation_of_the_pipeline() {
     );
 }
 
-/// Constant parts are computed when all is parsed. What can never be asked for is not.
+/// Constant folding errors are reported after parsing, except in unreachable `$switch` branches.
 #[test]
-fn a_constant_part_that_fails_counts_where_it_could_be_asked_for() {
+fn folding_errors_count_only_when_reachable() {
     let fails = bson!({ "$divide": [1, 0] });
     let case = |case: Bson, then: Bson| bson!({ "case": case, "then": then });
     gives(
@@ -294,6 +295,6 @@ fn a_constant_part_that_fails_counts_where_it_could_be_asked_for() {
     }
     let none_is_true = bson!({ "$switch": { "branches": [case(Bson::Null, bson!(1))] } });
     assert_eq!(failure(none_is_true, doc! {}).code().number(), 40069);
-    // What is wrong with the form comes first, wherever it stands.
+    // Syntax errors take precedence, wherever they occur.
     assert_eq!(failure(bson!([fails, { "$foo": 1 }]), doc! {}).code().number(), 168);
 }

@@ -1,4 +1,4 @@
-//! Tables of cases: dates.
+//! Tests of date operators.
 
 use super::*;
 use quire_bson::{DateTime, bson};
@@ -8,12 +8,12 @@ fn at(text: &str) -> Bson {
 }
 
 fn document() -> Document {
-    // A Thursday in summer time.
+    // A Thursday during daylight saving time.
     doc! { "d": at("2024-07-18T22:05:09.123Z"), "n": 5, "s": "x" }
 }
 
 #[test]
-fn parts_are_read_in_any_zone() {
+fn date_parts_respect_time_zone() {
     gives(
         document(),
         [
@@ -76,7 +76,7 @@ fn parts_are_read_in_any_zone() {
 }
 
 #[test]
-fn dates_are_made_from_parts() {
+fn date_from_parts_builds_dates() {
     gives(
         document(),
         [
@@ -127,7 +127,7 @@ fn dates_are_made_from_parts() {
 }
 
 #[test]
-fn dates_are_written_by_format() {
+fn date_to_string_applies_format() {
     gives(
         document(),
         [
@@ -171,7 +171,7 @@ fn dates_are_written_by_format() {
 }
 
 #[test]
-fn dates_are_read_in_the_usual_forms() {
+fn date_from_string_accepts_common_forms() {
     let whole = at("2024-02-03T04:05:06.700Z");
     for text in [
         "2024-02-03T04:05:06.7Z",
@@ -226,7 +226,7 @@ fn dates_are_read_in_the_usual_forms() {
             ),
             (bson!({ "$dateFromString": { "dateString": null, "onNull": "none" } }), bson!("none")),
             (bson!({ "$dateFromString": { "dateString": null } }), Bson::Null),
-            // Digits behind the point count as in any fraction.
+            // Fractional seconds are decimal: `.81` is 810 ms.
             (
                 bson!({ "$dateFromString": { "dateString": "2024-02-03 5.81", "format": "%Y-%m-%d %S.%L" } }),
                 at("2024-02-03T00:00:05.810Z"),
@@ -265,7 +265,7 @@ fn dates_are_read_in_the_usual_forms() {
 }
 
 #[test]
-fn dates_move_by_the_calendar() {
+fn date_arithmetic_follows_calendar() {
     gives(
         document(),
         [
@@ -281,7 +281,7 @@ fn dates_move_by_the_calendar() {
                 bson!({ "$dateAdd": { "startDate": "$d", "unit": "hour", "amount": -23 } }),
                 at("2024-07-17T23:05:09.123Z"),
             ),
-            // A day over the change of clocks is 23 hours long.
+            // The day that daylight saving starts has 23 hours.
             (
                 bson!({ "$dateAdd": { "startDate": at("2023-03-25T12:00:00Z"), "unit": "day", "amount": 1,
                                "timezone": "Europe/Berlin" } }),
@@ -372,10 +372,10 @@ fn dates_move_by_the_calendar() {
     );
 }
 
-/// Operands are read in an order: a null one ends it, and what is behind it is not looked at. A constant
-/// that is no unit or zone is refused all the same.
+/// Operands are evaluated in order, and a null one short-circuits the rest. An invalid constant
+/// unit or time zone is still rejected.
 #[test]
-fn a_null_operand_answers_before_a_bad_one_behind_it() {
+fn null_operand_precedes_later_invalid_operand() {
     gives(
         document(),
         [
@@ -391,19 +391,19 @@ fn a_null_operand_answers_before_a_bad_one_behind_it() {
                 bson!({ "$dateAdd": { "startDate": "$s", "unit": "day", "amount": null } }),
                 Bson::Null,
             ),
-            // Where all operands are constants, so is the null.
+            // If all operands are constant, the null takes precedence.
             (
                 bson!({ "$dateDiff": { "startDate": null, "endDate": 1, "unit": "eon" } }),
                 Bson::Null,
             ),
             (bson!({ "$dateTrunc": { "date": null, "unit": "eon", "binSize": 0 } }), Bson::Null),
             (bson!({ "$year": { "date": null, "timezone": "nowhere" } }), Bson::Null),
-            // The day that weeks start on counts only for weeks.
+            // `startOfWeek` matters only for weeks.
             (
                 bson!({ "$dateTrunc": { "date": "$d", "unit": "day", "startOfWeek": "$n" } }),
                 at("2024-07-18T00:00:00Z"),
             ),
-            // Half-days are counted in time that passes: from the midnight of a winter on.
+            // Twelve-hour bins use elapsed time from a midnight in standard time.
             (
                 bson!({ "$dateTrunc": { "date": "$d", "unit": "hour", "binSize": 12,
                                  "timezone": "Europe/Berlin" } }),

@@ -1,4 +1,4 @@
-//! What came after MongoDB 8.0, each with the release that brought it.
+//! Tests of expression operators added after MongoDB 8.0.
 
 use super::*;
 use quire_bson::{Binary, BinarySubtype, bson};
@@ -28,7 +28,7 @@ fn data(subtype: BinarySubtype, bytes: &[u8]) -> Bson {
 }
 
 #[test]
-fn an_operator_is_unknown_before_its_release() {
+fn operator_is_unknown_before_its_release() {
     use Vocabulary::{Of8_0, Of8_1, Of8_2, Of8_3};
     let indexed = bson!({ "$map": { "input": [1], "arrayIndexAs": "i", "in": "$$i" } });
     for (first, expression) in [
@@ -57,7 +57,7 @@ fn an_operator_is_unknown_before_its_release() {
 }
 
 #[test]
-fn elements_know_their_places() {
+fn iteration_exposes_array_index() {
     let letters = || bson!(["a", "b", "c"]);
     gives_latest(
         doc! {},
@@ -90,7 +90,7 @@ fn elements_know_their_places() {
 }
 
 #[test]
-fn numbers_are_written_and_read_in_other_digits() {
+fn convert_supports_numeric_bases() {
     let convert = |input: Bson, to: &str, base: i32| bson!({ "$convert": { "input": input, "to": to, "base": base } });
     gives_latest(
         doc! {},
@@ -111,7 +111,7 @@ fn numbers_are_written_and_read_in_other_digits() {
 }
 
 #[test]
-fn digests_are_binary_data_or_hexadecimal() {
+fn hash_returns_binary_or_hex() {
     gives_latest(
         doc! {},
         [
@@ -134,7 +134,7 @@ fn digests_are_binary_data_or_hexadecimal() {
 }
 
 #[test]
-fn structures_become_texts_and_texts_structures() {
+fn json_strings_convert_both_ways() {
     let text = r#"{"a":[1,2.5,"x\n",null,true],"b":{"c":5000000000}}"#;
     let structure = bson!({
         "a": [1, 2.5, "x\n", null, true], "b": { "c": 5_000_000_000_i64 }
@@ -159,7 +159,7 @@ fn structures_become_texts_and_texts_structures() {
 }
 
 #[test]
-fn vectors_become_arrays_and_back() {
+fn vectors_and_arrays_convert_both_ways() {
     let vector = |bytes: &[u8]| data(BinarySubtype::Vector, bytes);
     let to = |subtype: i32| bson!({ "type": "binData", "subtype": subtype });
     let convert = |subtype| bson!({ "$convert": { "input": [1.5], "to": to(subtype) } });
@@ -170,7 +170,7 @@ fn vectors_become_arrays_and_back() {
             (bson!({ "$toArray": "$bits" }), bson!([true, false, true])),
             (bson!({ "$toArray": "$bytes" }), bson!([1, -1])),
             (convert(9), float.clone()),
-            // What it is does not depend on how it is called.
+            // The result is a vector whichever subtype is requested.
             (convert(0), float),
             (bson!({ "$subtype": "$bits" }), bson!(9)),
         ],
@@ -179,7 +179,7 @@ fn vectors_become_arrays_and_back() {
 }
 
 #[test]
-fn extended_json_names_the_types_that_json_lacks() {
+fn extended_json_wraps_bson_types() {
     let write =
         |relaxed: bool| bson!({ "$serializeEJSON": { "input": "$$ROOT", "relaxed": relaxed } });
     let document = doc! { "a": 1, "b": 2.0, "c": data(BinarySubtype::Generic, b"hi?") };
@@ -208,12 +208,12 @@ fn extended_json_names_the_types_that_json_lacks() {
 }
 
 #[test]
-fn each_call_makes_an_id_and_a_number_of_its_own() {
+fn object_ids_and_random_numbers_differ_per_call() {
     for call in [bson!({ "$createObjectId": {} }), bson!({ "$rand": {} })] {
         let Some(Bson::Array(made)) =
             evaluate_latest(bson!([call.clone(), call.clone()]), doc! {}).unwrap()
         else {
-            panic!("{call} gave no array");
+            panic!("{call} did not return an array");
         };
         assert_ne!(made[0], made[1]);
     }

@@ -1,4 +1,4 @@
-//! Tables of cases: numbers.
+//! Tests of numeric operators.
 
 use super::*;
 use quire_bson::{DateTime, Decimal128, bson};
@@ -14,7 +14,7 @@ fn decimal(text: &str) -> Bson {
 const BIG: i64 = i64::MAX;
 
 #[test]
-fn sums_keep_the_narrowest_type_that_fits() {
+fn arithmetic_uses_narrowest_type() {
     gives(
         doc! { "i": i32::MAX, "l": BIG, "d": 0.5, "when": date(1000), "s": "x" },
         [
@@ -47,7 +47,7 @@ fn sums_keep_the_narrowest_type_that_fits() {
 }
 
 #[test]
-fn arithmetic_refuses_what_has_no_result() {
+fn arithmetic_rejects_invalid_operands() {
     fails(
         doc! { "s": "x", "when": date(0) },
         [
@@ -87,7 +87,7 @@ fn arithmetic_refuses_what_has_no_result() {
 }
 
 #[test]
-fn rounding_goes_to_even_and_keeps_the_type() {
+fn rounding_is_half_even_and_keeps_type() {
     gives(
         doc! {},
         [
@@ -154,7 +154,7 @@ fn rounding_goes_to_even_and_keeps_the_type() {
 }
 
 #[test]
-fn powers_of_integers_are_exact_while_they_fit() {
+fn integer_powers_are_exact_until_overflow() {
     gives(
         doc! {},
         [
@@ -199,7 +199,7 @@ fn powers_of_integers_are_exact_while_they_fit() {
 }
 
 #[test]
-fn trigonometry_knows_its_bounds() {
+fn trigonometry_checks_domain() {
     gives(
         doc! {},
         [
@@ -231,7 +231,7 @@ fn trigonometry_knows_its_bounds() {
 }
 
 #[test]
-fn bits_are_combined_as_integers() {
+fn bitwise_operators_require_integers() {
     gives(
         doc! {},
         [
@@ -254,7 +254,7 @@ fn bits_are_combined_as_integers() {
 }
 
 #[test]
-fn summaries_take_one_array_or_several_operands() {
+fn aggregates_accept_array_or_operand_list() {
     gives(
         doc! { "list": [1, 2, "x", 3], "n": 4 },
         [
@@ -280,7 +280,7 @@ fn summaries_take_one_array_or_several_operands() {
 }
 
 #[test]
-fn percentiles_are_the_numbers_at_their_rank() {
+fn percentiles_use_nearest_rank() {
     gives(
         doc! { "n": [30, "x", 10, f64::NAN, 20.5], "one": 7, "none": f64::NAN },
         [

@@ -1,10 +1,10 @@
-//! Tables of cases: objects.
+//! Tests of object, size, timestamp and hashed key operators.
 
 use super::*;
 use quire_bson::{Binary, BinarySubtype, Timestamp, bson};
 
 #[test]
-fn objects_are_merged_and_their_fields_set_by_name() {
+fn merge_objects_and_field_operators() {
     gives(
         doc! { "o": { "a": 1, "b.c": 2, "$d": 3 }, "n": 5 },
         [
@@ -65,7 +65,7 @@ fn objects_are_merged_and_their_fields_set_by_name() {
 }
 
 #[test]
-fn sizes_and_timestamps_are_read() {
+fn size_and_timestamp_operators() {
     let binary = Binary { subtype: BinarySubtype::Generic, bytes: vec![1, 2, 3] };
     gives(
         doc! { "bin": binary, "ts": Timestamp { time: 9, increment: 4 }, "n": 1 },
@@ -96,7 +96,7 @@ fn sizes_and_timestamps_are_read() {
 }
 
 #[test]
-fn hashed_index_keys_are_those_of_mongodb() {
+fn hashed_index_keys_match_mongodb() {
     gives(
         doc! {},
         [
@@ -117,7 +117,7 @@ fn hashed_index_keys_are_those_of_mongodb() {
 }
 
 #[test]
-fn the_name_of_a_field_is_written_out() {
+fn unset_field_requires_constant_name() {
     let code = |expression: Bson| failure(expression, doc! {}).code().number();
     assert_eq!(code(bson!({ "$unsetField": { "field": ["x"], "input": {} } })), 4_161_106);
     assert_eq!(code(bson!({ "$unsetField": { "field": { "a": 1 }, "input": {} } })), 4_161_106);

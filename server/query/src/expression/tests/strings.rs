@@ -1,4 +1,4 @@
-//! Tables of cases: strings.
+//! Tests of string operators.
 
 use super::*;
 use quire_bson::bson;
@@ -8,7 +8,7 @@ fn document() -> Document {
 }
 
 #[test]
-fn whole_strings_are_joined_split_and_measured() {
+fn concat_split_length_and_case() {
     gives(
         document(),
         [
@@ -23,7 +23,7 @@ fn whole_strings_are_joined_split_and_measured() {
             (bson!({ "$toLower": "$s" }), bson!("hello")),
             (bson!({ "$toUpper": "$gone" }), bson!("")),
             (bson!({ "$toUpper": "$n" }), bson!("5")),
-            // Numbers and times as C++ writes them into a stream.
+            // Numbers and timestamps are formatted as by MongoDB's C++ stream output.
             (bson!({ "$toUpper": 1.234_567_89 }), bson!("1.23457")),
             (bson!({ "$toLower": 1_000_000.0 }), bson!("1e+06")),
             (
@@ -55,7 +55,7 @@ fn whole_strings_are_joined_split_and_measured() {
 }
 
 #[test]
-fn parts_are_cut_by_bytes_and_by_code_points() {
+fn substrings_by_bytes_and_code_points() {
     gives(
         document(),
         [
@@ -96,7 +96,7 @@ fn parts_are_cut_by_bytes_and_by_code_points() {
 }
 
 #[test]
-fn text_is_found_and_replaced() {
+fn search_and_replace() {
     gives(
         document(),
         [
@@ -146,7 +146,7 @@ fn text_is_found_and_replaced() {
 }
 
 #[test]
-fn ends_are_trimmed() {
+fn trim_removes_leading_and_trailing_characters() {
     gives(
         document(),
         [
@@ -171,7 +171,7 @@ fn ends_are_trimmed() {
 }
 
 #[test]
-fn patterns_match_and_capture() {
+fn regex_operators_match_and_capture() {
     gives(
         document(),
         [

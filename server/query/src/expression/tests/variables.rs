@@ -1,12 +1,12 @@
-//! Variables that had only names when an expression was parsed.
+//! Tests of late-bound variables, whose values are supplied at evaluation.
 
 use crate::Constants;
 use crate::expression::{Env, Expression, Value, Variables};
 use quire_bson::{Bson, DocBuf, bson, doc};
 use std::sync::Arc;
 
-/// Parses once and evaluates with each row of values for `x` and `y`. The command has an `x` as well,
-/// and a `z`.
+/// Parses once and evaluates with each pair of values for `x` and `y`. The command also defines
+/// `x`, which is shadowed, and `z`.
 fn values(expression: Bson, rows: &[[Value; 2]]) -> Vec<Value> {
     let constants = Constants {
         variables: [("x", Some(bson!("hidden"))), ("z", Some(bson!(7)))].into(),
@@ -24,7 +24,7 @@ fn values(expression: Bson, rows: &[[Value; 2]]) -> Vec<Value> {
 }
 
 #[test]
-fn they_get_their_values_with_each_evaluation() {
+fn variables_are_bound_per_evaluation() {
     let rows = [
         [Some(bson!(1)), Some(bson!({"b": [{"c": 2}, {"c": 3}]}))],
         [Some(bson!(10)), Some(bson!({"b": {"c": 20}}))],
@@ -38,7 +38,7 @@ fn they_get_their_values_with_each_evaluation() {
             [Some(bson!(108)), Some(bson!(117)), Some(Bson::Null)],
         ),
         (bson!({"$type": "$$x"}), [bson!("int"), bson!("int"), bson!("missing")].map(Some)),
-        // The expression's own variables stand in slots of their own.
+        // Local variables use separate slots.
         (
             bson!({"$let": {"vars": {"x": 5, "w": "$$x"}, "in": ["$$x", "$$w", "$$y.b.c"]}}),
             [bson!([5, 1, [2, 3]]), bson!([5, 10, 20]), bson!([5, null, null])].map(Some),
@@ -49,7 +49,7 @@ fn they_get_their_values_with_each_evaluation() {
 }
 
 #[test]
-fn what_needs_none_of_them_stays_constant() {
+fn late_bound_variables_prevent_folding() {
     let constants = Arc::new(Constants { unbound: [("x", 0)].into(), ..Constants::default() });
     for (expression, constant) in [
         (bson!({"$add": [1, 2]}), Some(Some(bson!(3)))),
@@ -64,7 +64,7 @@ fn what_needs_none_of_them_stays_constant() {
 }
 
 #[test]
-fn a_bound_current_is_what_fields_are_read_from() {
+fn field_paths_follow_rebound_current() {
     let constants = Constants { unbound: [("CURRENT", 0)].into(), ..Constants::default() };
     let holder = DocBuf::of_value(&bson!(["$a", "$$CURRENT.a", "$$ROOT.a"]));
     let operand = holder.as_raw().nth(0).unwrap().value();

@@ -1,4 +1,4 @@
-//! Which rules of a schema a document breaks, in the shape of a validation error's `errInfo`.
+//! Explains which `$jsonSchema` rules a document violates, in MongoDB's `errInfo` format.
 
 use super::{Dependency, Rest, Rule, Rules, Schema, Test, duplicate, encryption, is_additional};
 use crate::filter::detail_budget::DetailBudget;
@@ -7,7 +7,7 @@ use quire_errors::Result;
 use std::collections::HashSet;
 
 impl Schema {
-    /// The `details` of a document that fails.
+    /// Returns the `details` for a document that fails the schema.
     pub(crate) fn details(&self, doc: RawDoc<'_>, budget: &DetailBudget) -> Result<Document> {
         let mut details = doc! { "operatorName": "$jsonSchema" };
         self.rules.annotate(&mut details);
@@ -39,7 +39,7 @@ impl Rules {
         Ok(failures)
     }
 
-    /// A failure told under a name or an index: `{propertyName: "a", details: [...]}`.
+    /// Describes a failing property or item: `{propertyName: "a", details: [...]}`.
     fn failed_part(
         &self,
         key: &str,
@@ -103,7 +103,7 @@ impl Rule {
         }
     }
 
-    /// Tells what a rule about documents missed; false when the rule is about something else.
+    /// Explains a failed object keyword. Returns false for other keywords.
     fn tell_document(
         &self,
         doc: RawDoc<'_>,
@@ -192,7 +192,7 @@ impl Rule {
         Ok(())
     }
 
-    /// Tells what a rule about arrays missed; false when the rule is about something else.
+    /// Explains a failed array keyword. Returns false for other keywords.
     fn tell_array(
         &self,
         items: RawDoc<'_>,

@@ -1,9 +1,7 @@
-//! `$jsonSchema`: the JSON Schema draft 4 dialect that validators are written in.
+//! `$jsonSchema`: MongoDB's dialect of JSON Schema draft 4, used for document validation.
 //!
-//! Owns the rules of a schema and whether a value satisfies them. A rule about one type (a length,
-//! a minimum, properties) holds for every value of another type, as JSON Schema has it. Arrays are
-//! taken whole here: nothing is traversed implicitly. Parsing is in [`parse`]'s table of keywords,
-//! telling what failed in [`explain`].
+//! As in JSON Schema, a keyword for one type (such as `minLength` or `minimum`) accepts values of
+//! all other types. Arrays are never traversed implicitly.
 
 mod encryption;
 mod explain;
@@ -30,7 +28,7 @@ pub(crate) struct Schema {
     rules: Rules,
 }
 
-/// What one schema, outermost or nested, asks of a value.
+/// The constraints of one schema or subschema.
 #[derive(Clone, Debug, Default)]
 struct Rules {
     title: Option<String>,
@@ -38,11 +36,11 @@ struct Rules {
     rules: Vec<Rule>,
 }
 
-/// One keyword.
+/// One schema keyword and its constraint.
 #[derive(Clone, Debug)]
 struct Rule {
     keyword: &'static str,
-    /// The keyword's value as it was written.
+    /// The keyword's original value, for `specifiedAs` in errors.
     specified: Operand,
     test: Test,
 }
@@ -83,7 +81,7 @@ enum Test {
     AnyOf(Vec<Rules>),
     OneOf(Vec<Rules>),
     Not(Rules),
-    /// A keyword that asks nothing by itself.
+    /// A keyword that adds no constraint by itself.
     Nothing,
 }
 
@@ -94,7 +92,7 @@ enum Limit {
     AtMost(u64),
 }
 
-/// What is asked of properties or items that are not named.
+/// The constraint on additional properties or items.
 #[derive(Clone, Debug)]
 enum Rest {
     Forbidden,
@@ -114,13 +112,13 @@ impl Schema {
         Ok(schema)
     }
 
-    /// The same for the schema of a collection, which may be from a time when less was refused.
+    /// Parses a schema stored in the catalog, skipping checks that earlier releases did not make.
     pub(crate) fn parse_stored(source: RawDoc<'_>) -> Result<Schema> {
         let _memory = WorkingMemory::of(copied_bytes(source))?;
         Ok(Schema { source: source.into(), rules: parse::rules(source)? })
     }
 
-    /// Whether `encrypt` or `encryptMetadata` occurs at any level.
+    /// Returns true if `encrypt` or `encryptMetadata` occurs at any level.
     pub(crate) fn has_encryption(&self) -> bool {
         encryption::is_used(self.source())
     }
@@ -134,7 +132,8 @@ impl Schema {
     }
 }
 
-/// An upper bound for what the rules copy: each keeps its specification, nested schemas included.
+/// Returns an upper bound on the bytes that parsing copies. Each rule retains its specification,
+/// including nested schemas.
 fn copied_bytes(schema: RawDoc<'_>) -> usize {
     let sizes = schema.iter().map(|element| match element.value() {
         RawValue::Document(inner) | RawValue::Array(inner) => {
@@ -287,7 +286,7 @@ impl Test {
     }
 }
 
-/// True for a property that neither `properties` nor `patternProperties` speaks of.
+/// Returns true for a property covered by neither `properties` nor `patternProperties`.
 fn is_additional(
     element: RawElement<'_>,
     named: &HashSet<String>,
@@ -299,7 +298,7 @@ fn is_additional(
     all(patterns, |pattern| Ok(!pattern.is_match(element.key())?))
 }
 
-/// The schemas directly below one keyword, as the client wrote them.
+/// Returns the unparsed subschemas directly under a keyword.
 fn nested_schemas(keyword: RawElement<'_>) -> impl Iterator<Item = RawDoc<'_>> {
     let (single, several) = match (keyword.key(), keyword.value()) {
         (
@@ -316,7 +315,7 @@ fn nested_schemas(keyword: RawElement<'_>) -> impl Iterator<Item = RawDoc<'_>> {
     single.into_iter().chain(several.iter().filter_map(|schema| schema.value().as_document()))
 }
 
-/// An item that stands twice in an array.
+/// Returns an element that occurs twice in the array, if any.
 fn duplicate(items: RawDoc<'_>) -> Result<Option<RawValue<'_>>> {
     let values: Vec<RawValue<'_>> = items.iter().map(RawElement::value).collect();
     let sorted = sorted(values, |a, b| compare_unordered(*a, *b))?;
@@ -330,7 +329,7 @@ fn is_multiple(value: RawValue<'_>, divisor: RawValue<'_>) -> bool {
     {
         return value.checked_rem(divisor).unwrap_or(0) == 0;
     }
-    // In decimal, where 19.99 is 1999 times 0.01.
+    // Use decimal arithmetic, in which 19.99 is an exact multiple of 0.01.
     let decimal =
         |value| Number::from_raw(value).map(|number| Number::Decimal(number.to_decimal()));
     match (decimal(value), decimal(divisor)) {

@@ -1,7 +1,7 @@
-//! The keywords of a schema.
+//! Parsing of `$jsonSchema` keywords.
 //!
-//! Owns the table of keywords and the errors of a malformed schema. A keyword that MongoDB does not
-//! know is refused rather than ignored: a misspelled rule would let everything through.
+//! Unknown keywords are rejected rather than ignored, since a misspelled rule would accept every
+//! document.
 
 use super::{Dependency, Limit, Rest, Rule, Rules, Test, encryption};
 use crate::filter::element::TypeSet;
@@ -16,7 +16,7 @@ use std::collections::HashSet;
 
 type Parser = fn(RawElement<'_>, RawDoc<'_>) -> Result<Test>;
 
-/// Every keyword, in the order in which failures are told.
+/// All supported keywords, in the order in which failures are reported.
 const KEYWORDS: &[(&str, Parser)] = &[
     ("bsonType", |e, _| bson_type(e).map(Test::Type)),
     ("type", |e, _| json_type(e).map(Test::Type)),
@@ -51,7 +51,7 @@ const KEYWORDS: &[(&str, Parser)] = &[
     ("description", |e, _| text(e).map(|_| Test::Nothing)),
 ];
 
-/// Keywords of the standard that MongoDB leaves out.
+/// Standard JSON Schema keywords that MongoDB does not support.
 const UNSUPPORTED: &[&str] = &["$ref", "$schema", "default", "definitions", "format", "id"];
 
 pub(super) fn rules(schema: RawDoc<'_>) -> Result<Rules> {
@@ -103,7 +103,7 @@ fn number(element: RawElement<'_>) -> Result<Operand> {
     if element.value().is_number() {
         Ok(Operand::from(element))
     } else {
-        Err(must_be(element, "a number"))
+        Err(must_be(element, "the value should be a number"))
     }
 }
 
@@ -180,7 +180,7 @@ fn json_type(element: RawElement<'_>) -> Result<TypeSet> {
     })
 }
 
-/// The types that BSON has under a name, for one that a schema gives.
+/// Resolves a schema type name through its BSON type alias.
 fn type_named(given: &str, bson_name: &str) -> Result<TypeSet> {
     if given == "integer" {
         let message = "$jsonSchema type 'integer' is not currently supported.";
@@ -230,7 +230,8 @@ fn bound(
     Ok(Test::Bound { side, exclusive, limit: number(element)? })
 }
 
-/// Read together with the bound that it sharpens, which must be there.
+/// Validates `exclusiveMinimum` or `exclusiveMaximum`. The corresponding bound must be present, and
+/// its parser reads the flag.
 fn exclusive(element: RawElement<'_>, schema: RawDoc<'_>) -> Result<Test> {
     flag(element)?;
     let name = element.key();
@@ -284,7 +285,7 @@ fn rest(element: RawElement<'_>) -> Result<Option<Rest>> {
 
 fn additional_items(element: RawElement<'_>, schema: RawDoc<'_>) -> Result<Test> {
     let rules = rest(element)?;
-    // Without a list of items there are no additional ones.
+    // `additionalItems` applies only if `items` is an array.
     match (rules, schema.get("items")) {
         (Some(rules), Some(RawValue::Array(list))) => {
             Ok(Test::AdditionalItems { from: list.count(), rules })
@@ -313,7 +314,7 @@ fn pattern_properties(element: RawElement<'_>, _: RawDoc<'_>) -> Result<Test> {
     Ok(Test::PatternProperties(compiled.collect::<Result<Vec<_>>>()?))
 }
 
-/// A pattern for the names of properties.
+/// Compiles a pattern for property names.
 fn name_pattern(source: &str) -> Result<RegexPattern> {
     RegexPattern::new(source, "").map_err(|error| match error.code().number() {
         51091 => CommandError::bad_value(error.message().to_owned()),

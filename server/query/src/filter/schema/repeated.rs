@@ -1,15 +1,16 @@
-//! Refusing schemas that say a thing twice.
+//! Rejects duplicate keywords, types and `enum` values in a `$jsonSchema`.
 //!
-//! Owns what is no mistake of a schema that a collection has already: it was accepted once, says what it says, and
-//! nobody could write to the collection any more if it were refused.
+//! Schemas already stored in the catalog skip these checks, since rejecting them would make their
+//! collections unwritable.
 
 use super::{duplicate, nested_schemas};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// Looks through a schema that was parsed, with all that are nested in it.
+/// Checks an already parsed schema and its subschemas for duplicates.
 pub(super) fn check(schema: RawDoc<'_>) -> Result<()> {
-    // There are no more than there are keywords, but for one that is refused here.
+    // The quadratic search is bounded, because all keywords are known and the first duplicate
+    // fails.
     for (n, element) in schema.iter().enumerate() {
         let keyword = element.key();
         if schema.iter().take(n).any(|before| before.key() == keyword) {

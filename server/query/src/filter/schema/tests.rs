@@ -1,4 +1,4 @@
-//! Tables of schemas against documents, their errors, and what failures tell.
+//! Tests of `$jsonSchema` matching, parse errors and failure details.
 
 use super::*;
 use quire_bson::{Bson, Document, bson, doc};
@@ -8,23 +8,23 @@ fn parse(schema: &Document) -> Result<Schema> {
 }
 
 fn check(schema: Document, yes: &[Document], no: &[Document]) {
-    let parsed = parse(&schema).unwrap_or_else(|e| panic!("{schema} is refused: {e:?}"));
+    let parsed = parse(&schema).unwrap_or_else(|e| panic!("{schema} was rejected: {e:?}"));
     let matches = |doc: &Document| parsed.matches(DocBuf::from(doc).as_raw()).unwrap();
     for doc in yes {
         assert!(matches(doc), "{schema} should accept {doc}");
     }
     for doc in no {
-        assert!(!matches(doc), "{schema} should refuse {doc}");
+        assert!(!matches(doc), "{schema} should reject {doc}");
     }
 }
 
-/// A schema about the property `a` alone.
+/// Returns a schema that constrains only the property `a`.
 fn of_a(schema: Bson) -> Document {
     doc! {"properties": {"a": schema}}
 }
 
 #[test]
-fn types_bind_present_properties_only() {
+fn type_keywords_ignore_missing_properties() {
     check(
         of_a(bson!({"bsonType": "int"})),
         &[doc! {"a": 1}, doc! {}],
@@ -53,7 +53,7 @@ fn types_bind_present_properties_only() {
 }
 
 #[test]
-fn rules_about_one_type_let_other_types_pass() {
+fn typed_keywords_accept_other_types() {
     check(of_a(bson!({"minimum": 3})), &[doc! {"a": 3}, doc! {"a": "x"}], &[doc! {"a": 2.9}]);
     check(
         of_a(bson!({"minimum": 3, "exclusiveMinimum": true})),
@@ -76,7 +76,7 @@ fn rules_about_one_type_let_other_types_pass() {
 }
 
 #[test]
-fn arrays_are_ruled_by_item_and_size() {
+fn array_keywords_check_items_and_size() {
     check(
         of_a(bson!({"items": {"bsonType": "int"}})),
         &[doc! {"a": [1, 2]}, doc! {"a": []}, doc! {"a": "x"}],
@@ -95,7 +95,7 @@ fn arrays_are_ruled_by_item_and_size() {
         &[doc! {"a": []}, doc! {"a": [1, 2, 3]}],
     );
     check(of_a(bson!({"uniqueItems": true})), &[doc! {"a": [1, 2]}], &[doc! {"a": [1, 2, 1.0]}]);
-    // The order of names in a document makes no other value, that of items does.
+    // Field order does not affect equality, but array element order does.
     check(
         of_a(bson!({"uniqueItems": true})),
         &[doc! {"a": [{"x": [1, 2]}, {"x": [2, 1]}]}],
@@ -105,7 +105,7 @@ fn arrays_are_ruled_by_item_and_size() {
 }
 
 #[test]
-fn documents_are_ruled_by_property() {
+fn object_keywords_check_properties() {
     check(doc! {"required": ["a", "b"]}, &[doc! {"a": 1, "b": Bson::Null}], &[doc! {"a": 1}]);
     check(
         doc! {"properties": {"a": {}}, "patternProperties": {"^x_": {"bsonType": "int"}}, "additionalProperties": false},
@@ -130,7 +130,7 @@ fn documents_are_ruled_by_property() {
 }
 
 #[test]
-fn schemas_combine() {
+fn logical_keywords_combine_schemas() {
     let (int, big) = (bson!({"bsonType": "int"}), bson!({"minimum": 10}));
     check(of_a(bson!({"allOf": [int.clone(), big.clone()]})), &[doc! {"a": 10}], &[doc! {"a": 9}]);
     check(
@@ -143,7 +143,7 @@ fn schemas_combine() {
 }
 
 #[test]
-fn malformed_schemas_are_refused() {
+fn malformed_schemas_are_rejected() {
     let cases: Vec<(Document, i32, &str)> = vec![
         (doc! {"foo": 1}, 9, "Unknown $jsonSchema keyword: foo"),
         (of_a(bson!({"foo": 1})), 9, "Unknown $jsonSchema keyword: foo"),
@@ -200,13 +200,13 @@ fn malformed_schemas_are_refused() {
         ),
     ];
     for (schema, code, message) in cases {
-        let error = parse(&schema).err().unwrap_or_else(|| panic!("{schema} is accepted"));
+        let error = parse(&schema).err().unwrap_or_else(|| panic!("{schema} should be rejected"));
         assert_eq!((error.code().number(), error.message()), (code, message), "{schema}");
     }
 }
 
 #[test]
-fn what_says_a_thing_twice_is_refused_but_for_collections_that_have_it() {
+fn duplicates_are_rejected_unless_schema_is_stored() {
     let types = bson!({"bsonType": ["int", "null", "int"]});
     let values = bson!({"enum": ["x", "y", "x"]});
     for twice in [types, values] {
@@ -228,7 +228,7 @@ fn what_says_a_thing_twice_is_refused_but_for_collections_that_have_it() {
 }
 
 #[test]
-fn failures_name_the_broken_rules() {
+fn failure_details_name_violated_rules() {
     let schema = doc! {
         "title": "person",
         "bsonType": "object",

@@ -1,4 +1,4 @@
-//! Filters against a naive evaluator over decoded documents.
+//! Property tests that compare filters with a naive evaluator over decoded documents.
 
 use super::super::*;
 use proptest::prelude::*;
@@ -34,7 +34,7 @@ pub(crate) fn document() -> impl Strategy<Value = Document> {
         .prop_map(|fields| fields.into_iter().collect::<Document>())
 }
 
-/// What a path leads to, by the rules of the manual: a list of present or missing values.
+/// Collects the values at `path`, following the MongoDB manual. `None` stands for a missing value.
 fn resolve(value: &Bson, path: &[&str], found: &mut Vec<Option<Bson>>) {
     let Some((name, rest)) = path.split_first() else {
         if let Bson::Array(items) = value {
@@ -112,7 +112,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn comparisons_agree_with_a_naive_evaluator(
+    fn comparisons_match_naive_evaluator(
         doc in document(),
         path in path(),
         op in prop_oneof![Just("$eq"), Just("$gt"), Just("$gte"), Just("$lt"), Just("$lte")],
@@ -129,7 +129,7 @@ proptest! {
     }
 
     #[test]
-    fn a_conjunction_is_all_of_its_parts(
+    fn and_matches_when_all_clauses_match(
         doc in document(),
         parts in prop::collection::vec((path(), scalar()), 1..5),
     ) {
@@ -141,7 +141,7 @@ proptest! {
     }
 
     #[test]
-    fn membership_is_equality_with_any(
+    fn in_equals_disjunction_of_equalities(
         doc in document(), path in path(), values in prop::collection::vec(value(), 0..5),
     ) {
         let expected = values.iter().any(|v| super::matches(&doc! { &path: { "$eq": v } }, &doc));

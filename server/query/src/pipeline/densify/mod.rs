@@ -1,11 +1,11 @@
-//! `$densify`: documents for the values that a field leaves out.
+//! The `$densify` stage, which generates documents for gaps in a field's values.
 //!
-//! Documents are sorted into partitions and by the field. Steps lead through each partition from the
-//! beginning of its range to the end, and where no document stands on one, one is made:
+//! Documents are sorted by partition and field value. The stage steps through each partition's
+//! range and generates a document at every step that has none:
 //!
 //! ```text
-//! {x: 1, p: "a"}   {x: 4, p: "a"}   {x: 5, p: "a"}       step 1, from 0 up to 7
-//! 0   1   2   3   4   5   6                               made: 0, 2, 3, 6, each with p: "a"
+//! {x: 1, p: "a"}   {x: 4, p: "a"}   {x: 5, p: "a"}       step 1, bounds [0, 7)
+//! 0   1   2   3   4   5   6                               generated: 0, 2, 3, 6, each with p: "a"
 //! ```
 
 mod parse;
@@ -30,14 +30,14 @@ use quire_errors::{CommandError, Result};
 use range::{DenseBounds, DenseRange};
 use std::sync::Arc;
 
-/// How many documents may be made, as MongoDB's `internalQueryMaxAllowedDensifyDocs`.
+/// Maximum number of generated documents (MongoDB's `internalQueryMaxAllowedDensifyDocs`).
 const MADE_MAX: usize = 500_000;
 
 /// A parsed `$densify`.
 #[derive(Debug)]
 struct Spec {
     field: Vec<String>,
-    /// Sorts by the field.
+    /// Ascending sort on the densified field.
     sort: SortPattern,
     partition_by: Vec<Vec<String>>,
     range: DenseRange,
@@ -67,23 +67,23 @@ impl Definition for Densify {
     }
 }
 
-/// A partition on its way through its range.
+/// The state of the partition being densified.
 struct DensePartition {
     key: Vec<u8>,
-    /// The fields that each document made for it has.
+    /// The partition fields, which are copied into each generated document.
     fields: DocBuf,
-    /// The next step.
+    /// The value of the next step.
     next: Place,
 }
 
-/// The next document of the sort.
+/// A row read ahead from the sorter.
 struct SortedRow {
     partition: Vec<u8>,
     at: Place,
     row: KeptRow,
 }
 
-/// How far steps lead.
+/// An exclusive or inclusive upper bound for generated values.
 #[derive(Clone, Copy)]
 enum Until {
     Before(Place),
@@ -102,7 +102,7 @@ impl Until {
 struct Running {
     spec: Arc<Spec>,
     sorter: PartitionSorter,
-    /// The smallest and the largest value.
+    /// The minimum and maximum input values.
     extent: Option<(Place, Place)>,
     partition: Option<DensePartition>,
     ahead: Option<SortedRow>,
@@ -112,7 +112,8 @@ struct Running {
 }
 
 impl Spec {
-    /// Without partitions, bounds that the client gave are filled also where there is no document.
+    /// Returns the initial partition for an unpartitioned stage with explicit bounds, which are
+    /// filled even if there is no input.
     fn without_documents(&self) -> Option<DensePartition> {
         match self.range.bounds {
             DenseBounds::Between(next, _) if self.partition_by.is_empty() => {
@@ -124,7 +125,7 @@ impl Spec {
         }
     }
 
-    /// The fields that tell the partition of a document from others.
+    /// Extracts the `partitionByFields` of a document.
     fn partition_fields(&self, doc: RawDoc<'_>) -> Result<DocBuf> {
         let (mut fields, mut scratch) = (DocBuf::new(), ScratchBuffer::default());
         for path in &self.partition_by {
@@ -138,7 +139,7 @@ impl Spec {
     }
 }
 
-/// The document with a value at a path.
+/// Returns a copy of `doc` with `value` set at `path`.
 fn with_value<'s>(
     scratch: &'s mut ScratchBuffer,
     doc: RawDoc<'_>,
@@ -212,7 +213,7 @@ impl Stage for Running {
 }
 
 impl Running {
-    /// Has the next document of the sort at hand, if there is one.
+    /// Reads the next sorted row, if any, into the lookahead slot.
     fn read(&mut self) -> Result<()> {
         let (field, ahead) = (&self.spec.field, &mut self.ahead);
         let flow = self.sorter.finish(&mut |keys, row| {
@@ -225,7 +226,7 @@ impl Running {
         Ok(())
     }
 
-    /// Where steps begin in a partition whose first document is here.
+    /// Returns the first step of a partition whose smallest value is `first`.
     fn first_step(&self, first: Place) -> Place {
         match self.spec.range.bounds {
             DenseBounds::Full => self.extent.map_or(first, |(least, _)| least),
@@ -234,8 +235,8 @@ impl Running {
         }
     }
 
-    /// Makes the documents of the partition that come before the next document, or all that it lacks when
-    /// that belongs to another one.
+    /// Generates the missing documents before the next input row, or up to the end of the range if
+    /// that row is in another partition.
     fn fill(&mut self, output: &mut dyn Output) -> Result<Flow> {
         let Some(partition) = &mut self.partition else { return Ok(Flow::More) };
         let next = self.ahead.as_ref().filter(|row| row.partition == partition.key);

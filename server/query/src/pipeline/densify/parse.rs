@@ -1,4 +1,4 @@
-//! What a client writes as a `$densify`.
+//! Parsing of the `$densify` stage.
 
 use super::range::{DenseBounds, DenseRange};
 use super::{Densify, Spec};
@@ -51,8 +51,8 @@ pub(in crate::pipeline) fn parse(
     Ok(vec![StageSpec::new(name, spec, StageKind::other(Densify(Arc::new(densify))))])
 }
 
-/// The path of a field by which partitions are told apart. MongoDB compares it with the one that is made
-/// dense letter by letter, so that `ab` is taken for a part of `a`.
+/// Parses a partition field path and rejects overlap with the densified field. Like MongoDB, this
+/// compares string prefixes, so `ab` conflicts with `a`.
 fn partition_path(path: &str, dense: &str) -> Result<Vec<String>> {
     let refuse = |code, why| {
         let message =

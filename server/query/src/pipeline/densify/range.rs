@@ -1,4 +1,4 @@
-//! What a client writes as the `range` of a `$densify`: from where to where, and in which steps.
+//! The `range` option of `$densify`: bounds, step and time unit.
 
 use crate::expression::TimeUnit;
 use crate::pipeline::place::Place;
@@ -14,11 +14,11 @@ pub(super) struct DenseRange {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum DenseBounds {
-    /// From the smallest value of all documents to the largest.
+    /// From the minimum to the maximum value across all documents.
     Full,
-    /// From the smallest value of each partition to its largest.
+    /// From the minimum to the maximum value of each partition.
     Partition,
-    /// From the one on, and up to the other without it.
+    /// Explicit bounds: lower inclusive, upper exclusive.
     Between(Place, Place),
 }
 
@@ -55,7 +55,7 @@ impl DenseRange {
         Ok(DenseRange { step: number, unit, bounds: read_bounds(bounds, step, unit.is_some())? })
     }
 
-    /// The value that follows one.
+    /// Returns the value one step after `at`.
     pub(super) fn next(&self, at: Place) -> Result<Place> {
         Ok(match (at, self.unit) {
             (Place::Date(at), Some(unit)) => {
@@ -66,7 +66,7 @@ impl DenseRange {
         })
     }
 
-    /// Refuses a value that steps do not lead to.
+    /// Rejects a value whose type does not match the step (numeric, or date with a unit).
     pub(super) fn check(&self, at: Place) -> Result<()> {
         match (at, self.unit) {
             (Place::Number(_), None) | (Place::Date(_), Some(_)) => Ok(()),

@@ -1,12 +1,13 @@
-//! `$rankFusion` and `$scoreFusion`: the documents of several pipelines over one collection, the best of
-//! all first.
+//! The `$rankFusion` and `$scoreFusion` stages (hybrid search), which merge the rankings of several
+//! sub-pipelines over one collection.
 //!
-//! Each document goes through all pipelines at once, as in a `$facet`. What a pipeline gives is marked: by its
-//! place there, or by the score it has. The marks of a document make its score.
+//! As in `$facet`, each input document is pushed through every sub-pipeline. Each sub-pipeline
+//! assigns its output documents a mark: their rank or their raw score. A document's marks are
+//! combined into its final score.
 //!
 //! ```text
 //!            ┌─► $match ─► $sort ─► 1st, 2nd, …  ─┐
-//! document ──┤                                    ├─► _id: marks ─► score ─► the highest first
+//! document ──┤                                    ├─► marks by _id ─► score ─► sort by descending score
 //!            └─► $sort ─► $limit ─► 1st, 2nd, …  ─┘
 //! ```
 
@@ -43,12 +44,12 @@ struct FusionSpec {
     name: &'static str,
     pipelines: Vec<RankedPipeline>,
     scoring: Scoring,
-    /// Whether each document gets an account of its score.
+    /// Whether to attach `scoreDetails` metadata to each document.
     tells_details: bool,
     constants: Arc<Constants>,
 }
 
-/// One of the pipelines, and what it counts for.
+/// An input pipeline and its weight.
 #[derive(Debug)]
 struct RankedPipeline {
     name: String,
@@ -87,34 +88,34 @@ struct Running {
     spec: Arc<FusionSpec>,
     variables: Variables,
     chains: Vec<Chain>,
-    /// How many of them, from the first, have come to their end.
+    /// Number of leading input pipelines that have finished.
     finished: usize,
     gathered: Gathered,
-    /// The documents that are left to be given, once all are there.
+    /// The scored documents still to be emitted. Set once all input pipelines have finished.
     best: Option<std::vec::IntoIter<Scored>>,
     known: ScratchBuffer,
 }
 
-/// What came out of the pipelines.
+/// The collected output of the input pipelines.
 struct Gathered {
     spec: Arc<FusionSpec>,
-    /// Documents by the key bytes of their `_id`s.
+    /// Documents keyed by their encoded `_id`.
     documents: HashMap<Vec<u8>, Marked>,
     places: Vec<PlaceInOrder>,
     memory: StageMemory,
 }
 
-/// A document, and what each pipeline said of it that gave it.
+/// A document with its rank or raw score from each input pipeline that returned it.
 struct Marked {
     row: KeptRow,
     marks: Vec<Option<f64>>,
 }
 
-/// How far a sorted pipeline has come.
+/// Assigns ranks to the output of one sorted input pipeline.
 #[derive(Clone, Default)]
 struct PlaceInOrder {
     documents: u64,
-    /// The place that all documents have with this sort key.
+    /// The rank shared by all documents with the current sort key.
     rank: u64,
     key: Vec<u8>,
 }
@@ -123,7 +124,7 @@ impl Stage for Running {
     fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let mut flow = Flow::End;
         for (at, chain) in self.chains.iter_mut().enumerate().filter(|(_, it)| !it.has_all()) {
-            // Nothing in these pipelines reads other collections.
+            // Input pipelines never read other collections, so they cannot pause.
             if chain.take(row, &mut |row: PipelineRow<'_>| self.gathered.add(at, row))? != Flow::End
             {
                 flow = Flow::More;
@@ -195,7 +196,7 @@ impl Gathered {
         }
     }
 
-    /// Takes in a document that the pipeline at `at` gives.
+    /// Records a document emitted by the input pipeline at index `at`.
     fn add(&mut self, at: usize, row: PipelineRow<'_>) -> Result<Flow> {
         let order = &self.spec.constants.order;
         let mark = match (self.spec.scoring.goes_by_rank(), self.places.get_mut(at)) {
@@ -235,7 +236,7 @@ impl Gathered {
 }
 
 impl PlaceInOrder {
-    /// The place of the next document, which it shares with those that have the same key.
+    /// Returns the rank of the next document. Documents with equal sort keys share a rank.
     fn next(&mut self, key: Vec<u8>) -> u64 {
         self.documents = self.documents.saturating_add(1);
         if self.documents == 1 || self.key != key {

@@ -1,4 +1,4 @@
-//! What a client writes as a `$rankFusion` or a `$scoreFusion`.
+//! Parsing of `$rankFusion` and `$scoreFusion`.
 
 use super::scoring::{Combination, Normalization, Scoring};
 use super::{Fusion, FusionSpec, RankedPipeline};
@@ -17,16 +17,16 @@ use quire_bson::{DocBuilder, FieldReader, Number, RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// Stages that only choose among documents, or put them in order.
+/// Selection stages, which only filter or reorder documents.
 const SELECTION: &[&str] =
     &["$geoNear", "$limit", "$match", "$sample", "$search", "$skip", "$sort", "$vectorSearch"];
 
-/// Stages that put documents in the order of what they know of each, and give it a score.
+/// Source stages that return documents ranked by a score.
 const RANKED_SOURCES: &[&str] = &["$geoNear", "$search", "$vectorSearch"];
 
 const FUSIONS: &[&str] = &["$rankFusion", "$scoreFusion"];
 
-/// In which words MongoDB refuses what a fusion may not have in its pipelines.
+/// MongoDB's error codes for invalid input pipelines, which differ between the two fusion stages.
 struct Refusals {
     empty: i32,
     nested: i32,
@@ -48,7 +48,7 @@ const OF_SCORES: Refusals = Refusals {
     not_selecting: 9_402_502,
 };
 
-/// What both stages take.
+/// The options common to `$rankFusion` and `$scoreFusion`.
 struct Written<'a> {
     input: FieldReader<'a>,
     combination: Option<RawDoc<'a>>,
@@ -71,7 +71,6 @@ impl<'a> Written<'a> {
     }
 }
 
-/// A `$rankFusion`, with its parts not looked at yet.
 pub(in crate::pipeline) fn parse_rank_fusion(
     name: &'static str,
     spec: RawValue<'_>,
@@ -101,7 +100,6 @@ pub(in crate::pipeline) fn parse_rank_fusion(
     stages(spec, parsed)
 }
 
-/// A `$scoreFusion`, with its parts not looked at yet.
 pub(in crate::pipeline) fn parse_score_fusion(
     name: &'static str,
     spec: RawValue<'_>,
@@ -123,7 +121,7 @@ pub(in crate::pipeline) fn parse_score_fusion(
     let combination = match (method, expression) {
         (None | Some("avg"), None) => Combination::Average,
         (Some("expression"), Some(_)) if weights.is_some() => {
-            let text = "combination.weights has no meaning beside a combination.expression";
+            let text = "combination.weights cannot be used together with combination.expression";
             return Err(CommandError::location(10_017_301, text));
         }
         (Some("expression"), Some(expression)) => {
@@ -132,7 +130,8 @@ pub(in crate::pipeline) fn parse_score_fusion(
             Combination::By(Box::new(parsed), expression.to_bson())
         }
         (Some("avg" | "expression") | None, _) => {
-            let text = "combination.expression and combination.method: 'expression' go together";
+            let text = "combination.expression and combination.method: 'expression' must be specified \
+                 together";
             return Err(CommandError::location(10_017_300, text));
         }
         (Some(other), _) => return Err(unknown_value("combination.method", other)),
@@ -160,7 +159,7 @@ fn unknown_value(field: &str, value: &str) -> CommandError {
     CommandError::bad_value(text)
 }
 
-/// The weight of a score, which by itself is one.
+/// Parses the `weight` of `$score`, which must be in `[0, 1]` and defaults to 1.
 pub(super) fn between_0_and_1(weight: Option<RawValue<'_>>) -> Result<f64> {
     let Some(weight) = weight else { return Ok(1.0) };
     let Some(number) = Number::from_raw(weight).map(Number::to_f64) else {
@@ -175,8 +174,8 @@ pub(super) fn between_0_and_1(weight: Option<RawValue<'_>>) -> Result<f64> {
     }
 }
 
-/// The stage, and in front of it a filter for what any of its pipelines lets through: a scan finds that by
-/// an index.
+/// Returns the fusion stage, preceded where possible by the `$or` of the input pipelines' leading
+/// filters so that the scan can use indexes.
 fn stages(spec: RawValue<'_>, parsed: FusionSpec) -> Result<Vec<StageSpec>> {
     parsed.constants.details.add(RowDetail::Score);
     let filter = common_filter(&parsed)?;
@@ -200,13 +199,13 @@ fn common_filter(parsed: &FusionSpec) -> Result<Option<StageSpec>> {
     Ok(Some(StageSpec::new("$match", any, StageKind::Match(filter))))
 }
 
-/// Whether a filter may say something else of the same document when it is asked again.
+/// Returns whether a filter may be non-deterministic.
 fn is_random(filter: RawDoc<'_>) -> bool {
     let has = |name: &str| memmem::find(filter.as_bytes(), name.as_bytes()).is_some();
     has("$rand") || has("$sampleRate") || has("$function")
 }
 
-/// The pipelines in the order of their names.
+/// Parses the input pipelines and returns them sorted by name.
 fn read_pipelines(
     fusion: &'static str,
     pipelines: RawDoc<'_>,
@@ -251,7 +250,7 @@ fn wrong_type(pipeline: &str, found: RawValue<'_>, expected: &str) -> CommandErr
     fields::wrong_type(&format!("pipelines.{pipeline}"), found, expected)
 }
 
-/// Refuses a pipeline that does more than to choose documents and to put them in order, or less.
+/// Rejects an input pipeline that modifies documents or does not rank them.
 fn check_stages(fusion: &'static str, stages: RawDoc<'_>, refusals: &Refusals) -> Result<()> {
     let refuse = |number, text: String| Err(CommandError::location(number, text));
     let names = stages.iter().map(|stage| {
@@ -265,7 +264,7 @@ fn check_stages(fusion: &'static str, stages: RawDoc<'_>, refusals: &Refusals) -
     };
     if let Some(at) = names.iter().position(|(name, _)| FUSIONS.contains(name)) {
         let code = if at == 0 { refusals.nested } else { 10_170_100 };
-        return refuse(code, format!("An input pipeline of {fusion} cannot have one of its own"));
+        return refuse(code, format!("An input pipeline of {fusion} cannot contain $rankFusion or $scoreFusion"));
     }
     let by_scores = fusion == "$scoreFusion";
     if !by_scores && names.iter().any(|(name, _)| *name == "$score") {
@@ -287,14 +286,14 @@ fn check_stages(fusion: &'static str, stages: RawDoc<'_>, refusals: &Refusals) -
         Some((name, _)) => refuse(
             refusals.not_selecting,
             format!(
-                "An input pipeline of {fusion} may only choose documents and order them, which \
-                 {name} does not"
+                "An input pipeline of {fusion} may only select and sort documents, so {name} is \
+                 not allowed"
             ),
         ),
     }
 }
 
-/// Gives the pipelines their weights; by itself, one counts for one.
+/// Assigns weights to the input pipelines. The default weight is 1.
 fn weigh(mut pipelines: Vec<RankedPipeline>, weights: RawDoc<'_>) -> Result<Vec<RankedPipeline>> {
     let refuse = |number, text: String| Err(CommandError::location(number, text));
     if weights.count() > pipelines.len() {
@@ -308,7 +307,7 @@ fn weigh(mut pipelines: Vec<RankedPipeline>, weights: RawDoc<'_>) -> Result<Vec<
         if number.is_nan() || number < 0.0 {
             return refuse(
                 9_460_300,
-                format!("The weight of '{name}' has to be a number from zero on: {number}"),
+                format!("The weight of '{name}' must be a non-negative number, but found {number}"),
             );
         }
         match pipelines.iter_mut().find(|pipeline| pipeline.name == name) {

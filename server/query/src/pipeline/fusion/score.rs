@@ -1,4 +1,4 @@
-//! `$score`: gives each document a score of its own.
+//! The `$score` stage, which computes a score for each document and stores it as metadata.
 
 use super::parse::{between_0_and_1, normalization};
 use super::scoring::{Normalization, number};
@@ -31,7 +31,7 @@ struct Score(Arc<ScoreSpec>);
 
 impl Definition for Score {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
-        // Documents keep their order: none has a key.
+        // All sort keys are empty, so the sorter only buffers the documents in input order.
         let all = || Sorter::new("$score", None, &self.0.constants.workspace);
         let waits = self.0.normalization == Normalization::MinMaxScaler;
         Box::new(Running {
@@ -50,7 +50,8 @@ impl Definition for Score {
         }
     }
 
-    /// None, but what is known of documents: nothing that asks for that may go by.
+    /// The stage writes only metadata, but reports all fields so that no stage that reads the score
+    /// is moved before it.
     fn writes(&self) -> FieldSet {
         FieldSet::ALL
     }
@@ -59,14 +60,14 @@ impl Definition for Score {
 struct Running {
     spec: Arc<ScoreSpec>,
     variables: Variables,
-    /// The lowest and the highest score so far.
+    /// The minimum and maximum score so far.
     bounds: (f64, f64),
-    /// All documents, where the score of each depends on those of the others.
+    /// Buffers all documents for `minMaxScaler`, which needs the global score bounds.
     waiting: Option<Sorter>,
     known: ScratchBuffer,
 }
 
-/// What a document's score is called until those of all others are known.
+/// The metadata field that holds the raw score until it can be normalised.
 const RAW: &str = "score";
 
 impl Stage for Running {

@@ -1,4 +1,5 @@
-//! How the marks of a document become its score, and how that is accounted for.
+//! Score normalisation and combination for `$rankFusion` and `$scoreFusion`, including
+//! `scoreDetails`.
 
 use super::RankedPipeline;
 use crate::document::row::{KeptRow, PipelineRow};
@@ -7,18 +8,18 @@ use quire_bson::{Bson, DocBuilder, Number, RawDoc};
 use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
 
-/// What is added to every rank, so that the first places do not outweigh all others.
+/// The constant `k` of reciprocal rank fusion, which keeps the top ranks from dominating.
 const RANK_OFFSET: f64 = 60.0;
 
 #[derive(Debug)]
 pub(super) enum Scoring {
-    /// Places count.
+    /// Reciprocal rank fusion.
     Ranks,
-    /// Scores do, in a common measure.
+    /// Combination of normalised scores.
     Scores(Normalization, Combination),
 }
 
-/// How scores of different kinds are made comparable.
+/// The method that makes scores from different pipelines comparable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Normalization {
     #[default]
@@ -27,28 +28,27 @@ pub(super) enum Normalization {
     MinMaxScaler,
 }
 
-/// How the scores of one document are joined.
+/// The method that combines a document's scores from all input pipelines.
 #[derive(Debug)]
 pub(super) enum Combination {
     Average,
-    /// An expression that has the scores in variables, and how it was written.
+    /// An expression with one variable per input pipeline, and its original BSON.
     By(Box<Expression>, Bson),
 }
 
-/// A document with its score.
 pub(super) struct Scored {
     pub(super) id: Vec<u8>,
     pub(super) row: KeptRow,
     pub(super) score: f64,
-    /// What each pipeline said, and what became of that.
+    /// The rank or raw score from each input pipeline; `shares` holds their weighted contributions.
     marks: Vec<Option<f64>>,
     shares: Vec<f64>,
 }
 
 impl Scored {
-    /// The highest score goes first.
+    /// Orders by descending score, then by `_id`.
     pub(super) fn compare(&self, other: &Scored) -> Ordering {
-        // As numbers are sorted everywhere, for a score may be none.
+        // Use BSON number ordering, because a score may be NaN.
         let [own, others] = [self.score, other.score].map(Number::Double);
         others.compare(own).then_with(|| self.id.cmp(&other.id))
     }
@@ -72,7 +72,7 @@ impl Normalization {
         }
     }
 
-    /// The share that a score has, if the others are within these bounds.
+    /// Normalises and weights `score`, given the minimum and maximum of all scores.
     pub(super) fn apply(self, score: f64, weight: f64, (least, most): (f64, f64)) -> f64 {
         match self {
             Normalization::None => score * weight,
@@ -111,7 +111,7 @@ impl Scoring {
         scored.collect()
     }
 
-    /// What a pipeline adds to the score of a document that it gave.
+    /// Returns one input pipeline's weighted contribution to a document's score.
     fn share(&self, mark: f64, weight: f64, bounds: (f64, f64)) -> f64 {
         match self {
             Scoring::Ranks => 1.0 / (RANK_OFFSET + mark) * weight,
@@ -134,7 +134,7 @@ impl Scoring {
         }
     }
 
-    /// The account of a score.
+    /// Writes the `scoreDetails` of a document.
     pub(super) fn explain(
         &self,
         pipelines: &[RankedPipeline],
@@ -197,7 +197,7 @@ const BY_RANKS: &str = "value output by reciprocal rank fusion algorithm, comput
 const BY_SCORES: &str = "the value calculated by combining the scores (either normalized or raw) across input pipelines from \
      which this document is output from:";
 
-/// The least and the most that one pipeline said of a document.
+/// Returns the minimum and maximum mark assigned by the input pipeline at index `at`.
 fn bounds<'m>(marks: impl Iterator<Item = &'m [Option<f64>]>, at: usize) -> (f64, f64) {
     let marks = marks.filter_map(|marks| marks.get(at).copied().flatten());
     marks.fold((f64::INFINITY, f64::NEG_INFINITY), |(least, most), mark| {
@@ -205,7 +205,7 @@ fn bounds<'m>(marks: impl Iterator<Item = &'m [Option<f64>]>, at: usize) -> (f64
     })
 }
 
-/// The number that an expression gave for a score.
+/// Converts an expression result to a score, rejecting non-numbers.
 pub(super) fn number(score: Option<&Bson>, of: &str) -> Result<f64> {
     score.and_then(Number::from_bson).map(Number::to_f64).ok_or_else(|| {
         let found = crate::expression::type_name(score);

@@ -1,6 +1,7 @@
-//! Documents of another collection as a graph: to which of them a value leads, and where they lead on.
+//! The in-memory graph of foreign documents for `$graphLookup`.
 //!
-//! Documents and values have numbers, so that many ways through the graph take little memory and time.
+//! Documents and edge values are interned as integer ids, so that many traversals can share the
+//! graph cheaply.
 
 use super::super::memory::{Full, StageMemory};
 use super::super::value_search::{JoinKey, ValueSearch, join_key, show_items};
@@ -13,12 +14,12 @@ use smallvec::SmallVec;
 use std::convert::Infallible;
 use std::ops::Range;
 
-/// What a document or a value takes in memory beside its bytes.
+/// Estimated memory overhead per document or value.
 const ENTRY_BYTES: usize = 96;
 
 type Numbers = SmallVec<[usize; 2]>;
 
-/// The fields by which one document leads to others.
+/// The `connectFromField` and `connectToField` paths.
 #[derive(Debug)]
 pub(super) struct Edges {
     pub(super) from: FieldPath,
@@ -27,7 +28,7 @@ pub(super) struct Edges {
 
 struct Node {
     doc: DocBuf,
-    /// The values by which it leads on.
+    /// Ids of the document's `connectFromField` values.
     next: Numbers,
 }
 
@@ -35,18 +36,18 @@ pub(super) struct Graph {
     nodes: Vec<Node>,
     by_id: HashMap<JoinKey, usize>,
     values: HashMap<JoinKey, usize>,
-    /// The documents to which each value leads.
+    /// For each value id, the documents whose `connectToField` matches it.
     found: Vec<Numbers>,
-    /// The values that nobody has searched for.
+    /// Values that have not been queried yet.
     unknown: ValueSearch,
-    /// The numbers of the values that were searched for last.
+    /// Ids of the values in the most recent query.
     searched: Range<usize>,
-    /// It gets every document of the collection, and no value is searched for.
+    /// True if the whole collection is loaded instead of queried by value.
     is_whole: bool,
-    /// It has got them all.
+    /// True once the whole collection has been loaded.
     is_complete: bool,
     order: ValueOrder,
-    /// Where keys are written first.
+    /// Scratch buffer for encoding keys.
     scratch: Vec<u8>,
     memory: StageMemory,
     full: Option<Full>,
@@ -74,17 +75,17 @@ impl Graph {
         self.is_whole
     }
 
-    /// From now on every document of the collection comes.
+    /// Switches to loading the whole collection.
     pub(super) fn expect_whole(&mut self) {
         self.is_whole = true;
     }
 
-    /// All documents that were expected have come.
+    /// Records that the current foreign query is exhausted.
     pub(super) fn complete(&mut self) {
         self.is_complete = self.is_whole;
     }
 
-    /// The number of a value with which a way begins; none where it leads nowhere.
+    /// Returns the id of a `startWith` value, or `None` if the value is known to match nothing.
     pub(super) fn start(&mut self, value: RawValue<'_>) -> Option<usize> {
         match self.is_complete {
             true => self.values.get(&join_key(&mut self.scratch, value, &self.order)).copied(),
@@ -92,14 +93,14 @@ impl Graph {
         }
     }
 
-    /// The values to search for next.
+    /// Takes the values to query next, if any.
     pub(super) fn take_unknown(&mut self) -> Option<ValueSearch> {
         let unknown = std::mem::replace(&mut self.unknown, ValueSearch::new());
         self.searched = self.searched.end..self.found.len();
         Some(unknown).filter(|unknown| !unknown.is_empty())
     }
 
-    /// The number of a value.
+    /// Interns a value and returns its id.
     pub(super) fn value(&mut self, value: RawValue<'_>) -> usize {
         let key = join_key(&mut self.scratch, value, &self.order);
         if let Some(known) = self.values.get(&key) {
@@ -115,13 +116,13 @@ impl Graph {
         number
     }
 
-    /// Takes in a document, unless no value that is asked for leads to it. False when it has no `_id`, by
-    /// which documents are told apart.
+    /// Adds a document if it matches a queried value. Returns false if it has no `_id`, which
+    /// deduplication requires.
     pub(super) fn add(&mut self, edges: &Edges, doc: RawDoc<'_>) -> bool {
         let Some(id) = doc.get("_id") else { return false };
         let mut led_by = Numbers::new();
         let mut visit = |value: Option<RawValue<'_>>, _| {
-            // What is missing is not found by null either.
+            // A missing `connectToField` does not match null.
             if let Some(value) = value.filter(|value| !matches!(value, RawValue::Undefined)) {
                 led_by.extend(self.led_by(value));
             }
@@ -144,12 +145,13 @@ impl Graph {
         true
     }
 
-    /// The number of a value under which a document that has it belongs.
+    /// Returns the id under which to index a document with this `connectToField` value, or `None`
+    /// if the value is not part of the current query.
     fn led_by(&mut self, value: RawValue<'_>) -> Option<usize> {
         if self.is_whole {
             return Some(self.value(value));
         }
-        // By the others it was found before, or will be.
+        // Other values are handled by an earlier or later query.
         let known = self.values.get(&join_key(&mut self.scratch, value, &self.order)).copied();
         known.filter(|number| self.searched.contains(number))
     }
@@ -165,12 +167,12 @@ impl Graph {
         number
     }
 
-    /// The documents to which a value leads.
+    /// Returns the documents that match a value.
     pub(super) fn found(&self, value: usize) -> &[usize] {
         self.found.get(value).map_or(&[], Numbers::as_slice)
     }
 
-    /// The values by which a document leads on.
+    /// Returns the ids of a document's `connectFromField` values.
     pub(super) fn next(&self, node: usize) -> &[usize] {
         self.nodes.get(node).map_or(&[], |node| node.next.as_slice())
     }
@@ -179,14 +181,14 @@ impl Graph {
         self.nodes.get(node).map_or(RawDoc::EMPTY, |node| node.doc.as_raw())
     }
 
-    /// Counts what is held for the sake of it.
+    /// Charges memory to the graph, recording a failure if a limit is exceeded.
     pub(super) fn hold(&mut self, bytes: usize) {
         if let Err(full) = self.memory.take(bytes) {
             self.full = Some(full);
         }
     }
 
-    /// Whether it is too much, since something was released last.
+    /// Returns the memory limit exceeded since the last release, if any.
     pub(super) fn full(&self) -> Option<Full> {
         self.full
     }
@@ -201,7 +203,7 @@ impl Graph {
     }
 }
 
-/// What a value takes while it waits for a search.
+/// Estimates the memory used by a value that is queued for a query.
 fn value_bytes(value: RawValue<'_>) -> usize {
     match value {
         RawValue::Document(doc) | RawValue::Array(doc) => doc.as_bytes().len(),

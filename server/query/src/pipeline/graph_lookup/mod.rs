@@ -1,13 +1,12 @@
-//! `$graphLookup`: puts into each document those of another collection to which it leads, directly or over
-//! others.
+//! The `$graphLookup` stage: a recursive breadth-first search of a foreign collection.
 //!
-//! Documents are gathered, and all their ways through the graph go on together, so that one search finds what
-//! is next for many:
+//! Input documents are batched and their traversals advance in lockstep, so one foreign query
+//! expands the frontier for the whole batch:
 //!
 //! ```text
-//! up to 1,000 documents ─► their first values ─┬─ an index has the field: {field: {$in: values}} ─┬─► graph
-//!                               ▲              └─ none has: all of the collection, once ──────────┘     │
-//!                               └──────────────── the values by which what was found leads on ◄─────────┘
+//! up to 1,000 documents ─► startWith values ─┬─ field is indexed: {field: {$in: values}} ─┬─► graph
+//!                               ▲            └─ no index: scan the collection once ───────┘     │
+//!                               └────────── connectFromField values of the new documents ◄──────┘
 //! ```
 
 mod graph;
@@ -41,17 +40,17 @@ const LONG: u8 = 0x12;
 /// A parsed `$graphLookup`.
 #[derive(Debug)]
 struct Spec {
-    /// The other collection.
+    /// The foreign collection.
     from: String,
-    /// The path at which the documents are put.
+    /// The `as` path, which receives the matched documents.
     into: Vec<String>,
-    /// The values with which a way begins.
+    /// The `startWith` expression.
     start: Expression,
     edges: Edges,
-    /// Where a document shows how far away it was found.
+    /// The `depthField` path, which receives each document's recursion depth.
     depth_field: Option<Vec<String>>,
     max_depth: i64,
-    /// Lets only some documents of the other collection through.
+    /// The `restrictSearchWithMatch` filter on the foreign collection.
     restrict: Pipeline,
     constants: Arc<Constants>,
 }
@@ -88,7 +87,7 @@ impl Definition for GraphLookup {
 
 struct Running {
     spec: Arc<Spec>,
-    /// The documents whose ways begin together.
+    /// The batch of input rows that are traversed together.
     waiting: GatheredRows,
     walk: GraphWalk,
     shown: ScratchBuffer,
@@ -134,7 +133,7 @@ impl Running {
         self.memory.take(bytes).map_err(|full| refusal(&self.memory, full))
     }
 
-    /// Gives the documents that were gathered, each with those to which it leads.
+    /// Emits the batched rows, each with the documents reachable from it.
     fn give(
         &mut self,
         output: &mut dyn Output,

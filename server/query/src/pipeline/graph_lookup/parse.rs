@@ -1,4 +1,4 @@
-//! What a client writes as a `$graphLookup`.
+//! Parsing of the `$graphLookup` stage.
 
 use super::graph::Edges;
 use super::{GraphLookup, Spec};
@@ -13,7 +13,7 @@ use quire_bson::{ArrayBuilder, Number, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// The options as they are written.
+/// The `$graphLookup` options before validation.
 #[derive(Default)]
 struct Written<'a> {
     into: Option<&'a str>,
@@ -71,7 +71,7 @@ fn path(text: &str) -> Result<FieldPath> {
     Ok(FieldPath::new(text))
 }
 
-/// The other collection, which is looked at before anything else.
+/// Parses `from`, which is validated before all other options.
 fn read_from(options: RawDoc<'_>) -> Result<&str> {
     match options.get("from") {
         Some(RawValue::String("")) => {
@@ -118,7 +118,7 @@ impl<'a> Written<'a> {
             };
             *text = Some(read_text(option.key(), value)?);
         }
-        // An empty name is none, but for a depth it is a malformed one.
+        // An empty string counts as absent, except for `depthField`, where it is an invalid path.
         for name in [&mut written.into, &mut written.connect_from, &mut written.connect_to] {
             *name = name.filter(|name| !name.is_empty());
         }
@@ -163,7 +163,7 @@ fn read_filter(filter: RawValue<'_>) -> Result<RawDoc<'_>> {
     }
 }
 
-/// The stages that let only some documents of the other collection through.
+/// Parses `restrictSearchWithMatch` into a pipeline on the foreign collection.
 fn read_restriction(
     name: &str,
     filter: Option<RawDoc<'_>>,

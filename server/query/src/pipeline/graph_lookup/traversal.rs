@@ -1,27 +1,27 @@
-//! The way of one row through the graph, breadth first.
+//! The breadth-first `$graphLookup` traversal for one input row.
 
 use super::graph::Graph;
 use crate::limits::interruption::checkpoint;
 use hashbrown::HashSet;
 use quire_errors::Result;
 
-/// What each document and each value on the way takes in memory.
+/// Estimated memory per visited document or value.
 const STEP_BYTES: usize = 48;
 
 #[derive(Default)]
 pub(super) struct Traversal {
-    /// The values that are followed next.
+    /// The frontier: ids of the values to follow next.
     pub(super) next: Vec<usize>,
     followed: HashSet<usize>,
     seen: HashSet<usize>,
-    /// The documents in the order in which they were found, each with its depth.
+    /// The visited documents in discovery order, each with its depth.
     pub(super) found: Vec<(usize, i64)>,
-    /// The bytes that were counted for it.
+    /// Bytes charged for this traversal.
     pub(super) held: usize,
 }
 
 impl Traversal {
-    /// Follows the next values to documents that were not seen yet. Gives how many bytes it takes more.
+    /// Expands the frontier by one level. Returns the additional bytes used.
     pub(super) fn step(&mut self, graph: &Graph, depth: i64) -> Result<usize> {
         for value in std::mem::take(&mut self.next) {
             checkpoint()?;

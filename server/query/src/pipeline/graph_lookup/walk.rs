@@ -1,6 +1,7 @@
-//! The ways of several rows through the graph, all of them one step after the other.
+//! Runs the `$graphLookup` traversals of a batch of rows in lockstep, one depth level at a time.
 //!
-//! Owns the graph, the searches that it is made of, and what happens when it is too much for the memory.
+//! Builds the shared graph from foreign queries, and retries with a smaller batch when memory runs
+//! out.
 
 use super::graph::Graph;
 use super::traversal::Traversal;
@@ -20,18 +21,18 @@ use std::sync::Arc;
 pub(super) struct GraphWalk {
     spec: Arc<Spec>,
     variables: Variables,
-    /// The ways of the first rows.
+    /// The traversals of the leading rows in the batch.
     ways: VecDeque<Traversal>,
-    /// So many go on together.
+    /// Maximum number of simultaneous traversals.
     ways_max: usize,
-    /// Whether one of them is not at its end.
+    /// True while any traversal is unfinished.
     is_underway: bool,
-    /// How far they have come.
+    /// The current depth of all traversals.
     depth: i64,
     graph: Graph,
-    /// The search for what is next.
+    /// The open foreign query for the current frontier.
     cursor: Option<ForeignCursor>,
-    /// The other collection does not fit into memory.
+    /// True once the foreign collection has proved too large to load into memory.
     is_too_large: bool,
 }
 
@@ -54,8 +55,8 @@ impl GraphWalk {
         &self.graph
     }
 
-    /// Follows the way of the first row to its end, and those of others with it. False when the turn ended
-    /// before.
+    /// Completes the traversal of the first row, and of the rows batched with it. Returns false if
+    /// the time slice expired first.
     pub(super) fn run(
         &mut self,
         rows: &GatheredRows,
@@ -81,7 +82,7 @@ impl GraphWalk {
         Ok(true)
     }
 
-    /// The way of the first row, which leaves with it.
+    /// Removes and returns the first row's traversal.
     pub(super) fn take_first(&mut self) -> Option<Traversal> {
         let first = self.ways.pop_front()?;
         self.graph.release(first.held);
@@ -115,7 +116,7 @@ impl GraphWalk {
         Ok(())
     }
 
-    /// Goes on to the documents that were found. Says when that is too much for the memory.
+    /// Advances every traversal by one level. Returns the memory limit that was exceeded, if any.
     fn step(&mut self) -> Result<Option<Full>> {
         let mut is_any_left = false;
         for way in &mut self.ways {
@@ -130,7 +131,8 @@ impl GraphWalk {
         Ok(None)
     }
 
-    /// Finds the documents to which the next values lead; false when the turn ended before.
+    /// Loads the documents that match the frontier values. Returns false if the time slice expired
+    /// first.
     fn search(
         &mut self,
         rows: &GatheredRows,
@@ -188,13 +190,14 @@ impl GraphWalk {
         if !cursor.scans_everything || self.is_too_large {
             return Ok(cursor);
         }
-        // The whole collection would be looked at for each search: it is kept instead.
+        // Without an index every query would scan the collection, so load it once instead.
         foreign.close(cursor);
         self.graph.expect_whole();
         foreign.open(query(spec.restrict.clone()))
     }
 
-    /// Begins the ways again with less: without the whole collection, or fewer of them at once.
+    /// Restarts the traversals using less memory, either without caching the whole collection or
+    /// with half as many rows.
     fn make_room(&mut self, rows: &GatheredRows, full: Full, is_reading: bool) -> Result<()> {
         let ways = self.ways.len();
         if self.graph.is_whole() && (is_reading || ways < 2) {

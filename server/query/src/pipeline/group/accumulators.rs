@@ -1,4 +1,4 @@
-//! The table of `$group`'s accumulators: name, and how its operand is read.
+//! The table of `$group` accumulators and the parsing of their operands.
 
 use super::elements::KeptElements;
 use super::integer_sum::IntegerSum;
@@ -23,13 +23,13 @@ use std::sync::Arc;
 type Start = fn(&ValueOrder) -> Kept;
 type StartWithN = fn(usize, &ValueOrder) -> Kept;
 
-/// How an accumulator's operand is written.
+/// The syntax of an accumulator's operand.
 enum Syntax {
-    /// One expression.
+    /// A single expression.
     Plain(Start),
-    /// One expression; not known before this release.
+    /// A single expression; available only from the given MongoDB version.
     Since(Vocabulary, Start),
-    /// `{}`.
+    /// An empty object, `{}`.
     Empty(Start),
     /// `{input: …, n: …}`
     Counted(StartWithN),
@@ -84,12 +84,13 @@ const TABLE: &[(&str, Syntax)] = &[
     ("$topN", Syntax::RankedN(End::Top)),
 ];
 
-/// Every accumulator by its name, for those who make groups up.
+/// Returns the names of all accumulators, for query generators.
 pub fn accumulator_names() -> impl Iterator<Item = &'static str> {
     TABLE.iter().map(|(name, _)| *name)
 }
 
-/// One accumulated field: what is evaluated for each document, and what takes it in.
+/// One accumulated field: the per-document argument expression and the accumulator that consumes
+/// it.
 #[derive(Debug)]
 pub(super) struct Accumulation {
     pub(super) argument: Expression,
@@ -107,7 +108,8 @@ enum Begin {
 }
 
 impl Accumulation {
-    /// The state for a new group. Only here may `n` depend on something: on the group's `_id`.
+    /// Creates the accumulator state for a new group. The `n` option is evaluated here and may
+    /// refer to the group's `_id`.
     pub(super) fn start(
         &self,
         id: &Bson,
@@ -137,7 +139,8 @@ impl Accumulation {
         })
     }
 
-    /// By what it ranks documents, if it does. The others look at the argument alone.
+    /// Returns the `sortBy` pattern of `$top`, `$bottom` and their N variants. Other accumulators
+    /// read only their argument.
     pub(super) fn ranking(&self) -> Option<&SortPattern> {
         match &self.begin {
             Begin::Ranked(_, pattern, _) => Some(pattern),
@@ -145,7 +148,7 @@ impl Accumulation {
         }
     }
 
-    /// Adds the fields of documents that it looks at.
+    /// Adds the top-level fields that the accumulator reads to `reads`.
     pub(super) fn add_reads(&self, reads: &mut FieldSet) {
         reads.extend(self.argument.reads());
         if let Some(pattern) = self.ranking() {
@@ -153,7 +156,7 @@ impl Accumulation {
         }
     }
 
-    /// Adds the fields that it looks at of documents in a field.
+    /// Adds the subfields of `field` that the accumulator reads to `reads`.
     pub(super) fn add_reads_below(&self, field: &str, reads: &mut FieldSet) {
         reads.extend(&self.argument.reads_below(field));
         if self.ranking().is_some_and(|pattern| pattern.names().any(|name| name == field)) {
@@ -161,7 +164,7 @@ impl Accumulation {
         }
     }
 
-    /// Whether its `n` is known only when a group is.
+    /// Returns whether `n` is non-constant and must be evaluated per group.
     pub(super) fn asks_for_group(&self) -> bool {
         match &self.begin {
             Begin::Counted(n, _) | Begin::Ranked(Some(n), ..) => n.as_constant().is_none(),
@@ -169,7 +172,7 @@ impl Accumulation {
         }
     }
 
-    /// Parses `{$sum: …}`, given as its one element.
+    /// Parses the single element of an accumulator object such as `{$sum: …}`.
     pub(super) fn parse(
         accumulator: RawElement<'_>,
         constants: &Arc<Constants>,
@@ -227,18 +230,18 @@ impl Accumulation {
     }
 }
 
-/// What an accumulator asks for besides its argument.
+/// A parsed accumulator's argument and options.
 pub(in crate::pipeline) struct AccumulatorOptions {
     pub(in crate::pipeline) argument: Expression,
-    /// How many values are wanted.
+    /// The number of values to return.
     pub(in crate::pipeline) n: Option<Expression>,
-    /// By what documents are ranked, and from which end they are taken.
+    /// The sort pattern, and whether the top or the bottom is kept.
     pub(in crate::pipeline) ranking: Option<(SortPattern, End)>,
-    /// Which percentiles are wanted.
+    /// The requested percentiles.
     pub(in crate::pipeline) shares: Option<Shares>,
 }
 
-/// Reads an accumulator for those who gather documents in another way than a group does.
+/// Parses an accumulator for use outside `$group`, such as in a window function.
 pub(in crate::pipeline) fn accumulator_options(
     accumulator: RawElement<'_>,
     constants: &Arc<Constants>,
@@ -253,7 +256,7 @@ pub(in crate::pipeline) fn accumulator_options(
     Ok(AccumulatorOptions { argument, n, ranking, shares })
 }
 
-/// The `n` of an accumulator; a constant one is checked before any document is read.
+/// Parses an accumulator's `n`. A constant is validated at parse time.
 fn count_expression(n: RawValue<'_>, constants: &Arc<Constants>) -> Result<Expression> {
     let n = Expression::parse_in_pipeline(n, constants)?;
     if let Some(constant) = n.as_constant() {

@@ -1,4 +1,5 @@
-//! `$bucket`: a `$group` by ranges of values, and a `$sort` by where they begin.
+//! The `$bucket` stage, which desugars to a `$group` by value range and a `$sort` by lower
+//! boundary.
 
 use super::ranges::ValueRanges;
 use super::{Id, parse};
@@ -76,7 +77,8 @@ fn check_by(by: RawValue<'_>) -> Result<RawValue<'_>> {
     )
 }
 
-/// The value of a constant; nothing when it is none. What is missing stands below null.
+/// Returns the value of a constant expression, or `None` if it is not constant. Missing becomes
+/// undefined, which sorts below null.
 fn constant(value: RawValue<'_>, constants: &Arc<Constants>) -> Result<Option<Bson>> {
     let expression = Expression::parse(value, constants)?;
     Ok(expression.as_constant().map(|value| value.clone().unwrap_or(Bson::Undefined)))
@@ -166,7 +168,7 @@ fn read_default(default: RawValue<'_>, constants: &Arc<Constants>) -> Result<Opt
     }
 }
 
-/// The default may be no value that lies in a range.
+/// Rejects a `default` that falls within the boundaries.
 fn check_default(default: &Bson, boundaries: &[Bson], order: &ValueOrder) -> Result<()> {
     let (Some(first), Some(last)) = (boundaries.first(), boundaries.last()) else { return Ok(()) };
     let is_outside = canonical_type(default) != canonical_type(first)

@@ -1,4 +1,5 @@
-//! `$concatArrays` and `$setUnion`: what becomes of values becomes of the elements of arrays.
+//! The `$concatArrays` and `$setUnion` accumulators, which feed each array element to an inner
+//! accumulator.
 
 use super::state::{AccumulatorState, Growth};
 use crate::expression::{Evaluated, Value, show, type_name};

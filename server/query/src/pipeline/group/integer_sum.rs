@@ -1,19 +1,19 @@
-//! A sum of integers in one word.
+//! A compact `$sum` state that holds an integer total in one machine word.
 //!
-//! Where there are many groups, a document costs what the processor has to fetch of its group. So a sum takes a
-//! fourth of what one of numbers of every kind does, until it becomes one.
+//! With many groups, cache misses dominate the per-document cost. This state is a quarter of the
+//! size of a general sum, to which it is promoted when necessary.
 
 use crate::expression::accumulator::Sum;
 use quire_bson::{Bson, Number};
 
-/// Twice the sum, and one more when a long integer was among them.
+/// The sum shifted left by one bit. The low bit is set if any addend was an int64.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct IntegerSum(i64);
 
 const HAS_LONG: i64 = 1;
 
 impl IntegerSum {
-    /// The sum with another number; `None` where that does not fit here.
+    /// Returns the sum plus `number`, or `None` on overflow or for a non-integer.
     pub(super) fn with(self, number: Number) -> Option<IntegerSum> {
         let (addend, mark) = match number {
             Number::Int32(n) => (i64::from(n), 0),
@@ -32,12 +32,12 @@ impl IntegerSum {
         self.0 & HAS_LONG == HAS_LONG
     }
 
-    /// The sum as one that takes every number.
+    /// Converts to a general sum that accepts every numeric type.
     pub(super) fn whole(self) -> Sum {
         Sum::of_integers(self.total(), self.has_long())
     }
 
-    /// The same sum here, if it fits.
+    /// Converts a general sum to the compact form, if it fits.
     pub(super) fn of(sum: &Sum) -> Option<IntegerSum> {
         let (total, has_long) = sum.as_integers()?;
         let mark = if has_long { HAS_LONG } else { 0 };
@@ -74,7 +74,8 @@ mod tests {
         ]
     }
 
-    /// Of a few kinds of numbers: where all come, few sums stay what they were.
+    /// Generates mixed lists and mostly-double lists, since mixed input rarely stays in a compact
+    /// representation.
     fn numbers() -> impl Strategy<Value = Vec<Bson>> {
         let double = prop_oneof![Just(1e17), Just(-0.0), -9.0..9.0_f64];
         let double = double.prop_map(Bson::Double).boxed();
@@ -90,7 +91,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_sum_is_the_same_wherever_it_is_kept(
+        fn compact_sum_matches_general_sum(
             numbers in numbers(),
             saved in 0..12_usize,
         ) {
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn two_sums_of_a_group_fit_into_a_line_of_the_cache() {
+    fn two_sum_states_fit_in_cache_line() {
         assert!(2 * size_of::<Kept>() <= 64);
     }
 }

@@ -1,20 +1,20 @@
-//! `$group`, and `$sortByCount` and `$bucket`, which are one with a `$sort` behind it.
+//! The `$group` stage (hash aggregation), and `$sortByCount` and `$bucket`, which desugar to
+//! `$group` plus `$sort`.
 //!
-//! Groups are told apart by the key bytes of their `_id`, so that 1 and 1.0 are one group, which
-//! shows the value seen first. They come out in the order of their first documents.
-//!
-//! Those that do not fit into memory come last, one part of them after the other:
+//! Groups are keyed by the encoded `_id`, so 1 and 1.0 share a group, which reports the value seen
+//! first. Groups are emitted in order of first appearance, except that spilled groups come last,
+//! one partition at a time:
 //!
 //! ```text
-//! documents ─► groups in memory ─────────────────────────────────► given first
-//!                     └─ of groups that have no place there ─► 32 partitions in a file, each again from the left
+//! documents ─► in-memory groups ─────────────────────────────────► emitted first
+//!                     └─ overflow ─► 32 hash partitions in a spill file, each regrouped recursively
 //! ```
 //!
-//! One group alone has to fit into memory, for what it gathers comes out as one document. MongoDB refuses an
-//! accumulator that holds more than 100 MiB too, with or without a disk, and so with the same code.
+//! A single group must fit in memory, since its result is one document. MongoDB likewise rejects an
+//! accumulator larger than 100 MiB regardless of `allowDiskUse`, and the error code is the same.
 //!
-//! MongoDB 8.2 shows the smallest and the largest key that an accumulator gives as `{"": …}`, which
-//! nobody stored. Here they come out as they went in.
+//! MongoDB 8.2 reports a MinKey or MaxKey accumulator result as `{"": …}`. Quire returns these
+//! values unchanged.
 
 mod accumulators;
 mod bucket;
@@ -68,14 +68,14 @@ pub(super) struct GroupSpec {
     workspace: Workspace,
 }
 
-/// What documents are gathered by.
+/// The grouping key.
 #[derive(Debug)]
 enum Id {
     Value(Expression),
-    /// An object of this one field. Documents are told apart by the field's value, so that a missing
-    /// one is null, as it is in the object that shows the group.
+    /// An `_id` object with a single field. Documents are grouped by that field's value, so missing
+    /// and null share a group.
     Field(String, Expression),
-    /// Where the range begins in which a value lies.
+    /// The lower boundary of the `$bucket` range that contains the value.
     Range(ValueRanges),
 }
 
@@ -87,7 +87,7 @@ impl Id {
         }
     }
 
-    /// Whether all documents are one group.
+    /// Returns whether the key is constant, so all documents form one group.
     fn is_constant(&self) -> bool {
         match self {
             Id::Value(expression) | Id::Field(_, expression) => expression.as_constant().is_some(),
@@ -95,7 +95,7 @@ impl Id {
         }
     }
 
-    /// The field whose value it is, where it is one that stands in the document.
+    /// Returns the stored field that supplies the key, if the key is a plain field reference.
     fn field_in<'d>(&self, env: Env<'d>) -> Option<RawElement<'d>> {
         match self {
             Id::Value(expression) | Id::Field(_, expression) => expression.field_in(env),
@@ -117,7 +117,7 @@ impl Id {
         }
     }
 
-    /// Where the fields come out that it is made of.
+    /// Maps the input fields that make up the key to their output paths under `_id`.
     fn renames(&self) -> Vec<RenamedField> {
         let within = |name: &str| format!("_id.{name}");
         let renamed: Vec<(String, String)> = match self {
@@ -134,7 +134,7 @@ impl Id {
         renamed.into_iter().filter_map(|(from, to)| RenamedField::of(from, &to)).collect()
     }
 
-    /// The `_id` of a group whose first document has this value.
+    /// Builds a group's output `_id` from its key value.
     fn shown(&self, value: Evaluated<'_>) -> Bson {
         let value = value.into_value().unwrap_or(Bson::Null);
         match self {
@@ -192,13 +192,13 @@ impl Definition for Group {
 
 struct Running {
     spec: Arc<GroupSpec>,
-    /// Documents are looked at as they are, and not only by expressions that look values up.
+    /// True if accumulators read the document directly, so joined rows must be materialised.
     needs_whole: bool,
     variables: Variables,
     groups: GroupTable,
-    /// The groups in memory, once they are complete.
+    /// The completed in-memory groups that remain to be emitted.
     giving: Option<(std::vec::IntoIter<Bson>, std::vec::IntoIter<Kept>)>,
-    /// What did not fit into memory; the last file is part of a partition of the one before.
+    /// A stack of spill files. Each subdivides a partition of the previous one.
     spilled: Vec<SpilledPartitions>,
     shown: ScratchBuffer,
 }
@@ -238,7 +238,7 @@ impl Stage for Running {
 }
 
 impl Running {
-    /// Gives the groups that are in memory.
+    /// Emits the in-memory groups.
     fn give(&mut self, output: &mut dyn Output) -> Result<Flow> {
         let (ids, states) = self.giving.get_or_insert_with(|| {
             let (ids, states) = self.groups.take_groups();
@@ -255,7 +255,7 @@ impl Running {
         Ok(Flow::More)
     }
 
-    /// Gathers the next part of the groups that did not fit into memory; false when there are no more.
+    /// Aggregates the next spilled partition. Returns false if none remain.
     fn read_spilled(&mut self) -> Result<bool> {
         self.spilled.extend(self.groups.take_spilled()?);
         let Running { spec, variables, groups, spilled, giving, .. } = self;
@@ -272,8 +272,8 @@ impl Running {
     }
 }
 
-/// MongoDB computes groups in another engine than the other stages, where the same refusals have other
-/// numbers.
+/// Maps error codes to those of MongoDB's slot-based engine, which executes `$group` and numbers
+/// the same errors differently.
 fn renumbered(error: CommandError) -> CommandError {
     let number = match error.code().number() {
         2 if error.message() == "can't $divide by zero" => 4_848_401,
@@ -286,7 +286,7 @@ fn renumbered(error: CommandError) -> CommandError {
 }
 
 impl GroupSpec {
-    /// Shows a group, whose states come next.
+    /// Writes one group's result, consuming its accumulator states from `states`.
     fn show(
         &self,
         id: &Bson,
@@ -298,14 +298,14 @@ impl GroupSpec {
     }
 }
 
-/// Shows what was gathered in the states that come next.
+/// Writes the result of each accumulator, consuming its state from `states`.
 fn show_fields(
     fields: &[(String, Accumulation)],
     states: &mut impl Iterator<Item = Kept>,
     out: &mut DocBuilder,
 ) -> Result<()> {
     for ((name, _), mut state) in fields.iter().zip(states) {
-        // Every group has every field: what is missing shows as null.
+        // Every output field is present; a missing result becomes null.
         out.append_bson(name, &state.finish()?.unwrap_or(Bson::Null));
     }
     Ok(())

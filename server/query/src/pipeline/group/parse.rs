@@ -1,4 +1,4 @@
-//! Parsing `$group` and `$sortByCount`, and what the other stages that gather documents are parsed with.
+//! Parsing of `$group` and `$sortByCount`, with helpers shared by `$bucket` and `$bucketAuto`.
 
 use super::accumulators::Accumulation;
 use super::{Group, GroupSpec, Id};
@@ -40,7 +40,7 @@ pub(in crate::pipeline) fn parse(
     Ok(vec![stage(name, spec, id, accumulated, constants)])
 }
 
-/// The stage that gathers documents by `id`.
+/// Builds a stage that groups documents by `id`.
 pub(super) fn stage(
     name: &'static str,
     spec: RawValue<'_>,
@@ -57,7 +57,7 @@ fn second_id() -> CommandError {
     CommandError::location(15948, "a group's _id may only be specified once")
 }
 
-/// The `output` of `$bucket` and `$bucketAuto`, which count the documents where there is none.
+/// Parses the `output` of `$bucket` or `$bucketAuto`, which defaults to a document count.
 pub(super) fn output_fields(
     output: Option<RawDoc<'_>>,
     constants: &Arc<Constants>,
@@ -74,7 +74,8 @@ pub(super) fn output_fields(
     fields.collect()
 }
 
-/// Whether a value may say by what `$bucket` and `$bucketAuto` gather: `"$a"` or `{$add: …}`.
+/// Returns whether a value is a valid `groupBy`: a field path (`"$a"`) or an operator (`{$add:
+/// …}`).
 pub(super) fn is_path_or_operator(by: RawValue<'_>) -> bool {
     match by {
         RawValue::String(path) => path.starts_with('$'),
@@ -130,7 +131,7 @@ fn accumulation(field: RawElement<'_>, constants: &Arc<Constants>) -> Result<Acc
     }
 }
 
-/// `$sortByCount` is a `$group` that counts and a `$sort` by the count.
+/// Desugars `$sortByCount` to a counting `$group` and a descending `$sort`.
 pub(in crate::pipeline) fn parse_sort_by_count(
     _: &'static str,
     spec: RawValue<'_>,

@@ -1,4 +1,4 @@
-//! `$median` and `$percentile` of a group.
+//! The `$median` and `$percentile` accumulators.
 
 use super::state::{AccumulatorState, Growth};
 use crate::Constants;
@@ -8,7 +8,7 @@ use quire_bson::{Bson, RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// Reads `{input: …, p: […], method: …}`: the argument, and what is asked of its values.
+/// Parses `{input: …, p: […], method: …}` into the argument and the requested percentiles.
 pub(super) fn parse(
     name: &str,
     operand: RawValue<'_>,

@@ -1,5 +1,5 @@
-//! Accumulators that keep values as they came: `$first`, `$last`, `$firstN`, `$lastN`, `$push`, and
-//! those that keep the smallest or largest: `$min`, `$max`, `$minN`, `$maxN`; and `$mergeObjects`.
+//! Accumulators that retain input values: `$first`, `$last`, `$firstN`, `$lastN`, `$push`, `$min`,
+//! `$max`, `$minN`, `$maxN` and `$mergeObjects`.
 
 use super::state::{AccumulatorState, Growth, bytes_beside};
 use crate::expression::accumulator::{Accumulator, Extreme, load_value, save_value};
@@ -10,7 +10,7 @@ use quire_errors::Result;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 
-/// `$first`.
+/// The state of `$first`.
 #[derive(Default)]
 pub(super) struct First(Option<Value>);
 
@@ -37,7 +37,7 @@ impl AccumulatorState for First {
     }
 }
 
-/// `$last`.
+/// The state of `$last`.
 #[derive(Default)]
 pub(super) struct Last {
     value: Value,
@@ -70,7 +70,7 @@ impl AccumulatorState for Last {
     }
 }
 
-/// `$min` and `$max`.
+/// The state of `$min` or `$max`.
 pub(super) struct Best {
     extreme: Extreme,
     held_bytes: usize,
@@ -107,7 +107,7 @@ impl AccumulatorState for Best {
     }
 }
 
-/// `$push`, `$firstN`, `$lastN`: values in the order in which they came.
+/// The state of `$push`, `$firstN` or `$lastN`: values in input order.
 pub(super) struct List {
     values: VecDeque<Bson>,
     held_bytes: usize,
@@ -117,7 +117,7 @@ pub(super) struct List {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Keep {
-    /// Everything that is there.
+    /// Keep every value that is not missing.
     All,
     First,
     Last,
@@ -177,9 +177,9 @@ impl AccumulatorState for List {
     }
 }
 
-/// `$minN`, `$maxN`: null and missing do not count.
+/// The state of `$minN` or `$maxN`, which ignore null and missing values.
 pub(super) struct Extremes {
-    /// The best so far, the best first.
+    /// The most extreme values so far, in result order.
     values: Vec<Bson>,
     held_bytes: usize,
     most: usize,
@@ -236,7 +236,7 @@ impl AccumulatorState for Extremes {
     }
 }
 
-/// `$mergeObjects`: later objects win.
+/// The state of `$mergeObjects`. Later fields overwrite earlier ones.
 #[derive(Default)]
 pub(super) struct Merged {
     doc: Document,
@@ -245,7 +245,7 @@ pub(super) struct Merged {
 impl AccumulatorState for Merged {
     fn add(&mut self, _: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth> {
         let value = value.into_value();
-        // An upper bound: what replaces a field is counted as if it were added.
+        // An upper bound: an overwritten field is counted as an addition.
         let growth = Growth(value.as_ref().map_or(0, size_of_value));
         merge_into(&mut self.doc, value).map(|()| growth)
     }

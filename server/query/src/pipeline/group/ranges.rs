@@ -1,28 +1,28 @@
-//! Ranges of values, by which `$bucket` gathers documents.
+//! The value ranges by which `$bucket` groups documents.
 
 use crate::expression::{Env, Evaluated, Expression};
 use quire_bson::{DocBuf, RawValue};
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
 
-/// Each range begins with a boundary and ends before the next one.
+/// Consecutive half-open ranges between `$bucket` boundaries.
 #[derive(Debug)]
 pub(super) struct ValueRanges {
     pub(super) by: Expression,
-    /// In ascending order, each in a document of its own.
+    /// The boundaries in ascending order, each wrapped in its own document.
     pub(super) boundaries: Vec<DocBuf>,
-    /// What stands for the values that lie in no range.
+    /// The key for values outside all ranges.
     pub(super) default: Option<DocBuf>,
     pub(super) order: ValueOrder,
 }
 
 impl ValueRanges {
-    /// Where the range begins in which a document lies.
+    /// Returns the lower boundary of the range that contains the document's value, or the default.
     pub(super) fn look_up<'d>(&'d self, env: Env<'d>) -> Result<Evaluated<'d>> {
         let begun = self.by.look_up(env)?.look(|value| {
             self.boundaries.partition_point(|begin| self.order.compare(held(begin), value).is_le())
         });
-        // Behind the last boundary there is no range.
+        // The last boundary only ends a range.
         let at = begun.checked_sub(1).filter(|_| begun < self.boundaries.len());
         let found = at.and_then(|at| self.boundaries.get(at)).or(self.default.as_ref());
         found.map(|found| Evaluated::Stored(held(found))).ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! `$top`, `$topN`, `$bottom`, `$bottomN`: values of the documents that sort first or last.
+//! The `$top`, `$topN`, `$bottom` and `$bottomN` accumulators.
 
 use super::state::{AccumulatorState, Growth};
 use crate::expression::{Evaluated, Value, size_of_value};
@@ -17,9 +17,9 @@ pub(super) struct Ranked {
     pattern: SortPattern,
     end: End,
     most: usize,
-    /// Whether the result is the one value instead of an array.
+    /// True if the result is a single value rather than an array.
     single: bool,
-    /// By sort key, equal ones in the order in which they came.
+    /// Values ordered by sort key, with ties in input order.
     values: BTreeMap<(Vec<u8>, u64), Bson>,
     arrivals: u64,
     held_bytes: usize,

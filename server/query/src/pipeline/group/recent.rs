@@ -1,35 +1,35 @@
-//! The groups of the last documents, by the bytes that stand in documents.
+//! A direct-mapped cache from the raw bytes of a grouping field to its group.
 //!
-//! Where there are few groups, most documents have what one before had, byte by byte. Then nobody has to read the
-//! value, make a key of it and look for that.
+//! With few groups, most documents repeat an earlier value byte for byte. A hit skips decoding the
+//! value, encoding its key and probing the hash table.
 
 use quire_bson::RawElement;
 use smallvec::SmallVec;
 
-/// With more groups most documents would not find theirs here.
+/// The cache is disabled above this many groups, where most lookups would miss.
 const GROUPS_MAX: usize = 64;
 
 const PLACES: usize = 128;
 
-/// Longer values are looked for by their keys.
+/// Longer values are not cached.
 const VALUE_BYTES_MAX: usize = 32;
 
 #[derive(Default)]
 pub(super) struct RecentGroups {
-    /// Each value has one place in which it can be. There are none before the first document.
+    /// The cache slots, allocated on first use.
     places: Vec<RecentGroup>,
 }
 
 #[derive(Clone, Default)]
 struct RecentGroup {
-    /// The type of the value; no type has this number where there is none yet.
+    /// The BSON type tag of the value, or 0 for an empty slot.
     tag: u8,
     value: SmallVec<[u8; VALUE_BYTES_MAX]>,
     group: usize,
 }
 
 impl RecentGroups {
-    /// The group of the documents that have this field, if it is known and there are so many groups.
+    /// Returns the cached group for `field`'s value. `groups` is the current group count.
     #[inline]
     pub(super) fn find(&self, field: RawElement<'_>, groups: usize) -> Option<usize> {
         if groups > GROUPS_MAX {
@@ -40,7 +40,7 @@ impl RecentGroups {
         is_same.then_some(known.group)
     }
 
-    /// Documents that have this field belong to a group, of so many.
+    /// Caches the group for `field`'s value. `groups` is the current group count.
     pub(super) fn note(&mut self, field: RawElement<'_>, group: usize, groups: usize) {
         let value = field.value_bytes();
         if groups > GROUPS_MAX || value.len() > VALUE_BYTES_MAX {
@@ -54,13 +54,13 @@ impl RecentGroups {
         }
     }
 
-    /// The groups are gone, or have other numbers.
+    /// Invalidates the cache after groups are removed or renumbered.
     pub(super) fn forget(&mut self) {
         self.places.clear();
     }
 }
 
-/// Where a value would be: by its first and its last bytes, which is where most values differ.
+/// Hashes a value to a slot by its first and last eight bytes, where values usually differ.
 fn place(value: &[u8]) -> usize {
     let word = |bytes: Option<&[u8; 8]>| bytes.map(|bytes| u64::from_le_bytes(*bytes));
     let few = || value.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
@@ -75,7 +75,7 @@ mod tests {
     use quire_bson::{Bson, DocBuf, doc};
 
     #[test]
-    fn a_value_leads_to_its_group_and_no_other_value_does() {
+    fn cache_hits_only_on_identical_value() {
         let values = [
             Bson::from("active"),
             Bson::from("closed"),
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn every_value_has_a_place() {
+    fn slot_is_always_in_range() {
         for length in 0..40 {
             assert!(place(&vec![0xFF; length]) < PLACES);
         }

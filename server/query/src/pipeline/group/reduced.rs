@@ -1,7 +1,7 @@
-//! `$_internalJsReduce`: the values of a group, which a script makes into one.
+//! The `$_internalJsReduce` accumulator, which implements the reduce step of `mapReduce`.
 //!
-//! `mapReduce` stands on it. The script is given many values at a time and its own results among them,
-//! so that a group holds no more than it can take in.
+//! Values are reduced in batches that include earlier partial results, which bounds the memory of
+//! each group.
 
 use super::state::{AccumulatorState, Growth};
 use crate::Constants;
@@ -13,11 +13,11 @@ use std::sync::Arc;
 
 const NAME: &str = "$_internalJsReduce";
 
-/// How many values wait for the script, and how many bytes of them.
+/// Number of buffered values that triggers a reduce call; `BYTES_MAX` does the same by size.
 const VALUES_MAX: usize = 1_000;
 const BYTES_MAX: usize = 1 << 20;
 
-/// Reads the operand: the script, and the value that each document adds.
+/// Parses the operand into the reduce script and the per-document `data` expression.
 pub(super) fn parse(
     operand: RawValue<'_>,
     constants: &Arc<Constants>,
@@ -35,7 +35,7 @@ pub(super) fn parse(
     Ok((script, Expression::parse_in_pipeline(data, constants)?))
 }
 
-/// One group.
+/// The `$_internalJsReduce` state of one group.
 pub(super) struct Reduced {
     script: Arc<dyn Script>,
     key: Bson,
@@ -71,7 +71,7 @@ impl AccumulatorState for Reduced {
     }
 
     fn finish(&mut self) -> Result<Value> {
-        // A lone value is the result as it is.
+        // A single value is returned without calling the script.
         if self.values.len() > 1 {
             self.reduce()?;
         }

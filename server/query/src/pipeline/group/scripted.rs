@@ -1,7 +1,6 @@
-//! `$accumulator`: what scripts make of a group.
+//! The `$accumulator` operator: a user-defined accumulator in JavaScript.
 //!
-//! Owns the form of its operand, and the order in which its functions are called. A group is never gathered in
-//! parts here, so `merge` is compiled, as it would be, and never called.
+//! Quire never merges partial group states, so `merge` is compiled for validation but never called.
 
 use super::state::{AccumulatorState, Growth};
 use crate::Constants;
@@ -13,7 +12,7 @@ use std::sync::Arc;
 
 const NAME: &str = "$accumulator";
 
-/// The functions of one accumulated field.
+/// The compiled functions of one `$accumulator`.
 #[derive(Debug)]
 pub(super) struct Functions {
     init: Arc<dyn Script>,
@@ -23,7 +22,7 @@ pub(super) struct Functions {
 }
 
 impl Functions {
-    /// Reads the operand; gives the functions, and the arguments that each document adds.
+    /// Parses the operand into the functions and the `accumulateArgs` expression.
     pub(super) fn parse(
         operand: RawValue<'_>,
         constants: &Arc<Constants>,
@@ -83,7 +82,7 @@ impl Functions {
         Ok((functions, arguments.ok_or_else(|| missing(4_544_710, "accumulateArgs"))?))
     }
 
-    /// The state of a new group, made from its `_id`, which is the document of `env`.
+    /// Creates a new group's state by calling `init`. The document in `env` is the group's `_id`.
     pub(super) fn start(self: &Arc<Self>, env: Env<'_>) -> Result<Box<dyn AccumulatorState>> {
         let arguments = match &self.init_arguments {
             Some(arguments) => list(arguments.evaluate(env)?, 4_544_711, "initArgs")?,
@@ -120,7 +119,7 @@ fn list(value: Value, number: i32, field: &str) -> Result<Vec<Bson>> {
     }
 }
 
-/// The state of one group, as the scripts know it.
+/// The `$accumulator` state of one group.
 struct Scripted {
     functions: Arc<Functions>,
     state: Bson,

@@ -1,4 +1,4 @@
-//! `$addToSet`: each value once, in the order in which they were first seen.
+//! The `$addToSet` accumulator, which keeps distinct values in order of first appearance.
 
 use super::state::{AccumulatorState, Growth};
 use crate::expression::value_key::append_evaluated_key;
@@ -12,7 +12,7 @@ pub(super) struct Distinct {
     order: ValueOrder,
     seen: HashSet<Vec<u8>>,
     values: Vec<Bson>,
-    /// The key of the value at hand.
+    /// Scratch buffer for the current value's key.
     key: Vec<u8>,
 }
 

@@ -1,8 +1,9 @@
-//! What of a `$group` does not fit into memory: documents, and whole groups.
+//! Spilling of `$group` input rows and group states to disk.
 //!
-//! All that belongs to one group lies in one partition, in the order in which it came, with the states of the
-//! group in front if it was in memory before. So whoever reads it goes on where it stopped, and no accumulator has
-//! to join two states. Of a document nothing is kept but what the accumulators ask for.
+//! All records of one group go to the same hash partition in input order, preceded by the group's
+//! accumulator states if it was evicted from memory. Aggregation therefore resumes where it
+//! stopped, and accumulators never need to merge two states. Only the values that accumulators read
+//! are spilled, not whole documents.
 
 use super::GroupSpec;
 use super::state::{AccumulatorState, Kept};
@@ -15,15 +16,16 @@ use quire_errors::Result;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
 
-/// The names of values that are there, and of those that are missing.
+/// The field names that mark a spilled value as present or missing.
 const THERE: &str = "";
 const MISSING: &str = "-";
 
 pub(super) struct GroupSpill {
     partitions: PartitionWriter,
-    /// The number of the file. What shares a partition in one file is divided by the next.
+    /// The file's sequence number. It seeds the hash, so that the next file splits a partition
+    /// further.
     number: u64,
-    /// The fields by which accumulators rank documents.
+    /// The top-level fields in the accumulators' `sortBy` patterns.
     ranked_by: BTreeSet<Box<str>>,
     values: ScratchBuffer,
     ranked: ScratchBuffer,
@@ -45,7 +47,7 @@ impl GroupSpill {
         })
     }
 
-    /// Puts aside what the accumulators would see of a document, for the group with this key.
+    /// Spills one document's accumulator arguments for the group with this key.
     pub(super) fn put_document<'a>(
         &mut self,
         key: &[u8],
@@ -74,7 +76,8 @@ impl GroupSpill {
         self.partitions.put(hash, &[], PipelineRow { doc: values, meta })
     }
 
-    /// Puts aside a group. Only groups have their keys beside their values.
+    /// Spills a group's accumulator states. Only group records store their key, which distinguishes
+    /// them from document records.
     pub(super) fn put_group(
         &mut self,
         key: &[u8],
@@ -87,7 +90,7 @@ impl GroupSpill {
         self.pass_on(key, values.finish().as_raw().into())
     }
 
-    /// Puts aside a group as it came out of another file.
+    /// Writes an already serialised group record, such as one read from another spill file.
     pub(super) fn pass_on(&mut self, key: &[u8], row: PipelineRow<'_>) -> Result<()> {
         self.partitions.put(self.hash(key), key, row)
     }
@@ -104,7 +107,7 @@ impl GroupSpill {
     }
 }
 
-/// A value that was put aside of a document.
+/// Decodes a spilled accumulator argument.
 pub(super) fn argument(value: RawElement<'_>) -> Evaluated<'_> {
     if value.key() == MISSING { Evaluated::Missing } else { Evaluated::Stored(value.value()) }
 }

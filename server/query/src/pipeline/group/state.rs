@@ -1,4 +1,4 @@
-//! What one accumulator of one group keeps.
+//! The per-group state of an accumulator.
 
 use super::integer_sum::IntegerSum;
 use crate::expression::accumulator::{Accumulator, Compensated, Sum};
@@ -7,25 +7,25 @@ use quire_bson::{Bson, Number, RawDoc};
 use quire_errors::Result;
 
 pub(super) trait AccumulatorState: Send {
-    /// Takes in a document, with the value of the accumulator's argument for it.
+    /// Accumulates a document, given the value of the accumulator's argument for it.
     fn add(&mut self, doc: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth>;
 
-    /// The result; the state is used up.
+    /// Returns the result and consumes the state.
     fn finish(&mut self) -> Result<Value>;
 
-    /// All that it has seen, to be put into a file; the state is used up.
+    /// Serialises the state for spilling, and consumes it.
     fn save(&mut self) -> Bson;
 
-    /// A new state has seen what another one saved. `None` when nobody saved that.
+    /// Restores the output of `save` into a fresh state. Returns `None` if it is malformed.
     fn load(&mut self, saved: Bson) -> Option<Growth>;
 }
 
-/// By how many bytes a state came to hold more than before.
+/// The number of bytes by which a state grew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Growth(pub(super) usize);
 
 impl Growth {
-    /// For states that do not grow with what they see.
+    /// No growth.
     pub(super) const NONE: Growth = Growth(0);
 
     pub(super) fn between(before: usize, after: usize) -> Growth {
@@ -33,12 +33,12 @@ impl Growth {
     }
 }
 
-/// What a value takes in memory beside its place.
+/// Returns the heap size of a value, excluding its inline size.
 pub(super) fn bytes_beside(value: Option<&Bson>) -> usize {
     value.map_or(0, |value| size_of_value(value).saturating_sub(size_of::<Bson>()))
 }
 
-/// An accumulator that looks at the value only, and keeps numbers.
+/// Adapts a fixed-size numeric accumulator, which reads only the argument value.
 pub(super) struct OfValue<A>(pub(super) A);
 
 impl<A: Accumulator> AccumulatorState for OfValue<A> {
@@ -59,7 +59,8 @@ impl<A: Accumulator> AccumulatorState for OfValue<A> {
     }
 }
 
-/// A state where it is kept: sums of integers or doubles in their places, any other elsewhere.
+/// Storage for one accumulator state. Integer and double sums are inline; all other states are
+/// boxed.
 pub(super) enum Kept {
     Integers(IntegerSum),
     Doubles(Compensated),
@@ -71,7 +72,7 @@ impl Kept {
         Kept::Other(Box::new(state))
     }
 
-    /// What it takes in memory before it has seen anything.
+    /// Returns the initial memory size of the state.
     pub(super) fn bytes(&self) -> usize {
         size_of::<Kept>()
             + match self {
@@ -80,20 +81,20 @@ impl Kept {
             }
     }
 
-    /// Adds the number that an expression gives to a sum in its place. False when there is no such sum, or no number
-    /// at hand that fits there: then nothing was done.
+    /// Fast path: adds the argument to an inline sum. Returns false and changes nothing if the
+    /// state is boxed, or the argument is not a directly readable number that fits.
     #[inline]
     pub(super) fn add_at_hand(&mut self, argument: &Expression, env: Env<'_>) -> bool {
         let is_here = !matches!(self, Kept::Other(_));
         is_here && argument.number_in(env).is_some_and(|number| self.add_here(number))
     }
 
-    /// Adds a number to a sum in its place. False when it does not fit there.
+    /// Adds a number to an inline sum. Returns false if it does not fit.
     fn add_here(&mut self, number: Number) -> bool {
         match self {
             Kept::Integers(sum) => match (sum.with(number), number) {
                 (Some(more), _) => *sum = more,
-                // There was nothing but zeros before.
+                // The integer sum is still zero, so it can become a double sum.
                 (None, Number::Double(x)) if *sum == IntegerSum::default() => {
                     let mut doubles = Compensated::default();
                     doubles.add(x);
@@ -110,7 +111,7 @@ impl Kept {
         true
     }
 
-    /// The sum that is in its place, as one of numbers of every kind.
+    /// Converts the inline sum to a general sum.
     fn whole(&self) -> Sum {
         match self {
             Kept::Integers(sum) => sum.whole(),
@@ -119,7 +120,7 @@ impl Kept {
         }
     }
 
-    /// Keeps a sum elsewhere.
+    /// Replaces the inline sum with a boxed general sum.
     fn become_whole(&mut self, sum: Sum) -> Growth {
         *self = Kept::other(OfValue(sum));
         Growth(size_of::<OfValue<Sum>>())

@@ -1,10 +1,10 @@
-//! The groups that are in memory, by the keys of their `_id`s.
+//! The in-memory hash table of `$group`, keyed by encoded `_id`.
 //!
-//! Where there are many groups, a document costs what the processor has to fetch for it: short keys
-//! stand in the table itself, and the states of all groups lie side by side.
+//! With many groups, cache misses dominate, so short keys are stored inline and all accumulator
+//! states are contiguous.
 //!
-//! When they are too much, no more groups are made: documents of others go to files, and those that are here go
-//! on as before. If that was not enough, because what they hold grows, all of them go to files.
+//! At the memory limit the table stops creating groups: documents of new groups are spilled, while
+//! existing groups continue to accumulate. If those keep growing, they are all spilled too.
 
 use super::GroupSpec;
 use super::recent::RecentGroups;
@@ -24,29 +24,29 @@ use quire_errors::{CommandError, Result};
 use quire_memory::SpillingStage;
 use smallvec::SmallVec;
 
-/// The groups so far, in the order of their first documents.
+/// The in-memory groups, in order of first appearance.
 pub(super) struct GroupTable {
     by_key: HashMap<Key, usize>,
     recent: RecentGroups,
-    /// The key of the document at hand.
+    /// Scratch buffer for the current document's key.
     key: Vec<u8>,
     ids: Vec<Bson>,
-    /// As many for each group as there are fields.
+    /// One state per accumulated field for each group, stored contiguously.
     states: Vec<Kept>,
     memory: StageMemory,
-    /// Where all goes that belongs to none of them, once they were too much.
+    /// Receives the documents of new groups once the memory limit has been reached.
     spill: Option<GroupSpill>,
-    /// How many files there were for that.
+    /// Number of spill files created so far.
     spills: u64,
 }
 
-/// Of numbers, dates, object ids and short texts none is longer.
+/// An encoded group key. Numbers, dates, ObjectIds and short strings fit inline.
 type Key = SmallVec<[u8; 24]>;
 
-/// What a group takes in memory beside its key and its states.
+/// Estimated memory overhead per group, excluding its key and states.
 const GROUP_BYTES: usize = 256;
 
-/// Groups that take less are not worth a file. Whoever cannot have as much is refused.
+/// Below this size, spilling does not help, and the query fails if server memory is exhausted.
 const SPILLED_BYTES_MIN: usize = 1 << 20;
 
 impl GroupTable {
@@ -63,7 +63,7 @@ impl GroupTable {
         }
     }
 
-    /// Takes in a document.
+    /// Adds a document to its group.
     pub(super) fn add(&mut self, spec: &GroupSpec, env: Env<'_>) -> Result<()> {
         if self.ids.len() == 1 && spec.id.is_constant() {
             return self.add_to(spec, env, 0);
@@ -88,8 +88,8 @@ impl GroupTable {
         self.add_to(spec, env, at)
     }
 
-    /// Takes in a document of a group that is there. Most come by here: each value goes from the document to its
-    /// state at once.
+    /// Hot path: adds a document to the existing group at index `at`, passing each argument
+    /// directly to its state.
     fn add_to(&mut self, spec: &GroupSpec, env: Env<'_>, at: usize) -> Result<()> {
         let mut held = 0_usize;
         let first = at.saturating_mul(spec.fields.len());
@@ -107,7 +107,7 @@ impl GroupTable {
         if held == 0 { Ok(()) } else { self.hold(spec, held) }
     }
 
-    /// Takes in the first document of a group, whose key is at hand.
+    /// Adds the first document of the group whose key is in `self.key`.
     fn add_new<'a>(
         &mut self,
         spec: &GroupSpec,
@@ -123,7 +123,8 @@ impl GroupTable {
         self.gather(spec, doc, self.ids.len().saturating_sub(1), held, arguments)
     }
 
-    /// Gives the states of a group what there is of another document. So much it takes in memory besides.
+    /// Feeds already evaluated arguments to the group at index `at`, and charges the growth plus
+    /// `held` bytes.
     fn gather<'a>(
         &mut self,
         spec: &GroupSpec,
@@ -144,7 +145,7 @@ impl GroupTable {
         if held == 0 { Ok(()) } else { self.hold(spec, held) }
     }
 
-    /// Makes the group of the key at hand. Gives what it takes in memory.
+    /// Creates the group whose key is in `self.key`. Returns its memory size.
     fn make(&mut self, spec: &GroupSpec, variables: &Variables, id: Bson) -> Result<usize> {
         let first = self.states.len();
         let started = spec.fields.iter().map(|(_, field)| field.start(&id, variables, &spec.order));
@@ -160,7 +161,7 @@ impl GroupTable {
         Ok(bytes)
     }
 
-    /// Takes in what another table put into a file.
+    /// Adds a record read back from a spill file.
     pub(super) fn add_spilled(
         &mut self,
         spec: &GroupSpec,
@@ -202,7 +203,7 @@ impl GroupTable {
     fn make_room(&mut self, spec: &GroupSpec, full: Full) -> Result<()> {
         let is_worth_a_file = full == Full::Stage || self.memory.used() >= SPILLED_BYTES_MIN;
         let store = match &spec.workspace.disk {
-            // One group alone is needed as a whole.
+            // A single group cannot be spilled, because it must fit in memory.
             DiskUse::Allowed(store) if is_worth_a_file && self.ids.len() > 1 => store,
             _ => return Err(self.refusal(spec, full)),
         };
@@ -232,14 +233,14 @@ impl GroupTable {
         })
     }
 
-    /// No more come: gives the `_id`s and the states of all groups.
+    /// Removes and returns the `_id`s and states of all groups at the end of input.
     pub(super) fn take_groups(&mut self) -> (Vec<Bson>, Vec<Kept>) {
         self.by_key = HashMap::new();
         self.recent.forget();
         (std::mem::take(&mut self.ids), std::mem::take(&mut self.states))
     }
 
-    /// What did not fit into memory.
+    /// Finishes and returns the spill file, if any.
     pub(super) fn take_spilled(&mut self) -> Result<Option<SpilledPartitions>> {
         let Some(spill) = self.spill.take() else { return Ok(None) };
         let spilled = spill.finish()?;
@@ -247,12 +248,12 @@ impl GroupTable {
         Ok(Some(spilled))
     }
 
-    /// The groups that it gave are gone.
+    /// Releases the memory charged for the groups that were taken.
     pub(super) fn forget(&mut self) {
         self.memory.settle(0);
     }
 
-    /// What it holds. It takes nothing ahead for a while.
+    /// Releases unused memory reservations and returns the bytes still held.
     pub(super) fn rest(&mut self) -> usize {
         let held = self.memory.used();
         self.memory.settle(held);
@@ -261,5 +262,5 @@ impl GroupTable {
 }
 
 fn not_saved() -> CommandError {
-    CommandError::internal("a temporary file of a query has other values than were put into it")
+    CommandError::internal("corrupt accumulator state in a $group spill file")
 }

@@ -1,7 +1,7 @@
-//! By which values documents of two collections belong together.
+//! The equality condition of a `$lookup`: extracts join keys and builds foreign queries from them.
 //!
-//! Owns what an array or a missing field stands for: of an array each item leads to others, and where there is
-//! no value at all it is null. So a field that one of the values equals, as a filter says it, belongs to the row.
+//! Each element of a local array is a separate key, and a missing value counts as null. A foreign
+//! document matches if its field equals any key under query filter semantics.
 
 use super::super::value_search::{JoinKey, ValueSearch, join_key, show_items};
 use super::keys_in_order::KeysInOrder;
@@ -21,29 +21,29 @@ use std::cmp::Ordering;
 use std::convert::Infallible;
 use std::ops::RangeInclusive;
 
-/// So many keys at the least, and at the most, are looked for by a range: few are found sooner one by one, and
-/// all of them are in memory.
+/// The key counts for which a range scan is tried. Fewer keys are faster with point lookups, and
+/// more would use too much memory.
 const RANGE_KEYS: RangeInclusive<usize> = 32..=16_384;
 
 #[derive(Debug)]
 pub(super) struct Join {
-    /// The field of the other collection.
+    /// The `foreignField` path.
     pub(super) foreign: FieldPath,
     pub(super) local: Local,
 }
 
-/// What the field has to equal.
+/// The local side of the join condition.
 #[derive(Debug)]
 pub(super) enum Local {
-    /// A field of the row.
+    /// The `localField` path.
     Field(FieldPath),
-    /// A variable of the inner pipeline, by its slot. The pipeline asks for it with `$expr`, and looks
-    /// itself at what is found: that is all there may be, and more.
+    /// The slot of a `let` variable that the sub-pipeline compares in `$expr`. The join finds a
+    /// superset of the matches, which the sub-pipeline rechecks.
     Variable(usize),
 }
 
 impl Join {
-    /// The keys of what belongs to a row; nothing when no keys lead to all of that.
+    /// Returns a row's join keys, or `None` if keys cannot find all of its matches.
     pub(super) fn keys(
         &self,
         row: PipelineRow<'_>,
@@ -55,7 +55,7 @@ impl Join {
         self.values(row, variables, &mut add).then_some(keys)
     }
 
-    /// Shows the values that lead to what belongs to a row; false when none lead to all of that.
+    /// Visits a row's join values. Returns false if they cannot find all of its matches.
     fn values(
         &self,
         row: PipelineRow<'_>,
@@ -65,7 +65,7 @@ impl Join {
         match &self.local {
             Local::Field(path) => show_field(path, row.doc, show),
             Local::Variable(slot) => match variables.get(*slot) {
-                // An expression compares an array as a whole, which no index has.
+                // `$expr` compares an array as a whole, and indexes store only its elements.
                 Some(Bson::Array(_)) => return false,
                 None | Some(Bson::Undefined) => show(RawValue::Null),
                 Some(value) => {
@@ -79,7 +79,7 @@ impl Join {
         true
     }
 
-    /// The value that leads to what belongs to a row, if its field is that one and no array.
+    /// Returns the row's local field value, if there is exactly one and it is not an array.
     pub(super) fn named<'d>(&self, row: PipelineRow<'d>) -> Option<RawValue<'d>> {
         let Local::Field(path) = &self.local else { return None };
         if let Some(value) = path.value_in(row.doc) {
@@ -94,7 +94,8 @@ impl Join {
         only.filter(|value| count == 1 && !matches!(value, RawValue::Array(_)))
     }
 
-    /// Whether a row names this `_id`, byte by byte. What differs there may still be the same number.
+    /// Returns whether the row's local field is byte-identical to `id`. Values with different bytes
+    /// may still be numerically equal.
     #[inline]
     pub(super) fn has_bytes_of(&self, row: PipelineRow<'_>, id: RawElement<'_>) -> bool {
         let Local::Field(path) = &self.local else { return false };
@@ -102,7 +103,8 @@ impl Join {
             .is_some_and(|named| named.tag() == id.tag() && named.value_bytes() == id.value_bytes())
     }
 
-    /// Whether the second of two rows names more than the first one, and both name values of one range.
+    /// Returns whether both rows have join values of the same range type, and the second is
+    /// greater.
     fn rises(&self, first: PipelineRow<'_>, second: PipelineRow<'_>, order: &ValueOrder) -> bool {
         let (Some(first), Some(second)) = (self.named(first), self.named(second)) else {
             return false;
@@ -113,8 +115,8 @@ impl Join {
             && order.compare(first, second) == Ordering::Less
     }
 
-    /// The stages that find all from what the first row names to what the last one does, if each names more than the
-    /// one before.
+    /// Builds a range query from the first to the last row's join value, if the values are strictly
+    /// ascending.
     pub(super) fn rising_range<'a>(
         &self,
         rows: impl Iterator<Item = PipelineRow<'a>>,
@@ -140,7 +142,8 @@ impl Join {
         Some(self.search_between(&self.named(first.0)?.to_bson(), &self.named(last.0)?.to_bson()))
     }
 
-    /// The keys of some rows with the range that they lie in; nothing when no filter can name that.
+    /// Returns the rows' keys and a range query that covers them, or `None` if no suitable range
+    /// exists.
     pub(super) fn range<'a>(
         &self,
         rows: impl Iterator<Item = (PipelineRow<'a>, &'a Variables)> + Clone,
@@ -149,7 +152,7 @@ impl Join {
         self.range_in_order(rows.clone(), order).or_else(|| self.range_of_any(rows, order))
     }
 
-    /// The same of rows that have one key each, and come in the order of these.
+    /// Builds the range for rows that have one key each and are sorted by it.
     fn range_in_order<'a>(
         &self,
         rows: impl Iterator<Item = (PipelineRow<'a>, &'a Variables)>,
@@ -219,7 +222,7 @@ impl Join {
         Some(JoinRange { keys: PlacesByKey::only(keys), search })
     }
 
-    /// The stages that find all from one value to another.
+    /// Builds a pipeline that matches the foreign field between `first` and `last`, inclusive.
     fn search_between(&self, first: &Bson, last: &Bson) -> DocBuf {
         let mut stages = ArrayBuilder::detached();
         stages.push_with(|stage| {
@@ -232,7 +235,7 @@ impl Join {
         stages.finish()
     }
 
-    /// The stages that find what belongs to any of some rows.
+    /// Builds a pipeline that matches any join key of the given rows.
     pub(super) fn search<'a>(
         &self,
         rows: impl Iterator<Item = (PipelineRow<'a>, &'a Variables)>,
@@ -250,7 +253,7 @@ impl Join {
         KeySearch { keys: known.len(), search: search.stages(self.foreign.as_str()) }
     }
 
-    /// Shows the keys under which a document of the other collection is found, each where it is written.
+    /// Visits the encoded join keys of a foreign document, using `bytes` as a scratch buffer.
     pub(super) fn foreign_keys(
         &self,
         doc: RawDoc<'_>,
@@ -274,19 +277,19 @@ impl Join {
     }
 }
 
-/// A search for keys one by one.
+/// A foreign query that looks up each key individually.
 pub(super) struct KeySearch {
-    /// How many there are.
+    /// Number of distinct keys.
     pub(super) keys: usize,
-    /// The stages that find what has one of them.
+    /// The pipeline that matches any of the keys.
     pub(super) search: DocBuf,
 }
 
-/// A search for all that lies between keys, too.
+/// A foreign query that scans the whole range spanned by the keys.
 pub(super) struct JoinRange {
-    /// Those of no documents yet.
+    /// The join keys, with no documents attached yet.
     pub(super) keys: PlacesByKey,
-    /// The stages that find what is between the first and the last of them.
+    /// The pipeline that matches values from the smallest to the largest key.
     pub(super) search: DocBuf,
 }
 

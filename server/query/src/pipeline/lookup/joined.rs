@@ -1,4 +1,4 @@
-//! What belongs to a document, and what is known of that while it is looked for.
+//! The foreign documents that match one `$lookup` input row.
 
 use super::places::TablePlaces;
 use super::table::JoinTable;
@@ -8,16 +8,16 @@ use crate::pipeline::parsed::Pipeline;
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::Result;
 
-/// All that belongs to a document.
+/// The complete matches for one input row.
 pub(super) enum Joined {
     InTable(TablePlaces),
     Array(DocBuf),
-    /// They come out of the inner pipeline, and are kept nowhere.
+    /// The matches are streamed from the sub-pipeline and not stored.
     Coming(ForeignCursor),
 }
 
 impl Joined {
-    /// Gives the documents from a position on, until whoever takes them has enough.
+    /// Passes the matches to `take`, starting at index `from`, until it asks to stop.
     pub(super) fn give(
         &self,
         table: Option<&JoinTable>,
@@ -48,7 +48,7 @@ impl Joined {
         Ok(Flow::More)
     }
 
-    /// What it takes in memory besides the table.
+    /// Returns the memory used, excluding the join table.
     pub(super) fn bytes(&self) -> usize {
         match self {
             Joined::InTable(_) | Joined::Coming(_) => 0,
@@ -57,16 +57,16 @@ impl Joined {
     }
 }
 
-/// What is known of the documents that belong to one.
+/// The result of looking up one row's matches by join key.
 pub(super) enum Matching {
-    /// They are at these places of the table, and there is no inner pipeline.
+    /// The matches are at these positions in the join table, and there is no sub-pipeline.
     InTable(TablePlaces),
-    /// They are these, but for what the inner pipeline says.
+    /// The candidate matches, to which the sub-pipeline must still be applied.
     These(DocBuf),
-    /// These stages find them.
+    /// A query that finds the matches.
     Searched(Pipeline),
-    /// They are read beside the rows.
+    /// A merge join is producing the matches.
     Merged,
-    /// No key leads to them.
+    /// There is no usable join key.
     Unknown,
 }

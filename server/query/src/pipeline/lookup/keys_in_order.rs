@@ -1,33 +1,34 @@
-//! The keys of rows that come in the order of these, and where the documents are that have them.
+//! A join table index for `$lookup` input rows that arrive in key order.
 //!
-//! Collections that grew side by side lie in one order, by which they are merged here: what comes next has the last
-//! key or the one behind it. So no key is hashed, and none takes memory of its own.
+//! Collections that grew together usually share that order, so each foreign key is found at or just
+//! after the previous one. Keys are therefore merged rather than hashed, and need no individual
+//! allocation.
 
 use smallvec::SmallVec;
 use std::cmp::Ordering;
 
-/// So many keys behind the last one are looked at before the key is searched among all.
+/// Number of keys probed linearly before falling back to binary search.
 const STEPS_MAX: usize = 8;
 
 #[derive(Default)]
 pub(super) struct KeysInOrder {
-    /// Each key once, one behind the other, and where each ends.
+    /// The distinct keys, concatenated; `ends` holds the end offset of each.
     bytes: Vec<u8>,
     ends: Vec<usize>,
-    /// Which of them each row has.
+    /// The key index of each row.
     rows: Vec<usize>,
-    /// How many rows have got their documents.
+    /// Number of rows already served.
     served: usize,
-    /// Where the documents of each key are in the table.
+    /// For each key, the table positions of its documents.
     places: Vec<SmallVec<[usize; 2]>>,
-    /// Where the key is, or would be, that was looked for last.
+    /// The index or insertion point of the most recently searched key.
     at: usize,
-    /// The keys of the document at hand.
+    /// Indexes of the current foreign document's keys.
     noted: Vec<usize>,
 }
 
 impl KeysInOrder {
-    /// Takes in the key of the next row. False when it belongs before the last one.
+    /// Adds the next row's key. Returns false if it is out of order.
     pub(super) fn add_row(&mut self, key: &[u8]) -> bool {
         let last = self.len().checked_sub(1).and_then(|last| self.key(last));
         match last.map(|last| last.cmp(key)) {
@@ -43,7 +44,7 @@ impl KeysInOrder {
         true
     }
 
-    /// How many keys there are.
+    /// Returns the number of distinct keys.
     pub(super) fn len(&self) -> usize {
         self.ends.len()
     }
@@ -56,7 +57,7 @@ impl KeysInOrder {
         self.bytes.get(start..*self.ends.get(number)?)
     }
 
-    /// Notes a key of the document at hand, if a row has it.
+    /// Records a key of the current foreign document, if any row has that key.
     pub(super) fn note(&mut self, key: &[u8]) {
         if self.find(key) {
             self.noted.push(self.at);
@@ -73,12 +74,13 @@ impl KeysInOrder {
         self.key(at) == Some(key)
     }
 
-    /// Whether a row has a key of the document at hand.
+    /// Returns whether the current foreign document matches any row.
     pub(super) fn is_wanted(&self) -> bool {
         !self.noted.is_empty()
     }
 
-    /// The document at hand is at this place of the table. Gives how many keys lead to it.
+    /// Indexes the current foreign document at a table position. Returns its number of matching
+    /// keys.
     pub(super) fn put(&mut self, place: usize) -> usize {
         let count = self.noted.len();
         for number in self.noted.drain(..) {
@@ -91,24 +93,24 @@ impl KeysInOrder {
         count
     }
 
-    /// The document at hand is not kept.
+    /// Discards the keys recorded for the current foreign document.
     pub(super) fn leave_out(&mut self) {
         self.noted.clear();
     }
 
-    /// Where the documents of the next row are.
+    /// Returns the table positions of the next row's matches.
     pub(super) fn of_next_row(&self) -> &[usize] {
         let places = self.rows.get(self.served).and_then(|key| self.places.get(*key));
         places.map(SmallVec::as_slice).unwrap_or_default()
     }
 
-    /// The next row is another one.
+    /// Advances to the next row.
     pub(super) fn pass_row(&mut self) {
         self.served = self.served.saturating_add(1);
     }
 }
 
-/// The first of so many numbers that is not passed; none behind it is.
+/// Binary search: returns the first index in `0..count` for which `is_passed` is false.
 fn first_not(count: usize, is_passed: impl Fn(usize) -> bool) -> usize {
     let (mut from, mut until) = (0, count);
     while from < until {
@@ -130,7 +132,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn each_row_gets_the_documents_with_its_key(
+        fn each_row_gets_documents_with_its_key(
             mut rows in vec(0..60_u8, 1..80),
             documents in vec(vec(0..60_u8, 0..3), 0..80),
             is_sorted in any::<bool>(),
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_comes_too_late_is_not_taken() {
+    fn out_of_order_row_is_rejected() {
         let mut keys = KeysInOrder::default();
         assert!(keys.add_row(b"b") && keys.add_row(b"b") && keys.add_row(b"ba"));
         assert!(!keys.add_row(b"b"));

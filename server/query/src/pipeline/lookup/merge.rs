@@ -1,11 +1,12 @@
-//! Rows that come in the order of what they name, and documents that lie in that of their `_id`s, read side by side.
+//! Streaming merge join for `$lookup`, between rows sorted by the local field and foreign documents
+//! in `_id` order.
 //!
-//! No two documents have the same `_id`, and none has an array there. So to a row belongs the one document that comes
-//! up next, or none: it is given where the engine has it, and nothing is kept of the other collection.
+//! `_id` is unique and never an array, so each row matches either the next foreign document or
+//! none. Matches are emitted straight from the storage engine's buffer, and nothing is cached.
 //!
 //! ```text
-//! rows by what they name     1    2    4    5         to 4 belongs none
-//! documents by their _ids    1    2    3    5    6    3 is wanted by no row
+//! rows by local field     1    2    4    5         4 has no match
+//! documents by _id        1    2    3    5    6    3 matches no row
 //! ```
 
 use super::super::flow::{Output, Stopped};
@@ -22,17 +23,17 @@ use quire_errors::Result;
 use std::cmp::Ordering;
 
 pub(super) struct MergeJoin {
-    /// Gives the documents.
+    /// The cursor over the foreign documents.
     cursor: ForeignCursor,
-    /// How many of them a row named, and how many none did.
+    /// Number of foreign documents that matched a row; `unmatched` counts the rest.
     named: usize,
     strays: usize,
-    /// What is kept of each.
+    /// Selects the needed fields of foreign documents.
     kept: FieldPicker,
     order: ValueOrder,
 }
 
-/// The rows that are merged, and where they go.
+/// The input rows of a merge join and its output.
 pub(super) struct MergedRows<'r> {
     pub(super) join: &'r Join,
     pub(super) waiting: &'r mut GatheredRows,
@@ -40,24 +41,24 @@ pub(super) struct MergedRows<'r> {
     pub(super) output: &'r mut dyn Output,
 }
 
-/// How far a merge has come.
+/// The outcome of one merge join step.
 pub(super) enum MergeProgress {
-    /// It goes on later.
+    /// The merge is suspended and resumes later.
     Stopped(Flow),
-    /// All rows were given that have documents.
+    /// All rows with a match have been emitted.
     Whole(Flow),
-    /// Few of the documents are wanted: the rows that are left find theirs sooner in another way.
+    /// Too few documents in the range match, so another strategy is faster for the remaining rows.
     Scattered,
 }
 
 impl MergeJoin {
-    /// A merge with what the cursor gives in the order of `_id`s, of which these fields are kept.
+    /// Creates a merge join over a cursor in `_id` order, keeping only the fields in `kept`.
     pub(super) fn new(cursor: ForeignCursor, kept: &FieldSet, order: &ValueOrder) -> MergeJoin {
         let (kept, order) = (FieldPicker::new(kept), order.clone());
         MergeJoin { cursor, named: 0, strays: 0, kept, order }
     }
 
-    /// Gives rows with their documents, as far as the turn goes.
+    /// Emits joined rows until the merge ends, the output is full or the time slice expires.
     pub(super) fn run(
         &mut self,
         rows: &mut MergedRows<'_>,
@@ -79,7 +80,7 @@ impl MergeJoin {
         Ok(match (stopped, flow) {
             (Stopped::End, _) if is_over => MergeProgress::Scattered,
             (Stopped::End, _) => {
-                // None of those that are left has a document.
+                // The remaining rows have no match.
                 while rows.waiting.take_first().is_some() {}
                 MergeProgress::Whole(flow)
             }
@@ -90,10 +91,11 @@ impl MergeJoin {
 }
 
 impl MergedRows<'_> {
-    /// Passes the rows that name something before the `_id` of this document. Whether the next one names it.
+    /// Skips rows whose join value is less than this document's `_id`. Returns whether the next row
+    /// matches it.
     fn pass_to(&mut self, found: RawDoc<'_>, order: &ValueOrder) -> bool {
         let Some(id) = found.find("_id") else { return false };
-        // Where all rows have a document it is the next one's, and most name it by the same bytes.
+        // Fast path: the next row usually matches, with a byte-identical value.
         let first = self.waiting.first();
         if first.is_some_and(|first| self.join.has_bytes_of(first.row, id)) {
             return true;
@@ -110,7 +112,7 @@ impl MergedRows<'_> {
         false
     }
 
-    /// Gives the first row with its document, if that is wanted.
+    /// Emits the first row joined with `found`, if that passes the absorbed filter.
     fn give_first(&mut self, found: PipelineRow<'_>, kept: &mut FieldPicker) -> Result<Flow> {
         let Some(first) = self.waiting.take_first() else { return Ok(Flow::End) };
         if let Some(filter) = &self.unwound.filter

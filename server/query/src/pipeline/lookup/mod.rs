@@ -1,24 +1,24 @@
-//! `$lookup`: puts into each document those of another collection that belong to it.
+//! The `$lookup` stage: a left outer join with a foreign collection.
 //!
-//! Documents are gathered, so that one search serves many of them ([`ways`] has the choice between searches):
+//! Input rows are batched so that one foreign query serves many of them. The join strategy is
+//! chosen adaptively:
 //!
 //! ```text
-//! some thousand documents ─► their keys ─┬─ an index has the field: a range, or {$in: keys} ─┬─► table by key
-//!                                        └─ none has, or many came: all documents, once ─────┘       │
-//!               document with theirs ◄─ the inner pipeline, if there is one ◄─ those of one document ◄┘
+//! batch of rows ─► join keys ─┬─ field is indexed: range scan, or {$in: keys} ─┬─► join table
+//!                             └─ no index, or many rows: scan the collection ──┘       │
+//!                  joined row ◄─ sub-pipeline, if any ◄─ matches for one row ◄─────────┘
 //! ```
 //!
-//! Documents that come in the order of their keys, as those of collections that grew side by side, are merged with
-//! the range ([`keys_in_order`]). Where the keys are `_id`s and an `$unwind` follows, not even a table is made
-//! ([`merge`]).
+//! If the input arrives in key order, as is common for collections that grew together, the range
+//! scan is merged with the sorted keys instead of hashed. If the foreign key is also `_id` and an
+//! `$unwind` follows, a streaming merge join needs no table at all.
 //!
-//! Of a table that does not fit into memory the documents lie in a file. A collection of which not even the keys
-//! fit is looked at again for every few thousand documents.
+//! A join table that exceeds its memory limit spills its documents to disk. If even the keys do not
+//! fit, the collection is scanned again for each batch.
 //!
-//! Where nothing of the document leads to others by a key, the inner pipeline runs over the collection
-//! for each of them, or once if it asks for nothing of them. An `$unwind` behind the stage becomes part of it
-//! ([`unwound`]): then documents are passed on as they are found, and of those that are kept no more than is
-//! looked at behind it.
+//! Without a join key, the sub-pipeline runs once per input row, or once in total if it is
+//! uncorrelated. A following `$unwind` is absorbed into the stage, so matches are streamed as they
+//! are found and only the fields needed downstream are retained.
 
 mod join;
 mod joined;
@@ -57,40 +57,40 @@ use table::{JoinTable, TableProgress};
 use unwound::Unwound;
 use ways::JoinWays;
 
-/// So many times as much is gathered where each search looks at all of a collection that cannot be kept.
+/// Batch size multiplier used when each batch scans a collection that is too large to cache.
 const SCAN_FACTOR: usize = 8;
 
-/// So many times as many are gathered where each search leads to one range.
+/// Batch size multiplier used when each batch is served by one range scan.
 const RANGE_FACTOR: usize = 4;
 
 const ARRAY: u8 = 0x04;
 
 struct Running {
     spec: Arc<LookupSpec>,
-    /// The inner pipeline.
+    /// The sub-pipeline.
     stages: Pipeline,
     unwound: Option<Unwound>,
     outer: Variables,
-    /// The documents that others are looked up for together.
+    /// The current batch of input rows.
     waiting: GatheredRows,
     table: Option<JoinTable>,
-    /// The documents that are read beside the rows, if they are.
+    /// The merge join in progress, if any.
     merge: Option<MergeJoin>,
     ways: JoinWays,
-    /// For so many documents others are searched at once.
+    /// Maximum number of input rows served by one join table.
     table_rows: usize,
-    /// The other collection does not fit into memory.
+    /// True once the foreign collection has proved too large to cache.
     is_too_large: bool,
-    /// The inner pipeline over what belongs to the first document, and what came out of it.
+    /// The open sub-pipeline cursor for the first row; `found` collects its results.
     inner: Option<ForeignCursor>,
     found: ArrayBuilder,
-    /// What came out of it for all documents was too much to be kept.
+    /// True if the result of an uncorrelated sub-pipeline was too large to cache.
     is_too_much: bool,
-    /// All that belongs to the first document.
+    /// The matches for the first row of the batch.
     joined: Option<Joined>,
-    /// What is kept of documents.
+    /// Selects the needed fields of input rows.
     kept: FieldPicker,
-    /// What is kept of those that are looked up.
+    /// The needed fields of foreign documents.
     kept_of_others: FieldSet,
     shown: ScratchBuffer,
     memory: StageMemory,
@@ -154,7 +154,7 @@ impl Running {
         }
     }
 
-    /// What the inner pipeline gets for a document alone, and what that takes in memory.
+    /// Evaluates the `let` variables for a row, and returns them with their memory size.
     fn variables_for(&self, row: PipelineRow<'_>) -> Result<Option<(Variables, usize)>> {
         if self.spec.variables.is_empty() {
             return Ok(None);
@@ -165,13 +165,13 @@ impl Running {
         Ok(Some((self.outer.with(values), bytes)))
     }
 
-    /// Gives the documents that were gathered, each with what belongs to it.
+    /// Emits the batched rows with their matches.
     fn give(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
-        // A merge is read to its end, though no row may be left for it.
+        // Drain a merge join's cursor even if no rows remain.
         while !self.waiting.is_empty() || self.merge.is_some() {
             if self.merge.is_none() && !self.join_first(foreign)? {
                 return Ok(Flow::Pause);
@@ -194,7 +194,7 @@ impl Running {
         Ok(Flow::More)
     }
 
-    /// Gives the documents beside which those are read that belong to them.
+    /// Emits rows through the merge join.
     fn give_merged(
         &mut self,
         output: &mut dyn Output,
@@ -203,7 +203,7 @@ impl Running {
         let (Some(merge), Some(unwound), Some(join)) =
             (&mut self.merge, &mut self.unwound, &self.spec.join)
         else {
-            return Err(CommandError::internal("there is nothing to merge"));
+            return Err(CommandError::internal("$lookup has no merge join in progress"));
         };
         let mut rows = MergedRows { join, waiting: &mut self.waiting, unwound, output };
         let flow = match merge.run(&mut rows, foreign)? {
@@ -222,7 +222,7 @@ impl Running {
         Ok(flow)
     }
 
-    /// Gives the first document, and says whether it is done with.
+    /// Emits the first row, and returns whether all of its output has been emitted.
     fn give_first(
         &mut self,
         output: &mut dyn Output,
@@ -238,7 +238,7 @@ impl Running {
             }
             (Some(unwound), _) => unwound.give(row, joined, self.table.as_ref(), output),
             (None, Joined::InTable(_) | Joined::Coming(_)) => {
-                Err(CommandError::internal("no array was made"))
+                Err(CommandError::internal("$lookup matches were not collected into an array"))
             }
             (None, Joined::Array(joined)) => {
                 let value = Some((ARRAY, joined.as_bytes()));
@@ -248,7 +248,7 @@ impl Running {
         }
     }
 
-    /// The first document was given: what was kept for it goes.
+    /// Removes the first row after it has been emitted, and releases its matches.
     fn forget_first(&mut self) {
         self.waiting.take_first();
         if self.spec.finds_for_each() || matches!(self.joined, Some(Joined::Coming(_))) {
@@ -260,7 +260,7 @@ impl Running {
         }
     }
 
-    /// Finds what belongs to the first document; false when the turn ended before that.
+    /// Finds the matches for the first row. Returns false if the time slice expired first.
     fn join_first(&mut self, foreign: &mut dyn ForeignCollections) -> Result<bool> {
         if self.joined.is_some() {
             return Ok(true);
@@ -309,20 +309,20 @@ impl Running {
         self.read_inner(foreign)
     }
 
-    /// Where what belongs to the first document is, if the table tells that by its turn and it is given as it is
-    /// there.
+    /// Returns the table positions of the first row's matches, if they are known from row order
+    /// alone and can be emitted unchanged.
     fn known_places(&self) -> Option<TablePlaces> {
         let is_given_so = self.unwound.is_some() && self.spec.stages.is_empty();
         self.table.as_ref().filter(|_| is_given_so)?.of_next_row()
     }
 
-    /// Whether documents are given as they come out of the inner pipeline. What is the same for all documents is
-    /// rather kept, unless it is too much.
+    /// Returns whether sub-pipeline results are streamed rather than collected. An uncorrelated
+    /// result is cached instead, unless it is too large.
     fn passes_on(&self) -> bool {
         self.unwound.is_some() && (self.spec.finds_for_each() || self.is_too_much)
     }
 
-    /// Runs the inner pipeline for the first document to its end, or to that of the turn.
+    /// Runs the sub-pipeline for the first row. Returns false if the time slice expired first.
     fn read_inner(&mut self, foreign: &mut dyn ForeignCollections) -> Result<bool> {
         let Some(cursor) = &self.inner else { return Ok(true) };
         let (found, memory) = (&mut self.found, &mut self.memory);
@@ -355,8 +355,8 @@ impl Running {
         Ok(true)
     }
 
-    /// What belongs to the first document by its keys, in the order of the other collection; nothing
-    /// when the turn ended before it was found.
+    /// Finds the first row's matches by join key, in foreign collection order. Returns `None` if
+    /// the time slice expired first.
     fn matching(&mut self, foreign: &mut dyn ForeignCollections) -> Result<Option<Matching>> {
         let spec = self.spec.clone();
         let (Some(join), Some(first)) = (&spec.join, self.waiting.first()) else {
@@ -366,14 +366,15 @@ impl Running {
             return Ok(Some(Matching::Unknown));
         };
         if self.stages.asks_index() {
-            // The documents alone, without their collection, could not tell.
+            // The sub-pipeline needs an index, so it must run on the collection rather than on
+            // cached documents.
             return self.search_for_first(join).map(Some);
         }
         let full = match self.fill_table(join, foreign)? {
             TableProgress::Whole => {
                 let Some(table) = &self.table else { return Ok(None) };
                 let places = table.matching(&keys);
-                // They can be given one by one.
+                // The matches can be streamed from the table one at a time.
                 if self.unwound.is_some() && spec.stages.is_empty() {
                     return Ok(Some(Matching::InTable(places)));
                 }
@@ -385,16 +386,16 @@ impl Running {
             TableProgress::Merged => return Ok(Some(Matching::Merged)),
             TableProgress::Paused => return Ok(None),
             TableProgress::Full(full) => full,
-            TableProgress::Scattered => return Err(CommandError::internal("a range was kept")),
+            TableProgress::Scattered => return Err(CommandError::internal("$lookup did not abandon a sparse range scan")),
         };
-        // Of what is too much to be kept, the inner pipeline may make less.
+        // The matches are too large to hold, but the sub-pipeline may reduce them.
         match spec.stages.is_empty() {
             true => Err(self.refuse(full)),
             false => self.search_for_first(join).map(Some),
         }
     }
 
-    /// The stages that find what belongs to the first document alone.
+    /// Builds the foreign query for the first row alone.
     fn search_for_first(&self, join: &Join) -> Result<Matching> {
         let constants = &self.spec.constants;
         let first = self.waiting.first().map(|first| (first.row, first.variables));

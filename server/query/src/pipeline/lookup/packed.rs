@@ -1,8 +1,8 @@
-//! Documents side by side in memory, many of them in one piece of it.
+//! An arena that stores documents contiguously in large chunks.
 
 use quire_bson::RawDoc;
 
-/// How long pieces are, the first and the longest. A document that is longer has one of its own.
+/// Size of the first chunk. Chunks double up to `CHUNK_BYTES_MAX`; a larger document gets its own.
 const PIECE_BYTES_MIN: usize = 4 << 10;
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
@@ -34,7 +34,7 @@ impl PackedDocuments {
         }
     }
 
-    /// The document that came as this one, counted from zero.
+    /// Returns the document with the given insertion index.
     pub(super) fn get(&self, number: usize) -> Option<RawDoc<'_>> {
         let DocumentStart { piece, at } = *self.starts.get(number)?;
         let bytes = self.pieces.get(piece)?.get(at..)?;
@@ -53,7 +53,7 @@ mod tests {
     use quire_bson::{DocBuf, doc};
 
     #[test]
-    fn short_and_long_documents_come_back_as_they_went_in() {
+    fn documents_of_all_sizes_round_trip() {
         let lengths = [0, 10, 5000, 3, PIECE_BYTES_MAX + 1, 7].into_iter().cycle().take(60);
         let documents: Vec<DocBuf> =
             lengths.map(|length| DocBuf::from(&doc! { "pad": "x".repeat(length) })).collect();

@@ -1,4 +1,4 @@
-//! What a client writes as a `$lookup`.
+//! Parsing of the `$lookup` stage.
 
 use super::join::{Join, Local};
 use super::spec::{LookupSpec, LookupStage};
@@ -85,7 +85,7 @@ fn path(text: &str) -> Result<FieldPath> {
     Ok(FieldPath::new(text))
 }
 
-/// The names and values of `let`.
+/// Parses `let` into variable names and expressions.
 fn read_variables(
     variables: RawDoc<'_>,
     constants: &Arc<Constants>,
@@ -99,8 +99,8 @@ fn read_variables(
     Ok(read.into_iter().unzip())
 }
 
-/// What the first `$match` says a field must equal, `{$expr: {$eq: ["$field", "$$variable"]}}`: by that an
-/// index leads to few documents, at all of which the `$match` looks again.
+/// Derives a join key from a leading `$match` with `{$expr: {$eq: ["$field", "$$variable"]}}`, so
+/// that an index can narrow the candidates. The `$match` still rechecks them.
 fn equality(stages: RawDoc<'_>, constants: &Constants) -> Option<Join> {
     let first = stages.nth(0)?.value().as_document()?;
     let expression = first.get("$match")?.as_document()?.get("$expr")?;
@@ -111,7 +111,7 @@ fn equality(stages: RawDoc<'_>, constants: &Constants) -> Option<Join> {
     Some(Join { foreign: FieldPath::new(field), local })
 }
 
-/// A field and a variable that must be equal.
+/// Finds an `$eq` between a field and a variable, looking inside `$and`.
 fn compared(expression: RawValue<'_>) -> Option<(&str, &str)> {
     let operator = expression.as_document()?.nth(0)?;
     let operands = operator.value().as_array()?;

@@ -1,42 +1,42 @@
-//! Where documents of another collection are in a table, by the keys under which rows find them.
+//! The index of a `$lookup` join table, which maps join keys to document positions.
 
 use super::super::value_search::JoinKey;
 use super::keys_in_order::KeysInOrder;
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
-/// What an entry takes in memory beside the bytes of its key.
+/// Estimated memory overhead per entry, excluding the key bytes.
 pub(super) const ENTRY_BYTES: usize = 64;
 
-/// Places of documents in a table.
+/// Positions of documents in a join table.
 pub(super) type TablePlaces = SmallVec<[usize; 8]>;
 
-/// Places of documents by their keys.
+/// Document positions by join key.
 pub(super) type DocumentsByKey = HashMap<JoinKey, SmallVec<[usize; 2]>>;
 
 pub(super) enum PlacesByKey {
     Hashed {
         by_key: DocumentsByKey,
-        /// There are no other keys than these.
+        /// True if the key set is fixed, so other keys are ignored.
         is_closed: bool,
-        /// The keys of the document at hand.
+        /// The keys of the current foreign document.
         noted: Vec<JoinKey>,
     },
     InOrder(KeysInOrder),
 }
 
 impl PlacesByKey {
-    /// For whatever keys documents have.
+    /// Creates an index that accepts any key.
     pub(super) fn of_all() -> PlacesByKey {
         PlacesByKey::Hashed { by_key: DocumentsByKey::new(), is_closed: false, noted: Vec::new() }
     }
 
-    /// For documents that have one of these keys.
+    /// Creates an index restricted to the given keys.
     pub(super) fn only(by_key: DocumentsByKey) -> PlacesByKey {
         PlacesByKey::Hashed { by_key, is_closed: true, noted: Vec::new() }
     }
 
-    /// Notes a key of the document at hand, if it is one of those that there are.
+    /// Records a key of the current foreign document, if the index accepts it.
     pub(super) fn note(&mut self, key: &[u8]) {
         match self {
             PlacesByKey::Hashed { by_key, is_closed, noted } => {
@@ -48,7 +48,7 @@ impl PlacesByKey {
         }
     }
 
-    /// Whether a key of the document at hand was noted.
+    /// Returns whether any key of the current foreign document was recorded.
     pub(super) fn has_noted(&self) -> bool {
         match self {
             PlacesByKey::Hashed { noted, .. } => !noted.is_empty(),
@@ -56,7 +56,8 @@ impl PlacesByKey {
         }
     }
 
-    /// The document at hand is at this place. Gives what its keys take in memory.
+    /// Indexes the current foreign document at a table position. Returns the memory used by its
+    /// keys.
     pub(super) fn put(&mut self, place: usize) -> usize {
         match self {
             PlacesByKey::Hashed { by_key, noted, .. } => {
@@ -74,7 +75,7 @@ impl PlacesByKey {
         }
     }
 
-    /// The document at hand is not kept.
+    /// Discards the keys recorded for the current foreign document.
     pub(super) fn leave_out(&mut self) {
         match self {
             PlacesByKey::Hashed { noted, .. } => noted.clear(),
@@ -82,7 +83,7 @@ impl PlacesByKey {
         }
     }
 
-    /// Where the documents of the next row are, where that is known without its keys.
+    /// Returns the positions of the next row's matches, if they are known from row order alone.
     pub(super) fn of_next_row(&self) -> Option<TablePlaces> {
         match self {
             PlacesByKey::Hashed { .. } => None,
@@ -90,15 +91,15 @@ impl PlacesByKey {
         }
     }
 
-    /// The next row is another one.
+    /// Advances to the next row.
     pub(super) fn pass_row(&mut self) {
         if let PlacesByKey::InOrder(keys) = self {
             keys.pass_row();
         }
     }
 
-    /// Where the documents are that have one of the keys of the next row, each once, in the order in which they
-    /// were found.
+    /// Returns the deduplicated positions of the documents that match any of the next row's `keys`,
+    /// in insertion order.
     pub(super) fn of_row(&self, keys: &[JoinKey]) -> TablePlaces {
         let PlacesByKey::Hashed { by_key, .. } = self else {
             return self.of_next_row().unwrap_or_default();

@@ -1,14 +1,15 @@
-//! Values between which a filter can name all others, and where each of them is.
+//! The value types for which `$lookup` can use a range scan.
 
 use quire_bson::{RawElement, RawValue};
 
-/// The types of whole numbers, object ids and dates.
+/// BSON type tags.
 const INT32: u8 = 0x10;
 const INT64: u8 = 0x12;
 const OBJECT_ID: u8 = 0x07;
 const DATE: u8 = 0x09;
 
-/// Values that a filter compares with each other, and indexes have side by side.
+/// A type bracket: values that a range filter compares with each other and that are adjacent in an
+/// index.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RangeKind {
     Number,
@@ -21,7 +22,7 @@ impl RangeKind {
     pub(super) fn of(value: RawValue<'_>) -> Option<RangeKind> {
         match value {
             RawValue::Int32(_) | RawValue::Int64(_) => Some(RangeKind::Number),
-            // What is no number lies in no range of them.
+            // NaN is outside every numeric range.
             RawValue::Double(number) if !number.is_nan() => Some(RangeKind::Number),
             RawValue::String(_) => Some(RangeKind::String),
             RawValue::ObjectId(_) => Some(RangeKind::ObjectId),
@@ -31,8 +32,8 @@ impl RangeKind {
     }
 }
 
-/// Where a value is among those of its kind, read from its bytes. Most documents are named by values of which these
-/// tell it.
+/// An order-preserving integer read directly from the bytes of an integer, date or ObjectId, which
+/// are the most common join keys.
 #[derive(Clone, Copy)]
 pub(super) struct RangePlace {
     pub(super) kind: RangeKind,

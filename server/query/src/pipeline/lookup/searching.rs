@@ -1,4 +1,4 @@
-//! The searches that fill the table of what belongs to the documents at hand.
+//! The foreign queries that fill the `$lookup` join table for the current batch.
 
 use super::join::{Join, JoinRange, KeySearch};
 use super::merge::MergeJoin;
@@ -11,8 +11,8 @@ use crate::pipeline::parsed::Pipeline;
 use quire_errors::Result;
 
 impl Running {
-    /// Reads what belongs to the first documents into a table. Full it is when what belongs to one of them
-    /// is too much.
+    /// Reads the matches for the leading rows into the join table. Returns `Full` if the matches
+    /// for a single row do not fit.
     pub(super) fn fill_table(
         &mut self,
         join: &Join,
@@ -45,7 +45,7 @@ impl Running {
             if !matches!(progress, TableProgress::Full(_)) {
                 return Ok(progress);
             }
-            // It is begun again with less.
+            // Retry with a smaller table.
             match self.table.take() {
                 Some(table) if table.is_of_all() => {
                     self.is_too_large = true;
@@ -57,7 +57,8 @@ impl Running {
         }
     }
 
-    /// Begins to read what belongs to the first documents. `None` when no table is made of it.
+    /// Chooses a join strategy for the leading rows and opens its query. Returns `None` if a merge
+    /// join was started instead of a table.
     fn open_table(
         &mut self,
         join: &Join,
@@ -74,7 +75,8 @@ impl Running {
             let rows = self.waiting.iter().take(rows);
             rows.map(|waiting| (waiting.row, waiting.variables))
         };
-        // The filter is not searched by: its index could lead to far more than the keys do.
+        // Do not push the filter into the query: its index could be far less selective than the
+        // join keys.
         let filter = self.unwound.as_ref().and_then(|unwound| unwound.filter.clone());
         let filter = filter.filter(|_| spec.stages.is_empty());
         let wanted = self.wanted_of_others(join, filter.as_deref());
@@ -98,16 +100,17 @@ impl Running {
             let table = JoinTable::of_rows(cursor, rows, constants).with_filter(filter);
             return Ok(Some(table.keeping(&self.kept_of_others)));
         }
-        // All would be looked at for each search, or costs less than further ones: it is kept instead.
+        // Cache the whole collection, because each query would scan it anyway or further lookups
+        // would cost more.
         foreign.close(cursor);
         let wanted = if spec.stages.is_empty() { self.stages.clone() } else { Pipeline::default() };
         let table = JoinTable::of_all(self.open(wanted, foreign)?, constants);
         Ok(Some(table.keeping(&self.kept_of_others)))
     }
 
-    /// Begins to read the documents beside the rows, if each row names one `_id` and they come in the order of these.
-    /// False if they do not. Who wants rows without documents too would have to be given several of them while one
-    /// document waits.
+    /// Starts a merge join if the foreign field is `_id` and the rows have strictly ascending join
+    /// values. Returns false otherwise. `preserveNullAndEmptyArrays` is excluded, since it could
+    /// require emitting several rows for one foreign document.
     fn begin_merge(&mut self, join: &Join, foreign: &mut dyn ForeignCollections) -> Result<bool> {
         let is_given_so = self.unwound.as_ref().is_some_and(|unwound| !unwound.unwind.preserve);
         let is_by_id = join.foreign.as_str() == "_id" && self.ways.may_merge();
@@ -130,8 +133,8 @@ impl Running {
         Ok(true)
     }
 
-    /// What is looked at of the documents that are found, so that an index may tell it. It does not tell in what
-    /// order they have several fields.
+    /// Returns the needed foreign fields, so that the query can be covered by an index. Returns
+    /// `None` for several fields besides `_id`, since an index does not record their order.
     fn wanted_of_others(&self, join: &Join, filter: Option<&Filter>) -> Option<FieldSet> {
         let FieldSet::Of(kept) = &self.kept_of_others else { return None };
         if kept.iter().filter(|name| ***name != *"_id").count() > 1 {
@@ -143,13 +146,13 @@ impl Running {
         Some(wanted)
     }
 
-    /// Begins to read what stages find in the other collection.
+    /// Opens a cursor that runs `stages` on the foreign collection.
     fn open(
         &self,
         stages: Pipeline,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<ForeignCursor> {
-        // Views have stages of their own, whose variables get the slots behind these.
+        // Pass the variables along, because a view's own variables use the slots after them.
         let variables = self.waiting.first().map_or(&self.outer, |first| first.variables);
         let pipeline = self.spec.source.clone().then(stages).with_variables(variables.clone());
         let constants = &self.spec.constants;

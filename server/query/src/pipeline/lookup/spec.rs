@@ -1,4 +1,5 @@
-//! A parsed `$lookup`, and what the optimiser makes of it with the stages behind it.
+//! The definition of a parsed `$lookup` and its optimisations: absorbing `$unwind` and `$match`,
+//! and pruning fields.
 
 use super::super::flow::Stage;
 use super::super::foreign::ForeignSource;
@@ -17,19 +18,19 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// What a client wrote.
+/// The parsed options of a `$lookup`.
 #[derive(Debug)]
 pub(super) struct LookupSpec {
-    /// The other collection; nothing where the inner pipeline has documents of its own.
+    /// The foreign collection, or `None` if the sub-pipeline has its own source.
     pub(super) from: Option<String>,
-    /// The path at which the documents are put.
+    /// The `as` path.
     pub(super) into: Vec<String>,
     pub(super) join: Option<Join>,
-    /// The variables that the inner pipeline gets, in the order of their slots.
+    /// The `let` expressions, in slot order.
     pub(super) variables: Vec<Expression>,
-    /// Whether the inner pipeline asks for one of them.
+    /// True if the sub-pipeline references a `let` variable.
     pub(super) is_correlated: bool,
-    /// The source with which the inner pipeline begins, if it has one, and its stages.
+    /// The sub-pipeline's own source stage, if any.
     pub(super) source: Pipeline,
     pub(super) stages: Pipeline,
     pub(super) constants: Arc<Constants>,
@@ -49,18 +50,18 @@ impl LookupSpec {
 #[derive(Debug)]
 pub(super) struct LookupStage {
     pub(super) spec: Arc<LookupSpec>,
-    /// The inner pipeline, with the filter that stood behind the stage.
+    /// The sub-pipeline, including any absorbed `$match`.
     pub(super) stages: Pipeline,
-    /// The `$unwind` behind the stage.
+    /// The absorbed `$unwind`, if any.
     pub(super) unwound: Option<Unwound>,
-    /// The fields that are kept of a document while others are looked up for it.
+    /// The input fields to retain while a row waits in the batch.
     pub(super) kept: FieldSet,
-    /// The fields of those others that the inner pipeline looks at, or where there is none whoever gets them.
+    /// The foreign fields needed by the sub-pipeline or, without one, by later stages.
     pub(super) kept_of_others: FieldSet,
 }
 
 impl LookupStage {
-    /// A stage behind which everything is looked at, as far as is known.
+    /// Creates a stage that assumes later stages need all fields.
     pub(super) fn new(
         spec: Arc<LookupSpec>,
         stages: Pipeline,
@@ -73,7 +74,7 @@ impl LookupStage {
         LookupStage { spec, stages, unwound, kept: FieldSet::ALL, kept_of_others }
     }
 
-    /// The paths at which it puts something.
+    /// Returns the paths that the stage writes.
     fn written(&self) -> impl Iterator<Item = &Vec<String>> {
         let index = self.unwound.as_ref().and_then(|unwound| unwound.unwind.index.as_ref());
         [Some(&self.spec.into), index].into_iter().flatten()
@@ -114,8 +115,8 @@ impl Definition for LookupStage {
         })
     }
 
-    /// What is asked of the documents that are found can be asked when they are searched, unless it is told
-    /// how many there were.
+    /// Absorbs predicates on the unwound field into the foreign query, unless
+    /// `preserveNullAndEmptyArrays` or `includeArrayIndex` would expose the difference.
     fn with_conditions(&self, conditions: Vec<Filter>) -> Result<AskingStage> {
         let is_told = |unwind: &Unwind| unwind.preserve || unwind.index.is_some();
         let Some(unwound) = self.unwound.as_ref().filter(|it| !is_told(&it.unwind)) else {
@@ -148,7 +149,7 @@ impl Definition for LookupStage {
     }
 
     fn keeping(&self, wanted: &WantedFields, behind: &[StageSpec]) -> Option<Arc<dyn Definition>> {
-        // Below another field there may be more than what is put there.
+        // A nested `as` path replaces only part of its top-level field.
         let replaced = self.written().filter(|path| path.len() == 1).flatten();
         let replaces = FieldSet::of(replaced.map(String::as_str));
         let mut kept = wanted.kept_beside(&self.writes(), &replaces);

@@ -1,6 +1,7 @@
-//! Documents of another collection by the keys under which rows find them.
+//! The join table of `$lookup`: foreign documents indexed by join key.
 //!
-//! Where the documents are too much for the memory they lie in a file, and their keys alone stay.
+//! If the documents exceed the memory limit, they are spilled to disk and only the keys stay in
+//! memory.
 
 use super::super::flow::Stopped;
 use super::super::foreign::{ForeignCollections, ForeignCursor, ForeignSize};
@@ -22,31 +23,33 @@ use quire_errors::Result;
 use quire_memory::SpillingStage;
 use std::sync::Arc;
 
-/// A range is given up when it has more documents that no row wants than this, and than twice those that one does.
+/// A range scan is abandoned once its unmatched documents exceed both this number and twice the
+/// matched ones.
 const STRAYS_MIN: usize = 64;
 
-/// Whether most of what lies between the keys of rows is wanted by none of them.
+/// Returns whether a range scan has read too many documents that match no row.
 pub(super) fn is_scattered(strays: usize, wanted: usize) -> bool {
     strays > STRAYS_MIN.max(wanted.saturating_mul(2))
 }
 
-/// Documents by their keys, while they are read and after.
+/// Foreign documents indexed by join key, loaded incrementally from a cursor.
 pub(super) struct JoinTable {
-    /// Until all are read.
+    /// The source cursor; `None` once loading is complete.
     cursor: Option<ForeignCursor>,
-    /// Lets only some of them in.
+    /// An optional filter on the documents to store.
     filter: Option<Arc<Filter>>,
-    /// What is kept of each.
+    /// Selects the fields to store.
     kept: FieldPicker,
-    /// The next rows whose documents it has; those of all rows when it has the whole collection.
+    /// Number of remaining input rows that the table serves, or `None` if it holds the whole
+    /// collection.
     rows: Option<usize>,
     documents: JoinedDocuments,
-    /// How many there are.
+    /// Number of stored documents.
     count: usize,
     by_key: PlacesByKey,
-    /// Where keys are written.
+    /// Scratch buffer for encoding keys.
     key: Vec<u8>,
-    /// Of a range of keys, how many documents have none that a row has.
+    /// For a range scan, the number of documents that matched no row.
     strays: Option<usize>,
     order: ValueOrder,
     memory: StageMemory,
@@ -58,20 +61,20 @@ enum JoinedDocuments {
     OnDisk(SpilledRows),
 }
 
-/// How far a table has come.
+/// The outcome of loading a join table.
 pub(super) enum TableProgress {
     Whole,
-    /// The turn ended.
+    /// The time slice expired.
     Paused,
     Full(Full),
-    /// Most of the range is wanted by no row.
+    /// Most documents in the scanned range match no row.
     Scattered,
-    /// There is none: the documents are read beside the rows.
+    /// A merge join is used instead of a table.
     Merged,
 }
 
 impl JoinTable {
-    /// A table of what belongs to the next rows, which the cursor gives.
+    /// Creates a table for the next `rows` input rows, from a cursor over their matches.
     pub(super) fn of_rows(cursor: ForeignCursor, rows: usize, constants: &Constants) -> JoinTable {
         JoinTable {
             cursor: Some(cursor),
@@ -89,7 +92,7 @@ impl JoinTable {
         }
     }
 
-    /// The same, where the cursor gives all that lies between their keys.
+    /// Creates a table for the next `rows` input rows, from a cursor over their whole key range.
     pub(super) fn of_range(
         cursor: ForeignCursor,
         rows: usize,
@@ -99,22 +102,23 @@ impl JoinTable {
         JoinTable { by_key, strays: Some(0), ..JoinTable::of_rows(cursor, rows, constants) }
     }
 
-    /// A table of all documents of the other collection.
+    /// Creates a table of the whole foreign collection.
     pub(super) fn of_all(cursor: ForeignCursor, constants: &Constants) -> JoinTable {
         JoinTable { rows: None, ..JoinTable::of_rows(cursor, 0, constants) }
     }
 
-    /// The same with only those documents that a filter wants.
+    /// Restricts the table to documents that match `filter`.
     pub(super) fn with_filter(self, filter: Option<Arc<Filter>>) -> JoinTable {
         JoinTable { filter, ..self }
     }
 
-    /// The same with no more of each document than these fields.
+    /// Restricts stored documents to `fields`.
     pub(super) fn keeping(self, fields: &FieldSet) -> JoinTable {
         JoinTable { kept: FieldPicker::new(fields), ..self }
     }
 
-    /// How much it has in memory, where that is less than the documents are.
+    /// Returns the table's in-memory size, if field pruning made it smaller than the source
+    /// documents.
     pub(super) fn kept_size(&self) -> Option<ForeignSize> {
         let is_in_memory = matches!(self.documents, JoinedDocuments::InMemory(_));
         let is_less = is_in_memory && !self.kept.picks_all() && self.count > 0;
@@ -138,14 +142,14 @@ impl JoinTable {
         self.memory.used()
     }
 
-    /// A row was given; true when the table is of no more use.
+    /// Records that a row was emitted. Returns true if the table has served all of its rows.
     pub(super) fn served_one(&mut self) -> bool {
         self.rows = self.rows.map(|rows| rows.saturating_sub(1));
         self.by_key.pass_row();
         self.rows == Some(0)
     }
 
-    /// Reads the documents that are missing, as far as the turn goes.
+    /// Loads documents until the cursor is exhausted or the time slice expires.
     pub(super) fn read(
         &mut self,
         join: &Join,
@@ -173,7 +177,7 @@ impl JoinTable {
         })
     }
 
-    /// Takes in a document, if it is wanted. Says why when it is no use to go on.
+    /// Stores a document if it is needed. Returns a reason if loading should be abandoned.
     fn add(&mut self, join: &Join, row: PipelineRow<'_>) -> Result<Option<TableProgress>> {
         let by_key = &mut self.by_key;
         join.foreign_keys(row.doc, &self.order, &mut self.key, &mut |key| by_key.note(key));
@@ -209,7 +213,8 @@ impl JoinTable {
         }
     }
 
-    /// Puts the documents into a file. Says when that is not possible, or was done before.
+    /// Spills the documents to disk. Returns `full` if disk use is not allowed or they are already
+    /// spilled.
     fn make_room(&mut self, full: Full) -> Result<Option<Full>> {
         let (JoinedDocuments::InMemory(documents), DiskUse::Allowed(store)) =
             (&mut self.documents, &self.disk)
@@ -228,17 +233,19 @@ impl JoinTable {
         Ok(None)
     }
 
-    /// Where the documents are that belong to the next row, which has these keys.
+    /// Returns the positions of the matches for the next row, which has these keys.
     pub(super) fn matching(&self, keys: &[JoinKey]) -> TablePlaces {
         self.by_key.of_row(keys)
     }
 
-    /// The same where all are read and nobody has to look at the row.
+    /// Returns the positions of the next row's matches, if loading is complete and row order alone
+    /// determines them.
     pub(super) fn of_next_row(&self) -> Option<TablePlaces> {
         if self.cursor.is_none() { self.by_key.of_next_row() } else { None }
     }
 
-    /// The documents at these places as an array. `None` when they are too much for the memory.
+    /// Collects the documents at these positions into an array. Returns `None` if they exceed the
+    /// memory limit.
     pub(super) fn gathered(&self, places: &[usize]) -> Result<Option<DocBuf>> {
         if let JoinedDocuments::OnDisk(rows) = &self.documents {
             let bytes = places.iter().fold(0, |sum: u64, at| sum.saturating_add(rows.len_of(*at)));
@@ -253,7 +260,7 @@ impl JoinTable {
         Ok(Some(gathered.finish()))
     }
 
-    /// Shows the document at a place.
+    /// Visits the document at a table position.
     pub(super) fn show(&self, place: usize, look: &mut dyn FnMut(RawDoc<'_>)) -> Result<()> {
         match &self.documents {
             JoinedDocuments::InMemory(documents) => {

@@ -1,5 +1,5 @@
-//! A `$lookup` with the `$unwind` behind it: what is found is given document by document, and the array of
-//! them never made.
+//! A `$lookup` that has absorbed the following `$unwind`: matches are emitted one at a time without
+//! building an array.
 
 use super::super::flow::{Output, Stopped};
 use super::super::foreign::{ForeignCollections, ForeignCursor};
@@ -18,9 +18,9 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(super) struct Unwound {
     pub(super) unwind: Unwind,
-    /// Which of the documents that are found are wanted.
+    /// The absorbed filter on foreign documents.
     pub(super) filter: Option<Arc<Filter>>,
-    /// How many documents were given with the row at hand.
+    /// Number of matches already emitted for the current row.
     given: usize,
     shown: ScratchBuffer,
     with_index: ScratchBuffer,
@@ -37,8 +37,8 @@ impl Unwound {
         }
     }
 
-    /// Gives a row with each of the documents that belong to it, and goes on where it stopped. Also says
-    /// whether that was all.
+    /// Emits a row once per match, resuming where the last call stopped. Also returns whether the
+    /// row is finished.
     pub(super) fn give(
         &mut self,
         row: PipelineRow<'_>,
@@ -55,7 +55,7 @@ impl Unwound {
         self.end(row, output)
     }
 
-    /// Gives a row with the only document that belongs to it, of which these fields are kept.
+    /// Emits a row with its single match, keeping only the fields that `kept` selects.
     pub(super) fn give_only(
         &mut self,
         row: PipelineRow<'_>,
@@ -66,7 +66,7 @@ impl Unwound {
         self.join(row, document, Some(kept), 0, output)
     }
 
-    /// Gives a row with documents that are only being found.
+    /// Emits a row once per match streamed from `cursor`. Also returns whether the row is finished.
     pub(super) fn pass_on(
         &mut self,
         row: PipelineRow<'_>,
@@ -118,7 +118,7 @@ impl Unwound {
         }
     }
 
-    /// No more belong to the row, which may be wanted without any.
+    /// Finishes a row. With `preserveNullAndEmptyArrays`, a row without matches is emitted once.
     fn end(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<(Flow, bool)> {
         let found = std::mem::take(&mut self.given);
         if found > 0 || !self.unwind.preserve {

@@ -1,51 +1,52 @@
-//! Which way to the documents of the other collection costs least.
+//! Adaptive choice of the `$lookup` join strategy.
 //!
-//! | the keys of the rows | what is read |
+//! | join keys | strategy |
 //! |---|---|
-//! | lie close together, as in collections that grew side by side | all from the first to the last of them; beside the rows if these come in the order of the `_id`s that they name ([`super::merge`]) |
-//! | lie anywhere | what an index has for each |
-//! | were so many by now that all documents had cost no more | the whole collection, once, if what is kept of it fits into memory |
+//! | dense, as in collections that grew together | one range scan; a merge join if the rows are sorted by the `_id` they reference |
+//! | sparse | an index lookup per key |
+//! | so many that a full scan would have been cheaper | a hash join with the whole collection, if it fits in memory |
 
 use super::super::foreign::ForeignSize;
 use super::super::memory::STAGE_BYTES_MAX;
 use super::places::ENTRY_BYTES;
 use quire_errors::Result;
 
-/// In the time in which an index leads to the documents of a key, so many are read one after the other.
+/// Cost of one index lookup, in sequentially scanned documents.
 const DOCUMENTS_FOR_KEY: u64 = 16;
 
-/// When keys lay apart so many times in a row, no more searches are left out for that than before.
+/// Maximum exponent of the backoff after consecutive sparse range scans.
 const SCATTERED_MAX: u32 = 6;
 
-/// What the searches of a run have shown so far.
+/// Statistics from earlier batches that guide the choice of join strategy.
 #[derive(Default)]
 pub(super) struct JoinWays {
-    /// For how many keys an index was searched.
+    /// Number of keys looked up in an index so far.
     searched: u64,
-    /// How many times in a row keys lay apart that were taken for a range.
+    /// Number of consecutive range scans that proved sparse.
     scattered: u32,
-    /// How many searches are left that are none for a range.
+    /// Number of batches to go before a range scan is tried again.
     pause: u32,
-    /// Documents do not come in the order of their `_id`s.
+    /// True if the foreign documents are not returned in `_id` order.
     has_no_order: bool,
-    /// What was kept of some documents, where that is less than they are.
+    /// The size of the last join table whose documents were pruned to the needed fields.
     kept: Option<ForeignSize>,
 }
 
 impl JoinWays {
-    /// Whether the next keys may lie close together.
+    /// Returns whether to try a range scan for the next batch, and counts down the backoff.
     pub(super) fn tries_range(&mut self) -> bool {
         let tries = self.pause == 0;
         self.pause = self.pause.saturating_sub(1);
         tries
     }
 
-    /// Whether documents may be read beside the rows that name their `_id`s.
+    /// Returns whether a merge join on `_id` is still possible.
     pub(super) fn may_merge(&self) -> bool {
         !self.has_no_order
     }
 
-    /// Documents are stored in another order, or are made by a view.
+    /// Rules out merge joins, because the documents are stored in another order or come from a
+    /// view.
     pub(super) fn found_no_merge(&mut self) {
         self.has_no_order = true;
     }
@@ -54,18 +55,18 @@ impl JoinWays {
         self.scattered = 0;
     }
 
-    /// Much lay between keys that nobody wanted.
+    /// Records a sparse range scan and backs off exponentially.
     pub(super) fn found_scattered(&mut self) {
         self.scattered = (self.scattered + 1).min(SCATTERED_MAX);
         self.pause = 1 << self.scattered;
     }
 
-    /// So much a table has held, of whose documents less is kept than they are.
+    /// Records the size of a join table with pruned documents.
     pub(super) fn note_kept(&mut self, size: Option<ForeignSize>) {
         self.kept = size.or(self.kept);
     }
 
-    /// Whether to read all documents rather than to search an index for so many more keys.
+    /// Returns whether loading the whole collection is cheaper than looking up `keys` more keys.
     pub(super) fn reads_all(
         &mut self,
         keys: usize,
@@ -77,7 +78,8 @@ impl JoinWays {
             return Ok(false);
         }
         let Some(ForeignSize { documents, bytes }) = size()? else { return Ok(false) };
-        // From a file a document comes no sooner than by an index.
+        // Require the table to fit in memory: reading from a spill file is no faster than an index
+        // lookup.
         let held = match self.kept {
             Some(kept) => documents.saturating_mul(kept.bytes.div_ceil(kept.documents.max(1))),
             None => bytes.saturating_add(documents.saturating_mul(ENTRY_BYTES as u64)),

@@ -1,12 +1,13 @@
-//! The fields that anybody looks at behind a stage.
+//! Field dependency analysis: which fields later stages read.
 
 use crate::document::field_set::FieldSet;
 use crate::pipeline::stage::{StageKind, StageSpec, WantedFields};
 
-/// So many stages are looked through for what they ask of documents in a field. Behind them all may be wanted.
+/// Maximum number of stages analysed for subfield reads. Beyond it, all subfields are assumed to be
+/// needed.
 const STAGES_LOOKED_THROUGH: usize = 16;
 
-/// Tells each stage that holds documents for a while which fields it has to keep of them.
+/// Restricts each buffering stage to the fields that later stages need.
 pub(super) fn narrow(stages: &mut [StageSpec]) {
     let holds_documents = |stage: &StageSpec| match &stage.kind {
         StageKind::Sort(_) => true,
@@ -34,8 +35,8 @@ pub(super) fn narrow(stages: &mut [StageSpec]) {
     }
 }
 
-/// Whether somebody sees in which order the fields stand of documents that come to a stage, when somebody does, or
-/// nobody, behind it.
+/// Returns whether the field order of a stage's input is observable, given whether that of its
+/// output is.
 fn shows_order(stage: &StageSpec, behind: bool) -> bool {
     let is_whole = |reads: &FieldSet| matches!(reads, FieldSet::AllBut(_));
     match &stage.kind {
@@ -43,23 +44,22 @@ fn shows_order(stage: &StageSpec, behind: bool) -> bool {
         StageKind::Match(filter) => behind || is_whole(&filter.reads()),
         StageKind::Other(stage) if is_whole(&stage.reads()) => true,
         StageKind::Other(stage) if stage.only_looks_up() => false,
-        // What gives other documents may have made them of whole ones.
+        // A stage that builds new documents may embed whole input documents in them.
         StageKind::Other(stage) => behind || stage.writes() == FieldSet::ALL,
     }
 }
 
-/// The fields that stages need of the documents that come to them, when all that comes out is looked at.
+/// Returns the input fields that `stages` need when all output fields are needed.
 pub(in crate::pipeline) fn needed(stages: &[StageSpec]) -> FieldSet {
     needed_for(stages, FieldSet::ALL)
 }
 
-/// The same when no more than this is looked at.
+/// Returns the input fields that `stages` need to produce the output fields in `wanted`.
 pub(in crate::pipeline) fn needed_for(stages: &[StageSpec], wanted: FieldSet) -> FieldSet {
     stages.iter().rev().fold(wanted, |wanted, stage| before(stage, wanted))
 }
 
-/// The fields that stages look at of the documents in a field that they get, when all that comes out is
-/// looked at.
+/// Returns the subfields of `field` that `stages` need when all output fields are needed.
 pub(in crate::pipeline) fn needed_below(stages: &[StageSpec], field: &str) -> FieldSet {
     let mut needed = FieldSet::NONE;
     for stage in stages.iter().take(STAGES_LOOKED_THROUGH) {
@@ -70,7 +70,7 @@ pub(in crate::pipeline) fn needed_below(stages: &[StageSpec], field: &str) -> Fi
             StageKind::Other(stage) => (stage.reads_below(field), stage.writes().has(field)),
         };
         needed.extend(&reads);
-        // Behind it there is something else in that place.
+        // This stage overwrites the field, so later stages do not read the original.
         if is_last {
             return needed;
         }
@@ -78,7 +78,7 @@ pub(in crate::pipeline) fn needed_below(stages: &[StageSpec], field: &str) -> Fi
     FieldSet::ALL
 }
 
-/// What is wanted before a stage when this is wanted behind it.
+/// Returns the fields needed before a stage, given those needed after it.
 fn before(stage: &StageSpec, mut wanted: FieldSet) -> FieldSet {
     match &stage.kind {
         StageKind::Skip(_) | StageKind::Limit(_) => {}

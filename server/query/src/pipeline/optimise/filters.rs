@@ -1,7 +1,7 @@
-//! Filters on their way to the front.
+//! Predicate pushdown: moves filters towards the start of the pipeline.
 //!
-//! Each condition goes as far as it may. Where a stage changes what some of them ask for, a filter is taken
-//! apart: these stay behind it, and the others go on.
+//! If a stage writes a field that only some predicates read, the filter is split: those predicates
+//! stay after the stage and the others move on.
 
 use crate::document::field_set::FieldSet;
 use crate::filter::Filter;
@@ -13,10 +13,11 @@ use std::sync::Arc;
 /// Splitting a filter at a stage copies it. After copying this many bytes, the optimiser stops splitting.
 pub(super) const COPY_BUDGET: usize = 32 << 20;
 
-/// The renamed fields of a stage that are considered; each is compared with each condition.
+/// Maximum number of a stage's renamed fields to consider, since each is compared with every
+/// predicate.
 const RENAMES_MAX: usize = 256;
 
-/// Puts a filter as far in front of the stages before it as it may stand.
+/// Inserts a filter as early in the pipeline as is valid.
 pub(super) fn place(
     placed: &mut Vec<StageSpec>,
     stage: StageSpec,
@@ -25,7 +26,7 @@ pub(super) fn place(
 ) -> Result<()> {
     let filter_bytes = stage.to_bson().as_bytes().len();
     let (mut written, mut reads) = (Some(stage), filter.reads());
-    // Among other filters it stays behind those that came first.
+    // Keep adjacent filters in their original order.
     let mut place = placed.len();
     for at in (0..placed.len()).rev() {
         checkpoint()?;
@@ -80,19 +81,19 @@ fn put_behind(
     Ok(())
 }
 
-/// Whether documents with these fields pass a stage one by one, and the fields unchanged.
+/// Returns whether a stage processes documents individually and leaves `fields` unchanged.
 fn leaves_alone(stage: &dyn Definition, fields: &FieldSet) -> bool {
     matches!(stage.rows(), Rows::OneToOne | Rows::OfEach) && !stage.writes().meets(fields)
 }
 
-/// The conditions of a filter that came to a stage from behind.
+/// The result of splitting a filter's predicates at a stage.
 #[derive(Default)]
 struct Conditions {
-    /// What may be asked before the stage instead.
+    /// Predicates that move before the stage.
     before: Vec<Filter>,
-    /// What still has to be asked behind it.
+    /// Predicates that must stay after the stage.
     behind: Vec<Filter>,
-    /// The stage, when it asks for some of them by itself.
+    /// The rewritten stage, if it absorbed any predicates.
     asked_by: Option<Arc<dyn Definition>>,
 }
 
@@ -118,7 +119,7 @@ fn ask(stage: &Arc<dyn Definition>, filter: &Filter) -> Result<Conditions> {
     Ok(conditions)
 }
 
-/// The question to the documents that come to a stage which is as good as this one to those that it gives.
+/// Rewrites a predicate on a stage's output into an equivalent one on its input, if possible.
 fn ask_before(
     rows: Rows,
     writes: &FieldSet,
@@ -129,7 +130,8 @@ fn ask_before(
     if passes && !writes.meets(&condition.reads()) {
         return Ok(Some(condition.clone()));
     }
-    // Of documents whose values are equal a stage that gathers them shows only one.
+    // A grouping stage outputs one representative of equal values, so only pure comparisons can
+    // move before it.
     if renames.is_empty() || !(passes || condition.only_compares()) {
         return Ok(None);
     }

@@ -1,22 +1,22 @@
-//! The optimiser: a pipeline that gives the same with less work.
+//! The rule-based pipeline optimiser: predicate pushdown, stage reordering and coalescing, and
+//! field pruning.
 //!
-//! Owns the rules by which the result stays the same. Stages say of themselves what they give for the
-//! documents that come, which fields they change and which they look at ([`Definition`]); nothing here
-//! knows one by its name. What comes to stand in front reaches the scan, which finds by an index what a
-//! filter asks for and a sort wants.
+//! Each stage describes its row cardinality and the fields that it reads and writes through
+//! [`Definition`], so no rule names a specific stage. Filters and sorts that reach the front of the
+//! pipeline can use indexes.
 //!
-//! | written | runs | where |
+//! | original | optimised | condition |
 //! |---|---|---|
-//! | `$set $match` | `$match $set` | the filter asks for no field of `$set`; of several conditions those that don't |
-//! | `$project $match` | `$match $project` | `{b: "$a"}` and `{b: 1}` are `{a: 1}` |
-//! | `$group $match` | `$match $group` | the filter compares what is grouped by |
-//! | `$unionWith $match` | `$match $unionWith` | the other pipeline gets the filter too |
-//! | `$lookup $sort $limit` | `$sort $limit $lookup` | the sort needs nothing that was looked up |
-//! | `$lookup $unwind $match` | `$lookup` | which gives a document for each that it finds and the filter wants |
-//! | `$sort $group` | `$sort $group` | the sort keeps of documents what `$group` looks at; others that hold some do too |
+//! | `$set $match` | `$match $set` | for each predicate that reads no field written by `$set` |
+//! | `$project $match` | `$match $project` | after the rename `{b: "$a"}`, the filter `{b: 1}` becomes `{a: 1}` |
+//! | `$group $match` | `$match $group` | the filter only compares the group key |
+//! | `$unionWith $match` | `$match $unionWith` | the filter is also copied into the sub-pipeline |
+//! | `$lookup $sort $limit` | `$sort $limit $lookup` | the sort does not read the `as` field |
+//! | `$lookup $unwind $match` | `$lookup` | the `$unwind` and the filter apply to the `as` field |
+//! | `$sort $group` | `$sort $group` | the sort, like other buffering stages, keeps only the fields needed later |
 //!
-//! As in MongoDB, a filter may so be asked of documents that would not have come to it, and fail; and what
-//! it keeps from a stage does not fail there.
+//! As in MongoDB, reordering can change which errors occur: a moved filter may fail on documents
+//! that it would not have seen, and may remove documents on which a stage would have failed.
 
 mod fields;
 mod filters;
@@ -30,7 +30,7 @@ use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
 impl Pipeline {
-    /// The same pipeline in the form that takes the least work.
+    /// Returns an equivalent, optimised pipeline.
     pub fn optimised(mut self) -> Result<Pipeline> {
         if self.stages.len() > 1 {
             self.stages = optimise(self.stages)?;
@@ -74,7 +74,7 @@ fn optimise(stages: Vec<StageSpec>) -> Result<Vec<StageSpec>> {
     Ok(placed)
 }
 
-/// Puts a stage before those of the last ones that it may pass.
+/// Inserts `stage` before the longest run of trailing stages that it may swap with.
 fn place_before(
     placed: &mut Vec<StageSpec>,
     stage: StageSpec,
@@ -88,8 +88,8 @@ fn place_before(
     placed.insert(placed.len() - passed, stage);
 }
 
-/// Tells each sort how many documents the `$skip`s and the `$limit` behind it can ask for, so that it
-/// keeps no more than those.
+/// Sets each sort's limit from the `$skip` and `$limit` stages that follow it, enabling a top-k
+/// sort.
 pub(super) fn bound_sorts(stages: &mut [StageSpec]) {
     let mut wanted: Option<u64> = None;
     for stage in stages.iter_mut().rev() {

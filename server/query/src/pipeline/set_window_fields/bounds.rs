@@ -1,4 +1,4 @@
-//! What `window` says: from which document to which a function looks.
+//! The `window` option of a window function: document-based or range-based bounds.
 
 use crate::Constants;
 use crate::document::render;
@@ -9,21 +9,21 @@ use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// One end of a window.
+/// One bound of a window.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum WindowEdge {
     Unbounded,
     Current,
-    /// So far behind the current document, or before it where it is negative.
+    /// An offset from the current document; negative means preceding.
     At(Number),
 }
 
-/// Both ends are in the window.
+/// The inclusive bounds of a window.
 #[derive(Clone, Debug)]
 pub(super) enum WindowBounds {
-    /// By the number of documents.
+    /// Bounds by document position.
     Documents([WindowEdge; 2]),
-    /// By the field that is sorted by, in this unit between dates.
+    /// Bounds by the value of the `sortBy` field, with a time unit for dates.
     Range([WindowEdge; 2], Option<TimeUnit>),
 }
 
@@ -33,18 +33,18 @@ impl WindowBounds {
     pub(super) const UNTIL_CURRENT: WindowBounds =
         WindowBounds::Documents([WindowEdge::Unbounded, WindowEdge::Current]);
 
-    /// Of the one document that lies so far behind the current one.
+    /// Returns the window that contains only the document at offset `by`.
     pub(super) fn only(by: i32) -> WindowBounds {
         WindowBounds::Documents([WindowEdge::At(Number::Int32(by)); 2])
     }
 
-    /// Whether documents leave the window as it moves on.
+    /// Returns whether documents leave the window as it advances.
     pub(super) fn slides(&self) -> bool {
         let (WindowBounds::Documents([from, _]) | WindowBounds::Range([from, _], _)) = self;
         !matches!(from, WindowEdge::Unbounded)
     }
 
-    /// Whether a document is in its own window.
+    /// Returns whether the window includes the current document.
     pub(super) fn has_current(&self) -> bool {
         let (WindowBounds::Documents(edges) | WindowBounds::Range(edges, _)) = self;
         let [from, to] = edges.map(|edge| match edge {
@@ -140,7 +140,8 @@ fn by_range(
     }
 }
 
-/// The two ends of an array; `read` takes what is none of the words that one may be.
+/// Parses a two-element bounds array. `read` validates bounds other than `"unbounded"` and
+/// `"current"`.
 fn edges(
     name: &str,
     value: RawValue<'_>,

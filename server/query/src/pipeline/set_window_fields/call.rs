@@ -1,4 +1,5 @@
-//! A window function as a client writes it: `{$sum: "$x", window: {documents: [-1, 1]}}`.
+//! An unparsed window function call, such as `{$sum: "$x", window: {documents: [-1, 1]}}`, with
+//! parsing helpers.
 
 use super::bounds::WindowBounds;
 use super::gathering::{Gathering, WindowFunctionSpec};
@@ -14,7 +15,7 @@ pub(super) struct WindowCall<'a> {
     /// The function's name and its operand.
     pub(super) function: RawElement<'a>,
     pub(super) window: Option<RawValue<'a>>,
-    /// What the stage sorts by.
+    /// The stage's `sortBy` pattern.
     pub(super) sort: Option<&'a SortPattern>,
     pub(super) constants: &'a Arc<Constants>,
 }
@@ -28,7 +29,7 @@ impl<'a> WindowCall<'a> {
         self.function.key()
     }
 
-    /// The window; without one it is the whole partition.
+    /// Parses the window bounds, which default to the whole partition.
     pub(super) fn bounds(&self) -> Result<WindowBounds> {
         match self.window {
             Some(window) => WindowBounds::parse(window, self.sort, self.constants),
@@ -40,13 +41,13 @@ impl<'a> WindowCall<'a> {
         Expression::parse_in_pipeline(value, self.constants)
     }
 
-    /// A function whose operand is one expression.
+    /// Builds a function whose operand is a single expression.
     pub(super) fn of_expression(&self, gathering: Gathering) -> Result<WindowFunctionSpec> {
         let argument = self.expression(self.function.value())?;
         Ok(WindowFunctionSpec { argument, bounds: self.bounds()?, gathering })
     }
 
-    /// The same for one that has a window of its own.
+    /// Builds a single-expression function with fixed `bounds`, rejecting an explicit `window`.
     pub(super) fn without_window(
         &self,
         bounds: WindowBounds,
@@ -59,7 +60,7 @@ impl<'a> WindowCall<'a> {
         Ok(WindowFunctionSpec { argument, bounds, gathering })
     }
 
-    /// Refuses a function that needs an order by one field.
+    /// Rejects the call unless `sortBy` has exactly one field.
     pub(super) fn require_single_field(&self, number: i32) -> Result<()> {
         if self.sort.is_some_and(|sort| sort.fields().len() == 1) {
             return Ok(());
@@ -71,7 +72,7 @@ impl<'a> WindowCall<'a> {
         Err(CommandError::location(number, text))
     }
 
-    /// The operand `{input: …, unit: …}`: the expression, and the unit in milliseconds.
+    /// Parses the operand `{input: …, unit: …}` into the expression and the unit in milliseconds.
     pub(super) fn input_and_unit(&self) -> Result<(Expression, Option<i64>)> {
         let name = self.name();
         match self.sort.map(|sort| sort.fields().len()) {

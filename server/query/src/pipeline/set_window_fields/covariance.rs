@@ -1,4 +1,5 @@
-//! `$covariancePop` and `$covarianceSamp`, by Welford's recurrence in both directions.
+//! The `$covariancePop` and `$covarianceSamp` window functions, using Welford's algorithm with
+//! support for removal.
 
 use super::sums::Removable;
 use crate::expression::Value;
@@ -11,9 +12,9 @@ pub(super) struct Covariance {
     count: u64,
     x: MovingSum,
     y: MovingSum,
-    /// The sum of the products of both distances from the mean.
+    /// The co-moment: the sum of the products of deviations from the means.
     products: Sum,
-    /// What pairs that are not finite make of it.
+    /// The contribution of pairs that contain NaN or an infinity.
     infinite: MovingSum,
 }
 
@@ -22,7 +23,7 @@ impl Covariance {
         Covariance { of_sample, ..Covariance::default() }
     }
 
-    /// How many pairs it is of.
+    /// Returns the number of finite pairs in the window.
     pub(super) fn count(&self) -> u64 {
         self.count
     }
@@ -83,7 +84,8 @@ impl Removable for Covariance {
     }
 }
 
-/// What a pair makes of a sum of products, if not both of it are finite.
+/// Returns a pair's non-finite contribution to the covariance, or `None` if both numbers are
+/// finite.
 fn infinite(x: Number, y: Number) -> Option<Number> {
     let pair = [x, y];
     if pair.iter().all(|number| !number.is_nan() && !number.is_infinite()) {

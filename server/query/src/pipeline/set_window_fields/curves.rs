@@ -1,5 +1,5 @@
-//! Functions that see documents as points of a curve over the field that is sorted by: `$derivative`,
-//! `$integral`; and `$expMovingAvg`.
+//! The `$derivative` and `$integral` window functions, which treat values as a curve over the
+//! `sortBy` field, and `$expMovingAvg`.
 
 use super::function::{WindowItem, WindowState};
 use crate::expression::accumulator::MovingSum;
@@ -9,9 +9,9 @@ use quire_bson::{Bson, Decimal, Number};
 use quire_errors::{CommandError, Result};
 use std::collections::VecDeque;
 
-/// `$derivative`: how steep it is from the first document of a window to the last.
+/// The state of `$derivative`: the slope between the first and last documents of the window.
 pub(super) struct Derivative {
-    /// In milliseconds; between numbers there is none.
+    /// The time unit in milliseconds, or `None` for a numeric `sortBy` field.
     unit: Option<i64>,
     slides: bool,
     points: VecDeque<(Place, Value)>,
@@ -47,7 +47,7 @@ fn bytes_of((_, value): &(Place, Value)) -> usize {
 
 impl WindowState for Derivative {
     fn add(&mut self, item: WindowItem) -> Result<()> {
-        // Where nothing leaves, those between the ends are never asked for.
+        // A window with a fixed start needs only its first and last points.
         if !self.slides && self.points.len() > 1 {
             let dropped = self.points.pop_back().as_ref().map_or(0, bytes_of);
             self.bytes = self.bytes.saturating_sub(dropped);
@@ -86,7 +86,7 @@ impl WindowState for Derivative {
     }
 }
 
-/// `$integral`: the area below the curve, by the trapezoidal rule.
+/// The state of `$integral`: the area under the curve, by the trapezoidal rule.
 pub(super) struct Integral {
     unit: Option<i64>,
     slides: bool,
@@ -109,7 +109,7 @@ impl Integral {
             }
             (None, ..) | (_, Place::Other(_), _) => (
                 5_423_900,
-                "$integral takes numbers, of documents that are sorted by a number or a date",
+                "$integral requires numeric input and a numeric or date sortBy field",
             ),
             (_, _, Some(_)) => {
                 (5_423_901, "$integral with 'unit' expects the sortBy field to be a Date")
@@ -122,8 +122,8 @@ impl Integral {
     }
 }
 
-/// The area between two points. Where one is not a number there is none, and the integral is not a number as
-/// long as the window has that point.
+/// Returns the trapezoid area between two points, or zero if it is NaN. NaN points are counted
+/// separately, and make the integral NaN while they are in the window.
 fn trapezoid((from, before): (Place, Number), (to, behind): (Place, Number)) -> Number {
     let area = to.distance_from(from).map(|run| (before + behind) * run);
     let half = area.and_then(|area| area.divided_by(Number::Double(2.0)));
@@ -171,7 +171,8 @@ impl WindowState for Integral {
     }
 }
 
-/// `$expMovingAvg`: each number counts `alpha`, and all before it what is left of one.
+/// The state of `$expMovingAvg`: each new value has weight `alpha`, and the previous average `1 -
+/// alpha`.
 pub(super) struct ExponentialAverage {
     alpha: Decimal,
     average: Option<Decimal>,

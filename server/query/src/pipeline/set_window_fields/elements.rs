@@ -1,4 +1,5 @@
-//! `$concatArrays` and `$setUnion`: what other functions do with values, with the elements of arrays.
+//! The `$concatArrays` and `$setUnion` window functions, which feed each array element to an inner
+//! window state.
 
 use super::function::{WindowItem, WindowState};
 use crate::expression::value_key::append_evaluated_key;
@@ -12,7 +13,7 @@ pub(super) struct WindowElements<S> {
     name: &'static str,
     order: ValueOrder,
     into: S,
-    /// How many came of each document, where they may leave.
+    /// The element count of each document in the window. `None` if the window does not slide.
     counts: Option<VecDeque<usize>>,
 }
 

@@ -1,4 +1,5 @@
-//! `$min` and `$max`. Only those are kept that may still be the result: each is worse than all before it.
+//! The `$min` and `$max` window functions, using a monotonic deque of the values that can still
+//! become the result.
 
 use super::function::{WindowItem, WindowState};
 use crate::expression::{Value, size_of_value};
@@ -12,7 +13,7 @@ pub(super) struct MovingExtreme {
     wanted: Ordering,
     order: ValueOrder,
     slides: bool,
-    /// With their numbers among all that came; the best first.
+    /// Candidates with their sequence numbers, best first.
     candidates: VecDeque<(u64, Bson)>,
     bytes: usize,
     added: u64,
@@ -52,7 +53,7 @@ impl WindowState for MovingExtreme {
             let dropped = self.candidates.pop_back();
             self.forget(dropped);
         }
-        // Where nothing leaves, the best stays the best.
+        // If the window does not slide, only the best value is needed.
         if self.slides || self.candidates.is_empty() {
             self.bytes = self.bytes.saturating_add(size_of_value(&value));
             self.candidates.push_back((number, value));

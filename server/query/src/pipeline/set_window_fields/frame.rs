@@ -1,6 +1,6 @@
-//! The window of each document of a partition, from its first to its last.
+//! Computes the window frame of each document in a partition.
 //!
-//! Windows only move on, so each of their ends passes every document once.
+//! Frames only move forwards, so each bound passes every document once.
 
 use super::bounds::{WindowBounds, WindowEdge};
 use crate::expression::TimeUnit;
@@ -13,13 +13,13 @@ use std::ops::Range;
 
 pub(super) struct WindowFrame {
     bounds: WindowBounds,
-    /// How many documents of the partition are known, and whether those are all.
+    /// Number of the partition's documents read so far; `is_complete` is set after the last one.
     read: usize,
     is_whole: bool,
-    /// The document whose window is asked for.
+    /// Index of the document whose frame is computed next.
     current: usize,
     window: Range<usize>,
-    /// Where documents stand, from the one at `first_place` on, as far as windows are measured by it.
+    /// For range windows, the `sortBy` values of the documents from index `first_point` onwards.
     places: VecDeque<Place>,
     first_place: usize,
 }
@@ -37,7 +37,7 @@ impl WindowFrame {
         }
     }
 
-    /// Another document of the partition is known.
+    /// Registers the next document of the partition.
     pub(super) fn read(&mut self, place: Place) {
         self.read += 1;
         if matches!(self.bounds, WindowBounds::Range(..)) {
@@ -45,7 +45,7 @@ impl WindowFrame {
         }
     }
 
-    /// No more come.
+    /// Marks the end of the partition.
     pub(super) fn end(&mut self) {
         self.is_whole = true;
     }
@@ -54,7 +54,7 @@ impl WindowFrame {
         self.places.len().saturating_mul(size_of::<Place>())
     }
 
-    /// The window of the current document, unless it takes more documents to know it.
+    /// Returns the current document's frame, or `None` if more input is needed to determine it.
     pub(super) fn window(&mut self) -> Result<Option<Range<usize>>> {
         if self.current >= self.read {
             return Ok(None);
@@ -68,7 +68,8 @@ impl WindowFrame {
         }
     }
 
-    /// Whether the current document is the last that is known, and its window has all up to it.
+    /// Returns whether the frame is cumulative (unbounded to current) and the current document is
+    /// the last one read.
     pub(super) fn is_all_known(&self) -> bool {
         let grows = matches!(
             self.bounds,
@@ -77,7 +78,7 @@ impl WindowFrame {
         grows && self.current + 1 == self.read
     }
 
-    /// Goes on to the next document.
+    /// Advances to the next document.
     pub(super) fn advance(&mut self) {
         self.current += 1;
         let needed = match self.bounds {
@@ -112,7 +113,8 @@ impl WindowFrame {
         Some(start.min(end)..end)
     }
 
-    /// Moves both ends on as far as documents are known; true when both have got where they belong.
+    /// Advances both bounds over the documents read so far. Returns true if both have reached their
+    /// final position.
     fn move_by_range(
         &mut self,
         from: WindowEdge,
@@ -146,7 +148,8 @@ impl WindowFrame {
         Ok(is_known && (is_at_current || self.is_known(self.window.end)))
     }
 
-    /// The first document from `at` on that is not passed, or the end of those that are known.
+    /// Returns the first index from `at` for which `is_passed` is false, or the number of documents
+    /// read.
     fn pass(&self, mut at: usize, is_passed: impl Fn(Place) -> bool) -> usize {
         while self.place(at).is_some_and(&is_passed) {
             at += 1;
@@ -154,7 +157,7 @@ impl WindowFrame {
         at
     }
 
-    /// Whether an end that got here has passed all that it could.
+    /// Returns whether a bound at index `at` is final, so further input cannot move it.
     fn is_known(&self, at: usize) -> bool {
         at < self.read || self.is_whole
     }
@@ -164,7 +167,7 @@ impl WindowFrame {
     }
 }
 
-/// Refuses a document that nothing can be measured from.
+/// Rejects a `sortBy` value whose type does not match the range window.
 fn check_type(base: Place, unit: Option<TimeUnit>) -> Result<()> {
     let found = |place: Place| match place {
         Place::Number(number) => crate::expression::type_name(Some(&number.to_bson())),
@@ -193,8 +196,8 @@ fn check_type(base: Place, unit: Option<TimeUnit>) -> Result<()> {
     Err(CommandError::location(code, message))
 }
 
-/// A place at a distance from another one. Between numbers it is a decimal, which loses nothing that
-/// anybody has written.
+/// Returns `base` offset by `distance`. Numbers are added as decimals to avoid binary rounding
+/// errors.
 fn moved(base: Place, distance: Number, unit: Option<TimeUnit>) -> Result<Place> {
     Ok(match (base, unit) {
         (Place::Date(at), Some(unit)) => Place::Date(unit.shift(at, distance.to_i64_clamped())?),

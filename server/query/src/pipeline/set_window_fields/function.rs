@@ -1,53 +1,53 @@
-//! A window function at work: what it is told, and what it is asked.
+//! The interfaces of a running window function.
 
 use crate::expression::{Value, size_of_value};
 use crate::pipeline::place::Place;
 use quire_errors::Result;
 
-/// What a function has to know of a document.
+/// One document's input to a window function.
 pub(super) struct WindowItem {
     pub(super) value: Value,
-    /// By what it is told apart or ranked, where the function does that.
+    /// The key for deduplication or ranking, if the function needs one.
     pub(super) key: Vec<u8>,
     pub(super) place: Place,
 }
 
 impl WindowItem {
-    /// What it takes in memory.
+    /// Returns the item's memory size.
     pub(super) fn bytes(&self) -> usize {
         let value = self.value.as_ref().map_or(0, size_of_value);
         size_of::<WindowItem>().saturating_add(self.key.len()).saturating_add(value)
     }
 }
 
-/// A function on its way through a partition. It is told of every document, and asked for the result of
-/// every document, both in their order.
+/// A window function running over one partition. It receives every document and produces one result
+/// per document, both in order.
 pub(super) trait WindowFunction: Send {
     fn take(&mut self, item: WindowItem) -> Result<()>;
 
-    /// No more documents come.
+    /// Marks the end of the partition.
     fn end(&mut self);
 
-    /// Whether it knows the result of the next document.
+    /// Returns whether the next document's result is available.
     fn is_ready(&mut self) -> Result<bool>;
 
-    /// The result of the next document.
+    /// Returns the next document's result.
     fn next_result(&mut self) -> Result<Value>;
 
-    /// What it holds in memory.
+    /// Returns the memory held, in bytes.
     fn bytes(&self) -> usize;
 }
 
-/// What becomes of the documents in a window.
+/// An incrementally maintained aggregate over the documents in a window.
 pub(super) trait WindowState: Send {
     fn add(&mut self, item: WindowItem) -> Result<()>;
 
-    /// The document that came first leaves the window.
+    /// Removes the oldest document from the window.
     fn remove_first(&mut self);
 
     fn result(&mut self) -> Result<Value>;
 
-    /// What it holds in memory.
+    /// Returns the memory held, in bytes.
     fn bytes(&self) -> usize {
         0
     }

@@ -1,4 +1,4 @@
-//! A parsed window function: what it asks of each document, and what it makes of those in its window.
+//! A parsed window function: its argument, window bounds and kind of aggregate.
 
 use super::bounds::WindowBounds;
 use super::covariance::Covariance;
@@ -43,7 +43,7 @@ pub(super) enum Gathering {
     Covariance {
         of_sample: bool,
     },
-    /// The first value, or this where there is none.
+    /// The first value, with a default for an empty window.
     First(Bson),
     Last,
     Push,
@@ -53,18 +53,18 @@ pub(super) enum Gathering {
     Max,
     MinN(Expression),
     MaxN(Expression),
-    /// Values of the documents at one end of an order of its own.
+    /// `$top`, `$bottom` and their N variants, with their own sort pattern.
     Ranked(SortPattern, End, Option<Expression>),
     Set,
-    /// The elements of arrays, one after the other.
+    /// `$concatArrays`.
     Concatenation,
-    /// The same, each once.
+    /// `$setUnion`.
     Union,
-    /// Between these two numbers.
+    /// `$minMaxScaler`, with its output range.
     Scaled([Number; 2]),
     Percentiles(Shares),
     Position(Numbering),
-    /// With the length of its unit in milliseconds.
+    /// `$derivative`, with its time unit in milliseconds.
     Derivative(Option<i64>),
     Integral(Option<i64>),
     ExponentialAverage(Decimal),
@@ -73,7 +73,7 @@ pub(super) enum Gathering {
 }
 
 impl WindowFunctionSpec {
-    /// Whether it asks how far documents are from each other.
+    /// Returns whether the function needs the value of the `sortBy` field.
     pub(super) fn measures(&self) -> bool {
         matches!(self.bounds, WindowBounds::Range(..))
             || matches!(
@@ -82,12 +82,12 @@ impl WindowFunctionSpec {
             )
     }
 
-    /// Whether it tells documents apart by the order of the stage.
+    /// Returns whether the function needs the sort key to detect ties.
     pub(super) fn looks_at_order(&self) -> bool {
         matches!(self.gathering, Gathering::Position(_))
     }
 
-    /// Adds the fields of documents that it looks at.
+    /// Adds the top-level fields that the function reads to `reads`.
     pub(super) fn add_reads(&self, reads: &mut FieldSet) {
         reads.extend(self.argument.reads());
         if let Gathering::Ranked(pattern, ..) = &self.gathering {
@@ -95,8 +95,7 @@ impl WindowFunctionSpec {
         }
     }
 
-    /// What the function has to know of a document, which stands at `place` by the stage's order, and has
-    /// `order_key` in it.
+    /// Builds the function's input for a document, given its `sortBy` value and encoded sort key.
     pub(super) fn item(
         &self,
         env: Env<'_>,
@@ -117,7 +116,7 @@ impl WindowFunctionSpec {
         Ok(WindowItem { value: value.into_value(), key, place })
     }
 
-    /// Begins a partition.
+    /// Instantiates the function for a new partition.
     pub(super) fn start(
         &self,
         variables: &Variables,

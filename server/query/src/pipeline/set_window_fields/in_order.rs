@@ -1,5 +1,5 @@
-//! The stage over documents that come in its order, as an index gives them: nothing is sorted, and each goes on
-//! as soon as its window is known.
+//! Streaming `$setWindowFields` for input that is already sorted, such as by an index. Each
+//! document is emitted as soon as its window is complete.
 
 use super::gathering::WindowFunctionSpec;
 use super::partition::WindowPartition;
@@ -18,16 +18,17 @@ use std::sync::Arc;
 pub(super) struct InOrder {
     spec: Arc<Spec>,
     variables: Variables,
-    /// The one partition that there is, from the first document on.
+    /// The single partition, created with the first document.
     partition: Option<WindowPartition>,
-    /// How many documents came.
+    /// Number of input documents so far.
     seen: usize,
-    /// By which the document at hand stands in the order, where that is looked at.
+    /// Scratch buffer for the current document's sort key.
     order_key: Vec<u8>,
     looks_at_order: bool,
-    /// The variables, and behind them the results of the document at hand.
+    /// The pipeline's variables, followed by the current document's window function results.
     results: Variables,
-    /// What is kept of documents that wait, and what is given of others.
+    /// Selects the fields to retain for buffered documents; `passed_through` selects those of
+    /// documents emitted at once.
     kept: FieldPicker,
     given: FieldPicker,
     /// The waiting row that was returned last.
@@ -39,7 +40,8 @@ pub(super) struct InOrder {
 impl InOrder {
     pub(super) fn new(stage: &SetWindowFields, variables: &Variables) -> InOrder {
         let functions = &stage.spec.functions;
-        // By several fields no document can be sorted that has arrays in two of them.
+        // With a compound sort, always compute the key, so that parallel arrays fail as they do in
+        // a real sort.
         let has_several = stage.spec.sort.fields().len() > 1;
         InOrder {
             spec: Arc::clone(&stage.spec),

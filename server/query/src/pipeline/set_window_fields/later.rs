@@ -1,4 +1,4 @@
-//! The window functions that came after MongoDB 8.0.
+//! Window functions added after MongoDB 8.0.
 
 use super::call::{WindowCall, refuse};
 use super::gathering::{Gathering, WindowFunctionSpec};
@@ -8,7 +8,7 @@ use quire_errors::Result;
 
 type ReadCall = fn(&WindowCall<'_>) -> Result<WindowFunctionSpec>;
 
-/// Each with the release that brought it.
+/// Each function with the MongoDB version that introduced it.
 const TABLE: &[(Vocabulary, &str, ReadCall)] = &[
     (Vocabulary::Of8_1, "$concatArrays", |call| call.of_expression(Gathering::Concatenation)),
     (Vocabulary::Of8_1, "$setUnion", |call| call.of_expression(Gathering::Union)),
@@ -20,7 +20,7 @@ pub(super) fn find(name: &str, vocabulary: Vocabulary) -> Option<ReadCall> {
     known.map(|(.., read)| *read)
 }
 
-/// `{input: …, min: …, max: …}`, or the input alone.
+/// Parses `$minMaxScaler`, whose operand is `{input: …, min: …, max: …}` or just the input.
 fn scaled(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
     let bounds = call.bounds()?;
     if !bounds.has_current() {

@@ -1,4 +1,4 @@
-//! `$linearFill`: what is null or missing lies on the line between the values around it.
+//! The `$linearFill` window function, which fills null and missing values by linear interpolation.
 
 use super::function::{WindowFunction, WindowItem};
 use crate::expression::{Value, type_name};
@@ -12,14 +12,14 @@ type Point = (Place, Number);
 
 #[derive(Default)]
 pub(super) struct LinearFill {
-    /// The documents that have no result yet, each with its value if it has one.
+    /// The documents without a result yet, each with its value, if any.
     waiting: VecDeque<(Place, Option<Number>)>,
-    /// What was wrong with a value. It is told when its document's turn comes.
+    /// A deferred type error and the index of the document for which to report it.
     refused: Option<(usize, CommandError)>,
-    /// How many documents were taken, and how many have their results.
+    /// Number of documents received; `emitted` counts the results returned.
     taken: usize,
     given: usize,
-    /// The value before those that wait, and those behind.
+    /// The last known point before the pending documents; `after` holds the later ones.
     before: Option<Point>,
     behind: VecDeque<Point>,
     is_whole: bool,
@@ -77,7 +77,8 @@ impl WindowFunction for LinearFill {
 }
 
 impl LinearFill {
-    /// Refuses places between which there is no line.
+    /// Rejects `sortBy` values that cannot be interpolated: duplicates, mixed types and non-numeric
+    /// values other than dates.
     fn check_place(&mut self, place: Place) -> Result<()> {
         if let Place::Other(found) = place {
             return Err(CommandError::type_mismatch(format!(
@@ -97,7 +98,7 @@ impl LinearFill {
     }
 }
 
-/// The value at a place between two points.
+/// Interpolates the value at `position` between two points.
 fn on_line((from, y1): Point, (to, y2): Point, place: Place) -> Option<Number> {
     let slope = (y2 - y1).divided_by(to.distance_from(from)?)?;
     Some(y1 + place.distance_from(from)? * slope)

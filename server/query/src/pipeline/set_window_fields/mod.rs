@@ -1,16 +1,17 @@
-//! `$setWindowFields`: puts into each document what functions make of those around it.
+//! The `$setWindowFields` stage, which computes window functions.
 //!
-//! Documents are sorted into partitions and then seen once. Each function keeps of them what it needs, and
-//! says when it knows the result of the next one; so a document waits no longer than for the end of its
-//! widest window:
+//! Documents are sorted into partitions and processed in one pass. Each function buffers only what
+//! it needs and reports when its next result is ready, so a document is held only until the end of
+//! its widest window:
 //!
 //! ```text
-//! sorted ─┬─► documents that wait ───────────────────────────────────┬─► the next one with its results
-//!         ├─► {$sum: "$x", window: {documents: [-1, 1]}} ─ one later ┤
-//!         └─► {$rank: {}} ─ at once ─────────────────────────────────┘
+//! sorted ─┬─► buffered documents ──────────────────────────────────────┬─► next document with its results
+//!         ├─► {$sum: "$x", window: {documents: [-1, 1]}} ─ 1 row later ┤
+//!         └─► {$rank: {}} ─ immediately ───────────────────────────────┘
 //! ```
 //!
-//! A result costs the same however wide the window is: what comes in is added, and what leaves is taken out.
+//! Windows are updated incrementally as values enter and leave, so the cost per result is
+//! independent of the window width.
 
 mod bounds;
 mod call;
@@ -56,7 +57,7 @@ use quire_bson::{RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// Documents that are read before those with results are given.
+/// Number of rows read before finished rows are emitted.
 const ROWS_AT_ONCE: usize = 64;
 
 /// A parsed `$setWindowFields`.
@@ -64,10 +65,10 @@ const ROWS_AT_ONCE: usize = 64;
 struct Spec {
     partition_by: Option<Expression>,
     sort: SortPattern,
-    /// The value of the one field that is sorted by, where functions measure by it.
+    /// The single `sortBy` field, if a function needs its value.
     measured: Option<Expression>,
     functions: Vec<WindowFunctionSpec>,
-    /// The fields that the results go to.
+    /// The output fields.
     assigned: AssignedFields,
     workspace: Workspace,
 }
@@ -75,11 +76,11 @@ struct Spec {
 #[derive(Clone, Debug)]
 struct SetWindowFields {
     spec: Arc<Spec>,
-    /// The fields that are kept of documents.
+    /// The input fields to retain.
     kept: FieldSet,
-    /// Those of them that somebody looks at behind the stage.
+    /// The retained fields that later stages need.
     given: FieldSet,
-    /// They come in the order of the stage.
+    /// True if the input already arrives in `sortBy` order.
     is_sorted: bool,
 }
 
@@ -151,7 +152,7 @@ impl Definition for SetWindowFields {
 }
 
 impl Spec {
-    /// Adds the fields by which documents are sorted, and those that the functions look at.
+    /// Adds the fields read by `partitionBy`, `sortBy` and the window functions.
     fn add_reads(&self, reads: &mut FieldSet) {
         self.partition_by.iter().for_each(|value| reads.extend(value.reads()));
         self.sort.names().for_each(|name| reads.add(name));
@@ -177,7 +178,7 @@ struct Running {
     partition: Option<WindowPartition>,
     /// The first document of the next partition, with its keys.
     next: Option<FirstRow>,
-    /// All documents came out of the sort.
+    /// True once the sorter is exhausted.
     is_read: bool,
     kept: FieldPicker,
     shown: ScratchBuffer,
@@ -227,13 +228,14 @@ impl Stage for Running {
 }
 
 impl Running {
-    /// Gives the documents whose results are known.
+    /// Emits the documents whose results are ready.
     fn give(&mut self, output: &mut dyn Output) -> Result<Flow> {
         let Some(partition) = &mut self.partition else { return Ok(Flow::More) };
         partition.give(&self.spec, &self.variables, &mut self.shown, output)
     }
 
-    /// Lets the functions see more documents. False when all have been given.
+    /// Feeds more sorted rows to the window functions. Returns false once all rows have been
+    /// emitted.
     fn read(&mut self) -> Result<bool> {
         if let Some(FirstRow { partition, sort_key, row }) = self.next.take() {
             let begun = WindowPartition::begin(&self.spec, &self.variables, &partition)?;

@@ -1,4 +1,4 @@
-//! A function of the documents in a window that moves over the partition.
+//! Drives a window aggregate as its frame slides over the partition.
 
 use super::bounds::WindowBounds;
 use super::frame::WindowFrame;
@@ -10,13 +10,13 @@ use std::ops::Range;
 
 pub(super) struct MovingWindow {
     slides: bool,
-    /// It is the whole partition for each document.
+    /// True if every document's window is the whole partition.
     is_all: bool,
     frame: WindowFrame,
-    /// The documents that the state has.
+    /// The indexes of the documents currently in the aggregate.
     inside: Range<usize>,
     state: Box<dyn WindowState>,
-    /// Those behind the window.
+    /// Documents read but not yet in the window.
     ahead: VecDeque<WindowItem>,
     ahead_bytes: usize,
 }
@@ -36,7 +36,8 @@ impl MovingWindow {
 
     fn move_to(&mut self, window: &Range<usize>) -> Result<()> {
         let before = self.inside.end;
-        // What comes in is added before what leaves is taken out. Sums of doubles show the order.
+        // Add entering values before removing leaving ones. The order affects floating-point
+        // rounding.
         while self.inside.end < window.end
             && let Some(item) = self.ahead.pop_front()
         {
@@ -59,7 +60,7 @@ impl MovingWindow {
 impl WindowFunction for MovingWindow {
     fn take(&mut self, item: WindowItem) -> Result<()> {
         self.frame.read(item.place);
-        // Where nothing waits, the window of the document that came is asked for next.
+        // Fast path: the document belongs in the next frame, so add it without buffering.
         if self.is_all || self.ahead.is_empty() && self.frame.is_all_known() {
             self.inside.end += 1;
             return self.state.add(item);
@@ -80,7 +81,7 @@ impl WindowFunction for MovingWindow {
     fn next_result(&mut self) -> Result<Value> {
         let window = self.frame.window()?;
         let window =
-            window.ok_or_else(|| CommandError::internal("a window was asked too early"))?;
+            window.ok_or_else(|| CommandError::internal("window function result was requested before its frame was complete"))?;
         self.move_to(&window)?;
         self.frame.advance();
         self.state.result()

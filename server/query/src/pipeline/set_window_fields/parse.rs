@@ -1,4 +1,4 @@
-//! What a client writes as a `$setWindowFields`.
+//! Parsing of the `$setWindowFields` stage.
 
 use super::gathering::WindowFunctionSpec;
 use super::{SetWindowFields, Spec, table};
@@ -46,7 +46,7 @@ pub(in crate::pipeline) fn parse(
     Ok(vec![StageSpec::new(name, spec, StageKind::other(SetWindowFields::of(stage)))])
 }
 
-/// What tells partitions apart; nothing where it is the same for all documents.
+/// Parses `partitionBy`. Returns `None` for a constant, which puts all documents in one partition.
 fn read_partition(value: RawValue<'_>, constants: &Arc<Constants>) -> Result<Option<Expression>> {
     let expression = Expression::parse_in_pipeline(value, constants)?;
     match expression.as_constant() {
@@ -58,14 +58,14 @@ fn read_partition(value: RawValue<'_>, constants: &Arc<Constants>) -> Result<Opt
     }
 }
 
-/// The value of the one field that is sorted by.
+/// Returns an expression for the `sortBy` field, if there is exactly one.
 fn sorted_value(sort: &SortPattern, constants: &Arc<Constants>) -> Result<Option<Expression>> {
     let [(field, _)] = sort.fields() else { return Ok(None) };
     Expression::parse_in_pipeline(RawValue::String(&format!("${field}")), constants).map(Some)
 }
 
-/// The fields that the results go to. Each is read as if it were a variable, of those that only a run has
-/// values for.
+/// Parses the output paths as assignments from synthetic variables, which are bound to the results
+/// at run time.
 fn read_fields(output: RawDoc<'_>, constants: &Arc<Constants>) -> Result<AssignedFields> {
     let mut constants = Constants::clone(constants);
     let mut fields = DocBuilder::new();

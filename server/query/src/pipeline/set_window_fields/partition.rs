@@ -1,4 +1,4 @@
-//! A partition on its way through the stage: the documents that wait, and the functions that see them.
+//! The state of one `$setWindowFields` partition: its window functions and buffered documents.
 
 use super::Spec;
 use super::function::WindowFunction;
@@ -16,7 +16,7 @@ use quire_errors::{CommandError, Result};
 pub(super) struct WindowPartition {
     key: Vec<u8>,
     functions: Vec<Box<dyn WindowFunction>>,
-    /// Those that have no results yet.
+    /// The documents that are waiting for their results.
     rows: RowQueue,
 }
 
@@ -31,7 +31,7 @@ impl WindowPartition {
         self.key == keys.partition
     }
 
-    /// Shows the functions another document, and keeps it until its results are known.
+    /// Feeds a document to the window functions and buffers it until its results are ready.
     pub(super) fn take(
         &mut self,
         spec: &Spec,
@@ -44,7 +44,7 @@ impl WindowPartition {
         self.keep(spec, row, memory)
     }
 
-    /// Shows the functions another document.
+    /// Feeds a document to the window functions.
     pub(super) fn show(
         &mut self,
         spec: &Spec,
@@ -71,7 +71,7 @@ impl WindowPartition {
         Ok(())
     }
 
-    /// Keeps the document that was shown.
+    /// Buffers the document that was just fed to the window functions.
     pub(super) fn keep(
         &mut self,
         spec: &Spec,
@@ -83,8 +83,8 @@ impl WindowPartition {
         if held.is_err() { self.account(spec, memory) } else { Ok(()) }
     }
 
-    /// Holds the memory that it takes now, which is less than came in: of many values nothing stays. Where
-    /// there is no more, its documents go to a file.
+    /// Recomputes the memory charge, which is overestimated as rows arrive. Spills the buffered
+    /// documents if it exceeds the limit.
     pub(super) fn account(&mut self, spec: &Spec, memory: &mut StageMemory) -> Result<()> {
         if hold(memory, self.bytes()).is_ok() {
             return Ok(());
@@ -98,19 +98,19 @@ impl WindowPartition {
             Full::Stage => CommandError::location(
                 5_414_201,
                 format!(
-                    "$setWindowFields holds {held} bytes of what its windows need, and no stage may \
-                     hold more than {STAGE_BYTES_MAX}"
+                    "$setWindowFields exceeded its memory limit: the windows need {held} bytes \
+                     and the limit is {STAGE_BYTES_MAX} bytes"
                 ),
             ),
         })
     }
 
-    /// No more documents belong to it.
+    /// Marks the end of the partition.
     pub(super) fn end(&mut self) {
         self.functions.iter_mut().for_each(|function| function.end());
     }
 
-    /// Gives the documents that waited and whose results are known.
+    /// Emits the buffered documents whose results are ready.
     pub(super) fn give(
         &mut self,
         spec: &Spec,
@@ -128,7 +128,7 @@ impl WindowPartition {
         Ok(Flow::More)
     }
 
-    /// The next document with its results, as soon as all functions know theirs.
+    /// Returns the next document with its results, if all window functions are ready.
     pub(super) fn next_row(&mut self) -> Result<Option<(KeptRow, Vec<Value>)>> {
         if self.rows.is_empty() {
             return Ok(None);
@@ -141,8 +141,9 @@ impl WindowPartition {
         Ok(self.rows.pop()?.map(|row| (row, results)))
     }
 
-    /// Puts the results of the document that was shown last into the variables from a slot on. False when others
-    /// wait, or a function does not know its result yet: then the document has to be kept.
+    /// Writes the results for the most recently fed document into the variable slots from `first`.
+    /// Returns false if the document must be buffered, because earlier ones are waiting or a result
+    /// is not ready.
     pub(super) fn put_results(&mut self, results: &mut Variables, first: usize) -> Result<bool> {
         if !self.rows.is_empty() || !self.knows_next()? {
             return Ok(false);
@@ -162,7 +163,7 @@ impl WindowPartition {
         Ok(true)
     }
 
-    /// What it holds in memory.
+    /// Returns the memory held, in bytes.
     fn bytes(&self) -> usize {
         let functions = self.functions.iter().map(|function| function.bytes());
         functions.fold(self.rows.bytes(), usize::saturating_add)
@@ -173,7 +174,7 @@ impl WindowPartition {
     }
 }
 
-/// Holds so much, whatever it was before.
+/// Sets the memory charge to `bytes`.
 fn hold(memory: &mut StageMemory, bytes: usize) -> Result<(), Full> {
     let before = memory.used();
     memory.give_back(before.saturating_sub(bytes));

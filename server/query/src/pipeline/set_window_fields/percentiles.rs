@@ -1,16 +1,16 @@
-//! `$median` and `$percentile`: the numbers of a window, always sorted.
+//! The `$median` and `$percentile` window functions, which keep the window's values sorted.
 
 use super::sums::Removable;
 use crate::expression::Value;
 use crate::expression::accumulator::Shares;
 use quire_bson::{Bson, Number};
 
-/// Numbers that lie together: so few that one can be put between them in no time.
+/// Maximum block length, small enough to make insertion cheap.
 const BLOCK_MAX: usize = 1024;
 
 pub(super) struct MovingPercentiles {
     shares: Shares,
-    /// Sorted blocks of sorted numbers; none is empty.
+    /// The values in sorted order, split into non-empty blocks.
     blocks: Vec<Vec<f64>>,
     count: usize,
 }
@@ -20,13 +20,13 @@ impl MovingPercentiles {
         MovingPercentiles { shares, blocks: Vec::new(), count: 0 }
     }
 
-    /// The block in which a number stands, or belongs.
+    /// Returns the index of the block that contains or should contain `x`.
     fn block_of(&self, x: f64) -> usize {
         let before = |block: &Vec<f64>| block.last().is_some_and(|last| *last < x);
         self.blocks.partition_point(before).min(self.blocks.len().saturating_sub(1))
     }
 
-    /// The first of the numbers that has at least this share at or below it.
+    /// Returns the percentile `share` by the nearest-rank method.
     fn at(&self, share: f64) -> Bson {
         let mut rank = ((share * self.count as f64).ceil() as usize).saturating_sub(1);
         for block in &self.blocks {

@@ -1,4 +1,4 @@
-//! `$documentNumber`, `$rank` and `$denseRank`.
+//! The `$documentNumber`, `$rank` and `$denseRank` window functions.
 
 use super::function::{WindowItem, WindowState};
 use crate::expression::Value;
@@ -7,20 +7,20 @@ use quire_errors::Result;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Numbering {
-    /// Each document has a number of its own.
+    /// `$documentNumber`: every document gets its own number.
     Each,
-    /// Those that the order does not tell apart share one, and the next is as far on as they are many.
+    /// `$rank`: ties share a rank and leave a gap after it.
     Ranks,
-    /// They share one, and the next is one more.
+    /// `$denseRank`: ties share a rank without gaps.
     DenseRanks,
 }
 
 pub(super) struct DocumentPosition {
     numbering: Numbering,
     number: i64,
-    /// How many documents have this number.
+    /// Number of documents that share the current rank.
     equals: i64,
-    /// The place of the last document in the order.
+    /// The previous document's sort key.
     last: Option<Vec<u8>>,
 }
 

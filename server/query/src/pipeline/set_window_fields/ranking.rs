@@ -1,4 +1,5 @@
-//! Values by a key: `$minN`, `$maxN`, `$top`, `$topN`, `$bottom`, `$bottomN`; and `$addToSet`.
+//! Window functions over values ordered by key: `$minN`, `$maxN`, `$top`, `$topN`, `$bottom`,
+//! `$bottomN` and `$addToSet`.
 
 use super::function::{WindowItem, WindowState};
 use crate::expression::{Value, size_of_value};
@@ -8,16 +9,16 @@ use quire_errors::Result;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// What is shown of values in the order of their keys.
+/// Which of the ordered values form the result.
 pub(super) enum RankedValues {
-    /// So many of one end; of `$top` and `$bottom` the one value alone.
+    /// The top or bottom `n` values, or a single value for `$top` and `$bottom`.
     Of(End, Option<usize>),
-    /// So many, the last first: `$maxN`.
+    /// The largest `n` values in descending order (`$maxN`).
     LastFirst(usize),
 }
 
 impl RankedValues {
-    /// From which end values are shown, and how many.
+    /// Returns the end from which values are taken, and their count.
     fn wanted(&self) -> (End, usize) {
         match self {
             RankedValues::Of(end, n) => (*end, n.unwrap_or(1)),
@@ -26,17 +27,17 @@ impl RankedValues {
     }
 }
 
-/// What a value is ranked by: its key, and which it is among all that came.
+/// A value's sort key and its sequence number, which breaks ties.
 type Rank = (Arc<[u8]>, u64);
 
 pub(super) struct Ranking {
     shown: RankedValues,
-    /// Null and missing do not count.
+    /// True if null and missing values are ignored.
     skips_null: bool,
     values: BTreeMap<Rank, Bson>,
     bytes: usize,
     added: u64,
-    /// The keys of the documents in the window, where they may leave it.
+    /// The keys in insertion order, for removal. `None` if the window does not slide.
     arrivals: Option<VecDeque<Option<Rank>>>,
 }
 
@@ -66,7 +67,7 @@ impl WindowState for Ranking {
         }
         match &mut self.arrivals {
             Some(arrivals) => arrivals.push_back(key),
-            // What is not shown now never is.
+            // The window does not slide, so a value outside the result can be dropped.
             None => {
                 let (end, most) = self.shown.wanted();
                 let dropped = match end {
@@ -92,7 +93,7 @@ impl WindowState for Ranking {
 
     fn result(&mut self) -> Result<Value> {
         let values = self.values.values().cloned();
-        // From the end that they are wanted of: the window may be much wider.
+        // Iterate from the relevant end, since the window may be much larger than the result.
         let (end, most) = self.shown.wanted();
         let mut values: Vec<Bson> = match end {
             End::Top => values.take(most).collect(),
@@ -113,7 +114,7 @@ impl WindowState for Ranking {
     }
 }
 
-/// `$addToSet`: each value once, in their order.
+/// The state of `$addToSet`: reference-counted distinct values in sorted order.
 pub(super) struct MovingSet {
     values: BTreeMap<Arc<[u8]>, (u64, Bson)>,
     bytes: usize,

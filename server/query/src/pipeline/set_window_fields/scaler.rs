@@ -1,4 +1,5 @@
-//! `$minMaxScaler`: where a number lies between the smallest and the largest of its window.
+//! The `$minMaxScaler` window function, which scales a value by the minimum and maximum of its
+//! window.
 
 use super::bounds::WindowBounds;
 use super::extremes::MovingExtreme;
@@ -12,11 +13,11 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 pub(super) struct MinMaxScaler {
-    /// What the smallest becomes, and the largest.
+    /// The output range.
     to: [Number; 2],
-    /// The smallest and the largest.
+    /// The moving minimum and maximum.
     extremes: [MovingWindow; 2],
-    /// The numbers of the documents that have no results yet.
+    /// The values of the documents without a result yet.
     waiting: VecDeque<Number>,
 }
 

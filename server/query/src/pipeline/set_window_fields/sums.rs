@@ -1,4 +1,4 @@
-//! `$sum`, `$avg` and `$stdDev…`: numbers that come into a window, and leave it.
+//! The `$sum`, `$avg`, `$stdDevPop` and `$stdDevSamp` window functions.
 
 use super::covariance::Covariance;
 use super::function::{WindowItem, WindowState};
@@ -8,7 +8,7 @@ use quire_bson::{Bson, Number};
 use quire_errors::Result;
 use std::collections::VecDeque;
 
-/// Of a window that nothing leaves, what a group makes of its documents.
+/// Adapts a `$group` accumulator to a window that only grows.
 pub(super) struct Growing<A>(pub(super) A);
 
 impl<A: RunningResult> WindowState for Growing<A> {
@@ -23,9 +23,9 @@ impl<A: RunningResult> WindowState for Growing<A> {
     }
 }
 
-/// A summary that values can leave again.
+/// An aggregate that supports removing values.
 pub(super) trait Removable: Send {
-    /// What counts of a value.
+    /// The part of a value that the aggregate uses.
     type Part: Copy + Send;
 
     fn part_of(value: &Value) -> Option<Self::Part>;
@@ -36,16 +36,16 @@ pub(super) trait Removable: Send {
 
     fn result(&self) -> Bson;
 
-    /// What it holds in memory.
+    /// Returns the memory held, in bytes.
     fn bytes(&self) -> usize {
         0
     }
 }
 
-/// Remembers what has to leave a summary.
+/// Wraps a removable aggregate and remembers the values that must later be removed.
 pub(super) struct Sliding<S: Removable> {
     summary: S,
-    /// Of each document in the window; of none where nothing leaves it.
+    /// The contribution of each document in the window. `None` if the window does not slide.
     parts: Option<VecDeque<Option<S::Part>>>,
 }
 
@@ -84,7 +84,7 @@ impl<S: Removable> WindowState for Sliding<S> {
     }
 }
 
-/// `$sum` and `$avg`.
+/// The sliding state of `$sum` or `$avg`.
 pub(super) struct MovingNumbers {
     sum: MovingSum,
     show: fn(&MovingSum) -> Option<Number>,
@@ -120,8 +120,8 @@ impl Removable for MovingNumbers {
     }
 }
 
-/// `$stdDevPop` and `$stdDevSamp`: the root of the covariance of the numbers with themselves. While one in the
-/// window is not finite there is none.
+/// The sliding state of `$stdDevPop` or `$stdDevSamp`: the square root of the self-covariance. The
+/// result is null while the window contains a non-finite value.
 #[derive(Default)]
 pub(super) struct MovingDeviation {
     variance: Covariance,
@@ -159,7 +159,7 @@ impl Removable for MovingDeviation {
         match Number::from_bson(&self.variance.result()).map(Number::to_f64) {
             Some(_) if self.infinite_count > 0 => Bson::Null,
             None => Bson::Null,
-            // Rounding may leave a little less than nothing.
+            // Rounding can make the variance slightly negative.
             Some(variance) if variance < 0.0 || self.variance.count() == 1 => Bson::Int32(0),
             Some(variance) => Bson::Double(variance.sqrt()),
         }

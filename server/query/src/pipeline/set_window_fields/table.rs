@@ -1,4 +1,4 @@
-//! The table of window functions: name, and how each reads what a client wrote.
+//! The table of window functions and their operand parsers.
 
 use super::bounds::WindowBounds;
 use super::call::{WindowCall, refuse};
@@ -51,10 +51,10 @@ const TABLE: &[(&str, ReadCall)] = &[
     ("$topN", with_options),
 ];
 
-/// Functions that may have no `window` beside them. That is refused before anything else that is wrong.
+/// Rank functions, which accept no `window`. That error takes precedence over all others.
 const ALONE: [&str; 3] = ["$denseRank", "$documentNumber", "$rank"];
 
-/// Every window function of MongoDB 8.0 by its name, for those who make windows up.
+/// Returns the names of MongoDB 8.0's window functions, for query generators.
 pub fn window_function_names() -> impl Iterator<Item = &'static str> {
     TABLE.iter().map(|(name, _)| *name)
 }
@@ -64,7 +64,7 @@ fn find(name: &str, vocabulary: Vocabulary) -> Option<ReadCall> {
     known.map(|(_, read)| *read).or_else(|| later::find(name, vocabulary))
 }
 
-/// Parses an output field: its name, and the function that gives its value.
+/// Parses the window function of one `output` field.
 pub(super) fn parse(
     field: RawElement<'_>,
     sort: Option<&SortPattern>,
@@ -109,7 +109,7 @@ fn count(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
     Ok(WindowFunctionSpec { argument, bounds: call.bounds()?, gathering: Gathering::Sum })
 }
 
-/// The functions that have options, which are those of a group's accumulators.
+/// Parses a function whose options are the same as those of the `$group` accumulator.
 fn with_options(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
     let AccumulatorOptions { argument, n, ranking, shares } =
         accumulator_options(call.function, call.constants)?;
@@ -121,7 +121,7 @@ fn with_options(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
         (_, n, Some((pattern, end)), _) => Gathering::Ranked(pattern, end, n),
         (_, _, _, Some(shares)) => Gathering::Percentiles(shares),
         (name, ..) => {
-            return Err(CommandError::internal(format!("{name} has options that nobody reads")));
+            return Err(CommandError::internal(format!("unhandled options for window function {name}")));
         }
     };
     Ok(WindowFunctionSpec { argument, bounds: call.bounds()?, gathering })
@@ -174,7 +174,7 @@ fn shift(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
                 by = Number::from_raw(option.value()).and_then(Number::to_exact_i32);
                 if by.is_none() {
                     let found = render::element("by", option.value());
-                    return refuse(format!("$shift takes a whole number as 'by', not {found}"));
+                    return refuse(format!("$shift requires an integer for 'by', but found {found}"));
                 }
             }
             "default" => match call.expression(option.value())?.as_constant() {
@@ -223,7 +223,7 @@ fn exponential_average(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
 const EXPONENTIAL_AVERAGE_OPTIONS: &str = "$expMovingAvg sub object must have exactly two fields: An \
      'input' field, and either an 'N' field or an 'alpha' field";
 
-/// What the last number counts where about the last `n` shall.
+/// Returns the smoothing factor `2 / (n + 1)` for an average over about `n` values.
 fn share_of_last(n: RawValue<'_>) -> Result<Decimal> {
     let Some(number) = Number::from_raw(n) else {
         let found = n.type_name();
@@ -233,7 +233,8 @@ fn share_of_last(n: RawValue<'_>) -> Result<Decimal> {
         Some(n @ 1..) => Ok(Decimal::from(2_i64) / (Decimal::from(n) + Decimal::ONE)),
         Some(n) => refuse(format!("'N' must be greater than zero. Got {n}")),
         None => refuse(format!(
-            "$expMovingAvg takes a whole number as 'N', not {}; 'alpha' may be a fraction",
+            "$expMovingAvg requires an integer for 'N', but found {}; use 'alpha' for a \
+             fractional value",
             render::element("N", n)
         )),
     }
@@ -256,7 +257,7 @@ mod tests {
     use crate::Vocabulary;
 
     #[test]
-    fn every_function_stands_in_the_table_once() {
+    fn table_is_sorted_without_duplicates() {
         assert!(TABLE.windows(2).all(|pair| pair[0].0 < pair[1].0), "sorted by name");
         assert!(ALONE.iter().all(|name| find(name, Vocabulary::Of8_0).is_some()));
     }

@@ -1,4 +1,5 @@
-//! Values as they stand in a window: `$first`, `$last`, `$push`, `$firstN`, `$lastN`; and `$locf`.
+//! Window functions that select values by position: `$first`, `$last`, `$push`, `$firstN`, `$lastN`
+//! and `$locf`.
 
 use super::function::{WindowItem, WindowState};
 use crate::expression::{Value, size_of_value};
@@ -6,19 +7,19 @@ use quire_bson::Bson;
 use quire_errors::Result;
 use std::collections::VecDeque;
 
-/// What is shown of the first values of a window.
+/// Which leading values of the window form the result.
 pub(super) enum FirstValues {
-    /// The first, or this where there is none.
+    /// The first value, with a default for an empty window.
     One(Bson),
-    /// So many, null for each that is missing.
+    /// The first `n` values, with null for missing ones.
     N(usize),
-    /// All that are there.
+    /// All values that are not missing.
     All,
 }
 
 pub(super) struct FromFirst {
     shown: FirstValues,
-    /// How many are kept: all of them where the first may leave.
+    /// Maximum number of values to store; unlimited if the window slides.
     most: usize,
     values: ValueQueue,
 }
@@ -61,11 +62,11 @@ impl WindowState for FromFirst {
     }
 }
 
-/// `$last` and `$lastN`.
+/// The state of `$last` or `$lastN`.
 pub(super) struct FromLast {
-    /// How many are wanted; of `$last` the one alone.
+    /// The number of values for `$lastN`; `None` for `$last`.
     n: Option<usize>,
-    /// How many documents are in the window.
+    /// Number of documents in the window.
     count: usize,
     values: ValueQueue,
 }
@@ -110,7 +111,7 @@ fn or_null(value: &Value) -> Bson {
     value.clone().unwrap_or(Bson::Null)
 }
 
-/// Values in their order, and what they take in memory.
+/// A FIFO queue of values that tracks their memory size.
 #[derive(Default)]
 struct ValueQueue {
     values: VecDeque<Value>,
@@ -141,7 +142,7 @@ fn bytes_of(value: &Value) -> usize {
     value.as_ref().map_or(size_of::<Value>(), size_of_value)
 }
 
-/// `$locf`: the last value that was there.
+/// The state of `$locf` (last observation carried forward).
 #[derive(Default)]
 pub(super) struct LastObservation(Value);
 

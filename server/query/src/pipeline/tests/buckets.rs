@@ -1,4 +1,4 @@
-//! Tables of cases: buckets.
+//! Tests of `$bucket` and `$bucketAuto`.
 
 use super::*;
 use quire_bson::bson;
@@ -14,7 +14,7 @@ fn prices() -> [Document; 5] {
 }
 
 #[test]
-fn a_bucket_begins_with_its_boundary_and_ends_before_the_next() {
+fn bucket_ranges_are_half_open() {
     gives(
         [doc! { "$bucket": { "groupBy": "$price", "boundaries": [0, 10, 20, 30] } }],
         prices(),
@@ -41,7 +41,7 @@ fn a_bucket_begins_with_its_boundary_and_ends_before_the_next() {
 }
 
 #[test]
-fn what_lies_in_no_bucket_needs_a_default() {
+fn out_of_range_value_requires_default() {
     let stage = |default: Option<Bson>| {
         let mut options = doc! { "groupBy": "$a", "boundaries": [1, 3] };
         options.extend(default.map(|default| ("default".to_owned(), default)));
@@ -56,7 +56,7 @@ fn what_lies_in_no_bucket_needs_a_default() {
 }
 
 #[test]
-fn malformed_buckets_are_refused() {
+fn malformed_bucket_is_rejected() {
     let boundaries = |list: Bson| doc! { "$bucket": { "groupBy": "$a", "boundaries": list } };
     all_refused([
         (
@@ -134,7 +134,7 @@ fn malformed_buckets_are_refused() {
     ]);
 }
 
-/// Buckets as `[min, max, count]`.
+/// Runs `$bucketAuto` and returns each bucket as `[min, max, count]`.
 #[track_caller]
 fn divides(options: Document, docs: impl IntoIterator<Item = Document>) -> Vec<Bson> {
     let shown = doc! { "$replaceWith": { "is": ["$_id.min", "$_id.max", "$count"] } };
@@ -143,7 +143,7 @@ fn divides(options: Document, docs: impl IntoIterator<Item = Document>) -> Vec<B
 }
 
 #[test]
-fn documents_are_divided_evenly_and_equal_values_stay_together() {
+fn bucket_auto_splits_evenly_keeping_ties_together() {
     for (values, buckets, expected) in [
         (vec![1, 2, 3, 4, 5], 2, vec![bson!([1, 4, 3]), bson!([4, 5, 2])]),
         (vec![35, 15, 45], 2, vec![bson!([15, 45, 2]), bson!([45, 45, 1])]),
@@ -161,7 +161,7 @@ fn documents_are_divided_evenly_and_equal_values_stay_together() {
 }
 
 #[test]
-fn buckets_end_at_the_numbers_of_their_granularity() {
+fn bucket_auto_rounds_boundaries_to_granularity() {
     for (granularity, expected) in [
         (
             "R20",
@@ -192,7 +192,7 @@ fn buckets_end_at_the_numbers_of_their_granularity() {
 }
 
 #[test]
-fn a_bucket_gathers_its_documents_in_the_order_of_their_values() {
+fn bucket_auto_accumulates_in_value_order() {
     gives(
         [doc! { "$bucketAuto": {
             "groupBy": { "$mod": ["$_id", 3] },
@@ -208,7 +208,7 @@ fn a_bucket_gathers_its_documents_in_the_order_of_their_values() {
 }
 
 #[test]
-fn malformed_automatic_buckets_are_refused() {
+fn malformed_bucket_auto_is_rejected() {
     let with = |name: &str, value: Bson| {
         let mut options = doc! { "groupBy": "$a", "buckets": 2 };
         options.insert(name, value);

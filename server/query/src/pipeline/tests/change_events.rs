@@ -1,8 +1,8 @@
-//! Events on their way through the stages behind `$changeStream`.
+//! Tests of the stages that follow `$changeStream`.
 
 use super::*;
 
-/// One event, told as a stream tells it.
+/// An input of one change event, with its resume token as metadata.
 struct Event(Option<Document>);
 
 impl Input for Event {
@@ -30,7 +30,7 @@ fn through(stages: Vec<Document>) -> Result<Vec<Document>> {
 }
 
 #[test]
-fn an_event_may_be_filtered_and_reshaped() {
+fn events_can_be_filtered_and_reshaped() {
     let token = doc! { "_data": "82" };
     for (stage, expected) in [
         (doc! { "$match": { "n": 2 } }, vec![]),
@@ -46,7 +46,7 @@ fn an_event_may_be_filtered_and_reshaped() {
 }
 
 #[test]
-fn an_event_without_its_own_id_ends_the_stream() {
+fn modified_resume_token_fails_stream() {
     for stage in [
         doc! { "$project": { "_id": 0 } },
         doc! { "$set": { "_id": 1 } },
@@ -59,7 +59,7 @@ fn an_event_without_its_own_id_ends_the_stream() {
 }
 
 #[test]
-fn stages_that_need_several_events_are_refused() {
+fn unsupported_stages_are_rejected() {
     for stage in [
         doc! { "$group": { "_id": null } },
         doc! { "$sort": { "n": 1 } },
@@ -74,7 +74,7 @@ fn stages_that_need_several_events_are_refused() {
 }
 
 #[test]
-fn large_events_are_split_last_of_all() {
+fn split_large_event_must_be_last() {
     const SPLIT: &str = "$changeStreamSplitLargeEvent";
     let (changes, split) = (|| doc! { "$changeStream": {} }, || doc! { SPLIT: {} });
     let pipeline = parse([changes(), doc! { "$match": {} }, split()]).unwrap();

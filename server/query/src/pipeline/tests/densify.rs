@@ -1,4 +1,4 @@
-//! `$densify`: documents for the values that a field leaves out.
+//! Tests of `$densify`.
 
 use super::*;
 use quire_bson::{DateTime, bson};
@@ -16,7 +16,7 @@ fn densifies<const D: usize, const R: usize>(
 }
 
 #[test]
-fn steps_lead_from_the_first_value_to_the_last() {
+fn full_bounds_span_min_to_max() {
     densifies(
         doc! { "step": 1, "bounds": "full" },
         &[],
@@ -39,7 +39,7 @@ fn steps_lead_from_the_first_value_to_the_last() {
 }
 
 #[test]
-fn bounds_are_filled_whatever_is_there() {
+fn explicit_bounds_are_filled_without_input() {
     let range = || doc! { "step": 2, "bounds": [0, 5] };
     densifies(range(), &[], [], [doc! { "t": 0 }, doc! { "t": 2 }, doc! { "t": 4 }]);
     densifies(
@@ -57,7 +57,7 @@ fn bounds_are_filled_whatever_is_there() {
 }
 
 #[test]
-fn each_partition_has_all_steps() {
+fn partitions_are_densified_separately() {
     let docs = || [doc! { "p": "a", "t": 1 }, doc! { "p": "b", "t": 4 }, doc! { "p": "a", "t": 3 }];
     let made = |p: &str, t: i32| doc! { "p": p, "t": t };
     densifies(
@@ -85,7 +85,7 @@ fn each_partition_has_all_steps() {
 }
 
 #[test]
-fn dates_go_by_the_calendar() {
+fn date_steps_follow_calendar() {
     let date = |day: i64| Bson::DateTime(DateTime::from_millis(day * 86_400_000));
     densifies(
         doc! { "step": 1, "unit": "month", "bounds": "full" },
@@ -105,7 +105,7 @@ fn dates_go_by_the_calendar() {
 }
 
 #[test]
-fn no_more_documents_are_made_than_anybody_wants() {
+fn generated_documents_are_limited() {
     let stage = doc! { "$densify": { "field": "t", "range": { "step": 1.0, "bounds": "full" } } };
     let docs = [doc! { "t": 1e300 }, doc! { "t": 2e300 }];
     let pipeline = parse([stage, doc! { "$count": "n" }]).unwrap();
@@ -113,7 +113,7 @@ fn no_more_documents_are_made_than_anybody_wants() {
 }
 
 #[test]
-fn what_is_no_range_is_refused() {
+fn invalid_range_is_rejected() {
     let date = |millis: i64| Bson::DateTime(DateTime::from_millis(millis));
     for (range, code) in [
         (doc! { "bounds": "full" }, 40414),

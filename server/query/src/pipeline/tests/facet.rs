@@ -1,4 +1,4 @@
-//! Several pipelines over the same documents.
+//! Tests of `$facet`.
 
 use super::foreign::joins;
 use super::*;
@@ -9,7 +9,7 @@ fn docs() -> Vec<Document> {
 }
 
 #[test]
-fn each_pipeline_sees_every_document_as_it_came() {
+fn each_sub_pipeline_sees_unmodified_input() {
     let stage = doc! { "$facet": {
         "first": [{ "$limit": 2 }, { "$project": { "_id": 1 } }],
         "n": [{ "$set": { "_id": 0 } }, { "$count": "n" }],
@@ -32,8 +32,8 @@ fn each_pipeline_sees_every_document_as_it_came() {
 }
 
 #[test]
-fn when_no_pipeline_wants_more_none_come() {
-    /// Gives ten documents, and tells how many of them are left.
+fn input_stops_when_all_sub_pipelines_end() {
+    /// An input of identical documents that counts how many remain.
     struct Ten(u32);
     impl Input for Ten {
         fn give(&mut self, output: &mut dyn Output) -> Result<Stopped> {
@@ -60,7 +60,7 @@ fn when_no_pipeline_wants_more_none_come() {
 }
 
 #[test]
-fn its_pipelines_read_other_collections_beside_each_other() {
+fn sub_pipelines_can_read_foreign_collections() {
     let kinds = vec![doc! { "_id": "odd", "n": 1 }, doc! { "_id": "even", "n": 2 }];
     let lookup = doc! { "$lookup": {
         "from": "kinds", "localField": "kind", "foreignField": "_id", "as": "kind",
@@ -77,14 +77,14 @@ fn its_pipelines_read_other_collections_beside_each_other() {
 }
 
 #[test]
-fn what_comes_out_has_an_end() {
+fn result_size_is_limited() {
     let docs = (0..60).map(|_| doc! { "pad": "x".repeat(1024 * 1024) });
     let error = run([doc! { "$facet": { "a": [], "b": [] } }], docs).unwrap_err();
     assert_eq!(error.code().number(), 4_031_700, "{error:?}");
 }
 
 #[test]
-fn malformed_facets_are_refused() {
+fn malformed_facet_is_rejected() {
     let with = |stage: Document| doc! { "$facet": { "a": [{ "$limit": 1 }, stage] } };
     all_refused([
         (
@@ -132,7 +132,7 @@ fn malformed_facets_are_refused() {
 }
 
 #[test]
-fn the_collections_are_known_that_its_pipelines_read() {
+fn foreign_collections_include_facet_sub_pipelines() {
     let holder = DocBuf::from(&doc! { "p": [{ "$facet": {
         "a": [{ "$unionWith": "x" }],
         "b": [{ "$lookup": { "from": "y", "pipeline": [{ "$unionWith": "z" }], "as": "j" } }],

@@ -1,9 +1,9 @@
-//! `$fill`: values for what is null or missing.
+//! Tests of `$fill`.
 
 use super::*;
 
 #[test]
-fn a_gap_is_filled_by_a_method_or_by_a_value() {
+fn fills_by_method_or_value() {
     gives(
         [doc! { "$fill": {
             "sortBy": { "t": 1 },
@@ -32,7 +32,7 @@ fn a_gap_is_filled_by_a_method_or_by_a_value() {
 }
 
 #[test]
-fn partitions_do_not_fill_each_other() {
+fn partitions_are_filled_separately() {
     let docs =
         [doc! { "p": { "q": 1 }, "x": 1 }, doc! { "p": { "q": 2 } }, doc! { "p": { "q": 1 } }];
     let filled = [
@@ -52,7 +52,7 @@ fn partitions_do_not_fill_each_other() {
 }
 
 #[test]
-fn what_fills_nothing_is_refused() {
+fn malformed_fill_is_rejected() {
     let (x, value) = (doc! { "x": { "method": "locf" } }, doc! { "x": { "value": 1 } });
     gives([doc! { "$fill": { "output": { "x": {} } } }], [doc! { "a": 1 }], [doc! { "a": 1 }]);
     for (options, code) in [

@@ -1,4 +1,4 @@
-//! Stages that read other collections.
+//! Tests of stages that read foreign collections: `$lookup` and `$unionWith`.
 
 mod ways;
 
@@ -9,16 +9,17 @@ use crate::pipeline::{
 use quire_bson::bson;
 use std::collections::BTreeMap;
 
-/// Collections in memory. Each turn of a query gives one document, as if its time slice were over.
+/// In-memory foreign collections. Each read returns at most one document, as if its time slice had
+/// expired.
 #[derive(Default)]
 pub(super) struct CollectionsInMemory {
     collections: BTreeMap<&'static str, Vec<Document>>,
-    /// Whether queries find their documents without looking at all.
+    /// Whether queries report that they use an index.
     has_indexes: bool,
-    /// What a document takes, where it is told how much there is.
+    /// The reported size per document, or `None` to report no collection size.
     document_bytes: Option<u64>,
     open: BTreeMap<usize, (Yielding, Chain, CollectionsInMemory)>,
-    /// With which stage each query began.
+    /// The first stage of each opened query.
     opened: Vec<String>,
 }
 
@@ -42,7 +43,7 @@ impl ForeignCollections for CollectionsInMemory {
                 docs.iter().map(|doc| doc.as_raw().to_document()).collect()
             }
             ForeignSource::Pipeline => {
-                let source = query.pipeline.source().expect("documents of its own");
+                let source = query.pipeline.source().expect("a source stage");
                 let docs = crate::pipeline::documents(
                     source.options(),
                     query.constants,
@@ -82,7 +83,7 @@ impl ForeignCollections for CollectionsInMemory {
         let (source, chain, below) = self.open.get_mut(&cursor.id).expect("an open cursor");
         let stopped = chain.run(source, output, below)?;
         if stopped == Stopped::End {
-            assert!(below.open.is_empty(), "everything that was opened was read or closed");
+            assert!(below.open.is_empty(), "all cursors are exhausted or closed");
             self.open.remove(&cursor.id);
         }
         Ok(stopped)
@@ -93,14 +94,14 @@ impl ForeignCollections for CollectionsInMemory {
     }
 }
 
-/// Whether documents lie in the order of their `_id`s.
+/// Returns whether the documents are in strictly ascending `_id` order.
 fn lie_by_id(docs: &[Document]) -> bool {
     let ids: Option<Vec<&Bson>> = docs.iter().map(|doc| doc.get("_id")).collect();
     ids.is_some_and(|ids| ids.is_sorted_by(|a, b| quire_bson::compare_bson(a, b).is_lt()))
 }
 
-/// Runs stages over documents, with and without indexes on the other collections, and for those who take
-/// all at once and one at a time: what comes out is always the same.
+/// Runs the stages with and without foreign indexes and with different batch sizes, asserts that
+/// the results agree, and returns them.
 #[track_caller]
 pub(super) fn joins(
     others: &[(&'static str, Vec<Document>)],
@@ -117,7 +118,7 @@ pub(super) fn joins(
     std::mem::take(&mut runs[0])
 }
 
-/// Runs a pipeline for someone who says `flow` to each document.
+/// Runs a pipeline with a consumer that responds to every row with `flow`.
 pub(super) fn join_once(
     pipeline: &Pipeline,
     mut foreign: CollectionsInMemory,
@@ -140,11 +141,11 @@ fn join_with(
         Ok(flow)
     };
     while chain.run(&mut source, &mut keep, foreign)? != Stopped::End {}
-    assert!(foreign.open.is_empty(), "everything that was opened was read or closed");
+    assert!(foreign.open.is_empty(), "all cursors are exhausted or closed");
     Ok(out)
 }
 
-/// What a `$lookup` by two fields finds for a value: the `_id`s.
+/// Returns the `_id`s that an equality `$lookup` matches for a local value.
 #[track_caller]
 fn finds(local: &Bson, foreign: &[Document]) -> Vec<i32> {
     let stage = doc! {
@@ -160,7 +161,7 @@ fn finds(local: &Bson, foreign: &[Document]) -> Vec<i32> {
 }
 
 #[test]
-fn values_belong_together_when_a_filter_calls_them_equal() {
+fn lookup_uses_filter_equality_semantics() {
     let regex = |pattern: &str| {
         Bson::RegularExpression(quire_bson::Regex {
             pattern: pattern.try_into().unwrap(),
@@ -197,7 +198,7 @@ fn values_belong_together_when_a_filter_calls_them_equal() {
 }
 
 #[test]
-fn items_without_the_field_lead_nowhere_unless_all_lack_it() {
+fn missing_local_field_matches_null_only_without_values() {
     let foreign = [doc! { "_id": 1, "f": 1 }, doc! { "_id": 2 }];
     let stage = doc! {
         "$lookup": { "from": "f", "localField": "a.b", "foreignField": "f", "as": "found" }
@@ -217,7 +218,7 @@ fn items_without_the_field_lead_nowhere_unless_all_lack_it() {
 }
 
 #[test]
-fn what_is_found_stands_at_its_path_in_place_of_what_was_there() {
+fn as_path_overwrites_existing_value() {
     let foreign = [("f", vec![doc! { "_id": 7 }])];
     for (path, before, after) in [
         ("j", doc! { "j": 1, "z": 1 }, doc! { "j": [{ "_id": 7 }], "z": 1 }),
@@ -230,7 +231,7 @@ fn what_is_found_stands_at_its_path_in_place_of_what_was_there() {
 }
 
 #[test]
-fn an_inner_pipeline_sees_variables_of_each_document() {
+fn sub_pipeline_sees_let_variables() {
     let foreign = [(
         "f",
         vec![
@@ -260,7 +261,7 @@ fn an_inner_pipeline_sees_variables_of_each_document() {
 }
 
 #[test]
-fn fields_and_an_inner_pipeline_work_together_and_in_each_other() {
+fn nested_lookups_combine_fields_and_pipelines() {
     let foreign = [
         (
             "f",
@@ -294,7 +295,7 @@ fn fields_and_an_inner_pipeline_work_together_and_in_each_other() {
 }
 
 #[test]
-fn many_documents_are_joined_in_their_order() {
+fn large_join_preserves_input_order() {
     let foreign: Vec<Document> = (0..700).map(|n| doc! { "_id": n, "f": n % 70 }).collect();
     let rows: Vec<Document> = (0..2500).map(|n| doc! { "_id": n, "l": n % 100 }).collect();
     let lookup = doc! {
@@ -310,7 +311,7 @@ fn many_documents_are_joined_in_their_order() {
 }
 
 #[test]
-fn documents_of_another_pipeline_follow_those_of_the_first() {
+fn union_with_appends_foreign_documents() {
     let foreign = [("f", vec![doc! { "_id": 1 }, doc! { "_id": 2 }])];
     let above = doc! { "$match": { "_id": { "$gt": 1 } } };
     let made = doc! { "$documents": [{ "_id": 3 }] };
@@ -326,7 +327,7 @@ fn documents_of_another_pipeline_follow_those_of_the_first() {
 }
 
 #[test]
-fn what_is_no_join_is_refused() {
+fn malformed_lookup_is_rejected() {
     let refuses = |options: Document, code: i32| {
         let error = refused([doc! { "$lookup": options.clone() }]);
         assert_eq!(error.code().number(), code, "{options}: {error:?}");

@@ -1,4 +1,4 @@
-//! Tables of cases: front.
+//! Tests of splitting off the pushdown prefix of a pipeline.
 
 use super::*;
 use crate::pipeline::{Front, Provided};
@@ -12,7 +12,7 @@ fn names(pipeline: &Pipeline) -> Vec<&'static str> {
 }
 
 #[test]
-fn leading_filters_become_one_and_sort_and_window_are_taken() {
+fn prefix_takes_filters_sort_skip_and_limit() {
     let (front, rest) = split([
         doc! { "$match": { "a": 1 } },
         doc! { "$match": { "b": 2 } },
@@ -39,7 +39,7 @@ fn leading_filters_become_one_and_sort_and_window_are_taken() {
 }
 
 #[test]
-fn a_front_may_have_no_part_or_any_part() {
+fn prefix_parts_are_optional() {
     let (front, rest) =
         split([doc! { "$project": { "a": "$b.c" } }, doc! { "$match": { "a": 1 } }]);
     assert!(front.filter().is_none() && front.sort().is_none());
@@ -50,7 +50,7 @@ fn a_front_may_have_no_part_or_any_part() {
 }
 
 #[test]
-fn a_filter_behind_a_sort_is_taken_with_those_before_it() {
+fn filter_after_sort_joins_prefix() {
     let stages = [
         doc! { "$sort": { "a": 1 } },
         doc! { "$match": { "a": { "$gt": 1 } } },
@@ -64,7 +64,7 @@ fn a_filter_behind_a_sort_is_taken_with_those_before_it() {
 }
 
 #[test]
-fn the_split_pipeline_gives_what_the_whole_one_gives() {
+fn split_pipeline_matches_original() {
     let stages = || {
         vec![
             doc! { "$match": { "n": { "$gte": 3 } } },

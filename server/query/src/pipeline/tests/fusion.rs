@@ -1,4 +1,4 @@
-//! The best of several pipelines.
+//! Tests of `$rankFusion`, `$scoreFusion` and `$score`.
 
 use super::*;
 
@@ -17,7 +17,7 @@ fn scores(fusion: Document) -> Vec<(i32, f64)> {
 }
 
 #[test]
-fn places_count_and_the_first_ones_most() {
+fn rank_fusion_sums_weighted_reciprocal_ranks() {
     let fusion = |combination: Document| {
         let mut spec = doc! { "input": { "pipelines": {
             "a": [{ "$sort": { "a": -1 } }],
@@ -36,7 +36,7 @@ fn places_count_and_the_first_ones_most() {
 }
 
 #[test]
-fn documents_with_the_same_key_share_a_place() {
+fn equal_sort_keys_share_rank() {
     let fusion = doc! { "$rankFusion": { "input": { "pipelines": {
         "a": [{ "$sort": { "same": 1 } }],
     } } } };
@@ -44,7 +44,7 @@ fn documents_with_the_same_key_share_a_place() {
 }
 
 #[test]
-fn a_score_is_accounted_for() {
+fn score_details_list_each_input_pipeline() {
     let fusion = doc! { "$rankFusion": { "scoreDetails": true, "input": { "pipelines": {
         "y": [{ "$sort": { "a": 1 } }, { "$limit": 1 }], "x": [{ "$sort": { "_id": 1 } }],
     } } } };
@@ -62,7 +62,7 @@ fn a_score_is_accounted_for() {
 }
 
 #[test]
-fn scores_count_in_a_common_measure() {
+fn score_fusion_normalises_and_combines_scores() {
     let fusion = |normalization: &str, combination: Document| {
         doc! { "$scoreFusion": {
             "input": { "normalization": normalization, "pipelines": {
@@ -83,7 +83,7 @@ fn scores_count_in_a_common_measure() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn malformed_rank_fusion_is_rejected() {
     let of = |stages: Vec<Document>| doc! { "input": { "pipelines": { "p": stages } } };
     let sort = || doc! { "$sort": { "a": 1 } };
     let weighed = |weights: Document| {
@@ -121,7 +121,7 @@ fn what_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn scores_that_are_no_numbers_come_last() {
+fn nan_scores_sort_last() {
     let docs = (0..50).map(|id| {
         let score = if id % 3 == 0 { f64::NAN } else { f64::from(id) };
         doc! { "_id": id, "score": score }

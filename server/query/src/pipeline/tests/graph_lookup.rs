@@ -1,4 +1,4 @@
-//! Documents that lead to others, and on.
+//! Tests of `$graphLookup`.
 
 use super::foreign::{CollectionsInMemory, join_once, joins};
 use super::*;
@@ -6,7 +6,7 @@ use crate::context::workspace::{DiskUse, Workspace};
 use quire_bson::bson;
 use quire_memory::MemoryBudget;
 
-/// Who reports to whom; two of them to each other, and one to nobody that is there.
+/// A reporting hierarchy with one cycle and one dangling reference.
 fn staff() -> Vec<Document> {
     vec![
         doc! { "_id": 1, "name": "a", "to": null },
@@ -31,7 +31,7 @@ fn stage(start: Bson, others: Document) -> Document {
     doc! { "$graphLookup": options }
 }
 
-/// The `_id`s of what is found, in order.
+/// Returns the `_id`s of the documents reached, in order.
 #[track_caller]
 fn finds(start: impl Into<Bson>, others: Document) -> Vec<i32> {
     let stages = [stage("$start".into(), others)];
@@ -42,10 +42,10 @@ fn finds(start: impl Into<Bson>, others: Document) -> Vec<i32> {
 }
 
 #[test]
-fn the_nearest_documents_are_found_first_and_each_once() {
+fn traversal_is_breadth_first_without_duplicates() {
     assert_eq!(finds("a", doc! {}), [1]);
     assert_eq!(finds("d", doc! {}), [4, 3, 2, 5, 1, 6]);
-    assert_eq!(finds("e", doc! {}), [5, 6], "a circle has an end");
+    assert_eq!(finds("e", doc! {}), [5, 6], "cycles terminate");
     assert_eq!(finds(bson!(["f", "b", "b"]), doc! {}), [6, 2, 5, 1]);
     assert_eq!(finds(bson!([]), doc! {}), [0_i32; 0]);
     assert_eq!(finds("d", doc! { "maxDepth": 0 }), [4]);
@@ -55,7 +55,7 @@ fn the_nearest_documents_are_found_first_and_each_once() {
 }
 
 #[test]
-fn null_leads_to_null_and_not_to_what_is_missing() {
+fn null_matches_null_but_not_missing() {
     assert_eq!(finds(Bson::Null, doc! {}), [0_i32; 0]);
     let by_manager = doc! { "connectFromField": "name", "connectToField": "to" };
     assert_eq!(finds(Bson::Null, by_manager.clone()), [1, 2, 3, 4]);
@@ -63,7 +63,7 @@ fn null_leads_to_null_and_not_to_what_is_missing() {
 }
 
 #[test]
-fn a_document_shows_how_far_away_it_was_found() {
+fn depth_field_reports_recursion_depth() {
     let stages = [stage("$name".into(), doc! { "depthField": "at.depth", "as": "x.found" })];
     let at = |id: i32, name: &str, to: Bson, depth: i64| {
         doc! { "_id": id, "name": name, "to": to, "at": { "depth": depth } }
@@ -80,7 +80,7 @@ fn a_document_shows_how_far_away_it_was_found() {
 }
 
 #[test]
-fn a_search_sees_the_variables_around_it() {
+fn search_sees_outer_variables() {
     let inner = stage(
         bson!("$$start"),
         doc! {
@@ -102,12 +102,12 @@ fn a_search_sees_the_variables_around_it() {
     );
 }
 
-/// A tree in which ten documents lead to each.
+/// Returns a tree with a fan-out of ten.
 fn tree(size: i32, pad: usize) -> Vec<Document> {
     (1..=size).map(|n| doc! { "_id": n, "to": n / 10, "pad": "x".repeat(pad) }).collect()
 }
 
-/// From a document of the tree to its root.
+/// Returns a stage that walks from a tree node to the root.
 fn up() -> Document {
     doc! { "$graphLookup": {
         "from": "tree",
@@ -118,21 +118,21 @@ fn up() -> Document {
     } }
 }
 
-/// What the documents of a tree must show.
+/// Returns each tree node's expected path to the root.
 fn ways_up(size: i32) -> Vec<Document> {
     let up = |n: i32| std::iter::successors(Some(n), |n| Some(n / 10)).take_while(|n| *n > 0);
     (1..=size).map(|n| doc! { "_id": n, "up": up(n).map(Bson::from).collect::<Vec<_>>() }).collect()
 }
 
 #[test]
-fn many_documents_find_their_ways_together() {
+fn batched_traversals_find_all_paths() {
     let shown = doc! { "$project": { "up": "$up._id" } };
     let found = joins(&[("tree", tree(2500, 0))], &[up(), shown], tree(2500, 0));
     assert_eq!(found, ways_up(2500));
 }
 
 #[test]
-fn ways_that_take_too_much_memory_together_go_one_after_the_other() {
+fn batch_shrinks_under_memory_pressure() {
     let memory = Arc::new(MemoryBudget::new(1 << 20));
     let workspace = Workspace { memory, disk: DiskUse::NoDisk };
     let constants = Arc::new(Constants { workspace, ..Constants::clone(&constants()) });
@@ -150,7 +150,7 @@ fn ways_that_take_too_much_memory_together_go_one_after_the_other() {
         options.insert("startWith", (1..=300).map(Bson::from).collect::<Vec<_>>());
         let refused = run(vec![all], tree(1, 0), has_indexes).unwrap_err();
         assert_eq!(refused.code().number(), 462, "{refused:?}");
-        // Values that lead nowhere take memory too, as long as nobody knows that.
+        // Start values without matches also use memory until they have been queried.
         let mut nowhere = up();
         let options = nowhere.get_document_mut("$graphLookup").unwrap();
         options.insert("startWith", doc! { "$range": [1000, 2000] });
@@ -160,7 +160,7 @@ fn ways_that_take_too_much_memory_together_go_one_after_the_other() {
 }
 
 #[test]
-fn malformed_graph_lookups_are_refused() {
+fn malformed_graph_lookup_is_rejected() {
     let with = |name: &str, value: Bson| stage("$a".into(), doc! { name: value });
     let mut no_start = stage(Bson::Null, doc! {});
     no_start.get_document_mut("$graphLookup").unwrap().remove("startWith");
@@ -210,7 +210,7 @@ fn malformed_graph_lookups_are_refused() {
 }
 
 #[test]
-fn a_document_without_an_id_cannot_be_told_from_others() {
+fn foreign_document_without_id_fails() {
     let others = CollectionsInMemory::of(&[("staff", vec![doc! { "name": "a" }])], true);
     let pipeline = parse([stage("a".into(), doc! {})]).unwrap();
     let error = join_once(&pipeline, others, vec![doc! {}], Flow::More).unwrap_err();

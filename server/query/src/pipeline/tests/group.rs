@@ -1,4 +1,4 @@
-//! Tables of cases: group.
+//! Tests of `$group` and its accumulators.
 
 use super::*;
 use quire_bson::bson;
@@ -13,7 +13,7 @@ fn docs() -> [Document; 5] {
     ]
 }
 
-/// The value that an accumulator gives for all documents with `k: "a"`, and for those with `"b"`.
+/// Asserts an accumulator's results for the groups `k: "a"` and `k: "b"`.
 #[track_caller]
 fn accumulates(accumulator: Document, a: Bson, b: Bson) {
     let stage = doc! { "$group": { "_id": "$k", "v": accumulator.clone() } };
@@ -22,7 +22,7 @@ fn accumulates(accumulator: Document, a: Bson, b: Bson) {
 }
 
 #[test]
-fn accumulators_gather_the_values_of_a_group() {
+fn accumulators_compute_expected_values() {
     accumulates(doc! { "$sum": "$n" }, bson!(4), bson!(7.5));
     accumulates(doc! { "$sum": 1 }, bson!(3), bson!(2));
     accumulates(doc! { "$count": {} }, bson!(3), bson!(2));
@@ -78,7 +78,7 @@ fn accumulators_gather_the_values_of_a_group() {
 }
 
 #[test]
-fn accumulators_of_arrays_gather_their_elements() {
+fn array_accumulators_combine_elements() {
     let docs = [doc! { "l": [1, 2] }, doc! {}, doc! { "l": [2, 3, 3] }];
     gives(
         [doc! { "$group": {
@@ -90,7 +90,7 @@ fn accumulators_of_arrays_gather_their_elements() {
 }
 
 #[test]
-fn what_fails_in_a_group_has_numbers_of_its_own() {
+fn group_errors_use_sbe_codes() {
     let code = |accumulator: Document| {
         let stage = doc! { "$group": { "_id": null, "v": accumulator } };
         run([stage], docs()).unwrap_err().code().number()
@@ -101,7 +101,7 @@ fn what_fails_in_a_group_has_numbers_of_its_own() {
 }
 
 #[test]
-fn the_count_of_kept_values_may_depend_on_the_group() {
+fn accumulator_n_may_depend_on_group_key() {
     let stage = doc! { "$group": {
         "_id": { "k": "$k" },
         "v": { "$firstN": { "n": { "$cond": [{ "$eq": ["$k", "a"] }, 1, 2] }, "input": "$n" } },
@@ -113,7 +113,7 @@ fn the_count_of_kept_values_may_depend_on_the_group() {
 }
 
 #[test]
-fn equal_numbers_are_one_group_and_missing_is_null() {
+fn equal_numbers_and_null_missing_share_groups() {
     gives(
         [doc! { "$group": { "_id": "$a", "n": { "$sum": 1 } } }],
         [doc! { "a": 1 }, doc! { "a": 1.0 }, doc! {}, doc! { "a": 1_i64 }, doc! { "a": null }],
@@ -128,7 +128,7 @@ fn equal_numbers_are_one_group_and_missing_is_null() {
 }
 
 #[test]
-fn an_id_of_one_field_does_not_tell_missing_from_null() {
+fn single_field_id_treats_missing_as_null() {
     let docs = [doc! { "a": null }, doc! {}, doc! { "a": 1 }];
     gives(
         [doc! { "$group": { "_id": { "a": "$a" }, "n": { "$sum": 1 } } }],
@@ -147,7 +147,7 @@ fn an_id_of_one_field_does_not_tell_missing_from_null() {
 }
 
 #[test]
-fn sort_by_count_puts_the_largest_group_first() {
+fn sort_by_count_orders_by_descending_count() {
     gives(
         [doc! { "$sortByCount": "$a" }],
         [doc! { "a": "x" }, doc! { "a": "y" }, doc! { "a": "y" }],
@@ -169,7 +169,7 @@ fn sort_by_count_puts_the_largest_group_first() {
 }
 
 #[test]
-fn malformed_groups_are_refused() {
+fn malformed_group_is_rejected() {
     all_refused([
         (doc! { "$group": 1 }, 15947, "a group's fields must be specified in an object"),
         (doc! { "$group": {} }, 15955, "a group specification must include an _id"),
@@ -242,7 +242,7 @@ fn malformed_groups_are_refused() {
 }
 
 #[test]
-fn a_group_that_would_take_too_much_memory_is_refused() {
+fn group_over_memory_limit_fails() {
     let docs = (0..120).map(|_| doc! { "pad": "x".repeat(1024 * 1024) });
     let stage = doc! { "$group": { "_id": null, "all": { "$push": "$pad" } } };
     let error = run([stage], docs).unwrap_err();

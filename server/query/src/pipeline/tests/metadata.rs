@@ -1,9 +1,9 @@
-//! What is known of documents besides their fields, on its way through the stages.
+//! Tests of how row metadata (`$meta`) flows through the stages.
 
 use super::*;
 use crate::projection::{Projection, ProjectionMode};
 
-/// Three documents and how well each fits a search.
+/// An input of documents with a `searchScore`.
 struct Search(std::ops::RangeInclusive<i32>);
 
 impl Input for Search {
@@ -23,7 +23,7 @@ impl Input for Search {
     }
 }
 
-/// What comes out behind the stages, fetched one by one, with the score it has there.
+/// Runs the stages one row at a time, and returns each output document's `_id` and search score.
 #[track_caller]
 fn scores(stages: Vec<Document>) -> Vec<Document> {
     let show = doc! { "$project": { "score": { "$meta": "searchScore" } } };
@@ -38,7 +38,7 @@ fn scores(stages: Vec<Document>) -> Vec<Document> {
 }
 
 #[test]
-fn it_goes_with_every_document_that_is_not_made_of_several() {
+fn metadata_survives_all_stages_except_grouping() {
     let scored = |n: i32| doc! { "_id": n, "score": f64::from(n) / 2.0 };
     let all = || vec![scored(1), scored(2), scored(3)];
     for (stage, expected) in [
@@ -60,7 +60,7 @@ fn it_goes_with_every_document_that_is_not_made_of_several() {
 }
 
 #[test]
-fn expressions_read_it_wherever_they_stand() {
+fn expressions_read_metadata_in_any_stage() {
     let score = || doc! { "$meta": "searchScore" };
     for (stages, expected) in [
         (
@@ -86,7 +86,7 @@ fn expressions_read_it_wherever_they_stand() {
 }
 
 #[test]
-fn a_projection_of_a_find_shows_it() {
+fn find_projection_reads_metadata() {
     let spec = DocBuf::from(&doc! { "_id": 0, "s": { "$meta": "searchScore" } });
     let spec = Projection::parse(spec.as_raw(), None, &constants(), ProjectionMode::Find).unwrap();
     let (found, meta) =
@@ -98,7 +98,7 @@ fn a_projection_of_a_find_shows_it() {
 }
 
 #[test]
-fn a_sort_and_a_sample_tell_their_keys_only_to_who_asks() {
+fn sort_and_sample_expose_keys_as_metadata() {
     let key = doc! { "$project": { "k": { "$meta": "sortKey" } } };
     let docs = || [doc! { "_id": 1, "a": [5, 2], "b": 1 }, doc! { "_id": 2, "a": 3 }];
     let sort = doc! { "$sort": { "a": 1, "b": -1 } };
@@ -107,7 +107,7 @@ fn a_sort_and_a_sample_tell_their_keys_only_to_who_asks() {
     assert_eq!(
         found,
         [doc! { "_id": 1, "k": [2, 1] }, doc! { "_id": 2, "k": [3, null] }],
-        "of an array the element that counted"
+        "an array contributes the element that it sorted by"
     );
     assert_eq!(run([key], docs()).unwrap(), [doc! { "_id": 1 }, doc! { "_id": 2 }]);
     let number = doc! { "$project": { "_id": 0, "r": { "$meta": "randVal" } } };
@@ -118,7 +118,7 @@ fn a_sort_and_a_sample_tell_their_keys_only_to_who_asks() {
 }
 
 #[test]
-fn what_nothing_gives_is_refused() {
+fn unavailable_metadata_is_rejected() {
     let ask = |name: &str| doc! { "$project": { "x": { "$meta": name } } };
     for name in ["textScore", "geoNearDistance", "geoNearPoint", "score", "scoreDetails"] {
         assert_eq!(refused([ask(name)]).code().number(), 40218, "{name}");

@@ -1,4 +1,4 @@
-//! What does not fit into memory comes out as what does.
+//! Tests that spilling to disk does not change results.
 
 use super::foreign::{CollectionsInMemory, join_once};
 use super::*;
@@ -9,13 +9,13 @@ use quire_bson::{RawDoc, bson};
 use quire_memory::MemoryBudget;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// A server that has 1.5 MB for its requests.
+/// Returns a workspace with a 1.5 MB memory budget.
 fn small_workspace(store: &MemoryStore) -> Workspace {
     let memory = Arc::new(MemoryBudget::new(3 << 19));
     Workspace { memory, disk: DiskUse::Allowed(Arc::new(store.clone())) }
 }
 
-/// Scripts that give the list of their arguments, and of the items of those that are lists.
+/// A fake script engine whose scripts return their arguments as one flattened array.
 #[derive(Debug)]
 struct Listing;
 
@@ -47,8 +47,8 @@ impl Script for Listing {
     }
 }
 
-/// The groups that a small server gives, and those of one that has enough memory; and how many files the former
-/// made.
+/// Runs a `$group` with little and with ample memory. Returns both results and the number of spill
+/// files.
 fn both(group: &Document, docs: &[Document]) -> (Vec<Document>, Vec<Document>, usize) {
     let store = MemoryStore::default();
     let workspace = small_workspace(&store);
@@ -62,21 +62,21 @@ fn both(group: &Document, docs: &[Document]) -> (Vec<Document>, Vec<Document>, u
         groups
     };
     let found = (grouped(Arc::new(small)), grouped(Arc::new(large)));
-    assert_eq!((workspace.memory.used(), store.open.load(Relaxed)), (0, 0), "nothing stays");
+    assert_eq!((workspace.memory.used(), store.open.load(Relaxed)), (0, 0), "all memory and files are released");
     (found.0, found.1, store.made.load(Relaxed))
 }
 
 #[track_caller]
 fn are_the_same(group: &Document, docs: &[Document]) {
     let (small, large, files) = both(group, docs);
-    assert!(files > 0, "it fits into memory: {group}");
+    assert!(files > 0, "expected a spill: {group}");
     assert_eq!(small.len(), large.len(), "{group}");
     for (small, large) in small.iter().zip(&large) {
         assert_eq!(small, large, "{group}");
     }
 }
 
-/// Documents of many groups, in no order, with values of every kind; some lack them.
+/// Returns unordered documents in many groups, with mixed value types and some missing fields.
 fn docs() -> Vec<Document> {
     let values = |n: i32| match n % 7 {
         0 => bson!(n),
@@ -96,9 +96,9 @@ fn docs() -> Vec<Document> {
     (0..12_000).map(document).collect()
 }
 
-/// Each on its own, and beside one that grows, which brings it into a file with its group.
+/// Each accumulator runs beside a growing `$push`, which forces its state to be spilled.
 #[test]
-fn every_accumulator_goes_on_where_it_stopped() {
+fn every_accumulator_resumes_after_spill() {
     let docs = docs();
     let sorted = |n: i32| doc! { "n": n, "sortBy": { "o.p": 1 }, "output": "$v" };
     let scripted = doc! {
@@ -144,7 +144,7 @@ fn every_accumulator_goes_on_where_it_stopped() {
 }
 
 #[test]
-fn groups_are_told_apart_on_the_disk_as_in_memory() {
+fn spilled_group_keys_match_in_memory_keys() {
     let mut docs = docs();
     let wide = |n: i32| doc! { "k": f64::from(n), "v": 1, "s": "x".repeat(300) };
     docs.extend((0..2000).chain(0..2000).map(wide));
@@ -157,7 +157,7 @@ fn groups_are_told_apart_on_the_disk_as_in_memory() {
 }
 
 #[test]
-fn one_group_that_does_not_fit_into_memory_is_refused() {
+fn single_group_over_memory_budget_fails() {
     let docs: Vec<Document> = (0..3000).map(|n| doc! { "n": n, "pad": "x".repeat(1000) }).collect();
     let workspace = small_workspace(&MemoryStore::default());
     let constants = Arc::new(Constants { workspace, ..Constants::default() });
@@ -168,9 +168,9 @@ fn one_group_that_does_not_fit_into_memory_is_refused() {
     }
 }
 
-/// Each row has them found anew then, and none is kept.
+/// The matches are queried again for each row instead of being cached.
 #[test]
-fn what_is_unwound_at_once_need_not_fit_into_memory() {
+fn unwound_lookup_streams_oversized_matches() {
     let foreign = (0..3000).map(|n| doc! { "_id": n, "k": 1, "pad": "x".repeat(1000) });
     let foreign = [("f", foreign.collect::<Vec<Document>>())];
     let rows: Vec<Document> = (1..=3).map(|n| doc! { "_id": n, "k": n % 2 }).collect();
@@ -197,7 +197,7 @@ fn what_is_unwound_at_once_need_not_fit_into_memory() {
 }
 
 #[test]
-fn documents_are_joined_that_lie_on_the_disk() {
+fn lookup_joins_from_spilled_table() {
     let foreign = (0..2000).map(|n| doc! { "_id": n, "f": n % 1500, "pad": "x".repeat(1000) });
     let foreign = [("f", foreign.collect::<Vec<Document>>())];
     let rows = |count: i32| (0..count).map(|n| doc! { "_id": n, "l": [n, n + 1] }).collect();
@@ -218,7 +218,7 @@ fn documents_are_joined_that_lie_on_the_disk() {
             let workspace = small_workspace(&store);
             let small = Constants { workspace: workspace.clone(), ..(*constants()).clone() };
             assert!(joined(&Arc::new(small), has_indexes) == expected);
-            // An index gives what belongs to some rows, and that fits.
+            // With an index, only one batch's matches are loaded, and those fit in memory.
             assert_eq!(store.made.load(Relaxed) == 0, has_indexes);
             assert_eq!((workspace.memory.used(), store.open.load(Relaxed)), (0, 0));
         }

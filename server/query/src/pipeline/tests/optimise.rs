@@ -1,4 +1,4 @@
-//! What stages say of themselves, and what the optimiser makes of that.
+//! Tests of stage properties and of the pipeline optimiser.
 
 use super::*;
 use crate::document::field_set::FieldSet;
@@ -6,7 +6,7 @@ use crate::pipeline::stage::{Rows, StageKind};
 use quire_bson::bson;
 
 #[test]
-fn every_stage_says_what_it_gives_for_documents_and_which_fields_it_changes_and_reads() {
+fn stages_declare_cardinality_reads_and_writes() {
     const ALL: FieldSet = FieldSet::ALL;
     const NONE: FieldSet = FieldSet::NONE;
     let of = |names: &[&str]| FieldSet::of(names.iter().copied());
@@ -69,7 +69,7 @@ fn every_stage_says_what_it_gives_for_documents_and_which_fields_it_changes_and_
     }
 }
 
-/// The stages as they run, as `explain` shows them.
+/// Asserts that the stages optimise to `expected`, in `explain` format.
 #[track_caller]
 fn becomes<const N: usize, const R: usize>(stages: [Document; N], expected: [Document; R]) {
     let written: Vec<String> = stages.iter().map(Document::to_string).collect();
@@ -78,7 +78,7 @@ fn becomes<const N: usize, const R: usize>(stages: [Document; N], expected: [Doc
     assert_eq!(shown.collect::<Vec<_>>(), expected, "{written:?}");
 }
 
-/// The names of the stages in the order in which they run.
+/// Returns the stage names in optimised order.
 fn order(stages: Vec<Document>) -> String {
     let optimised = parse(stages).unwrap().optimised().unwrap();
     let names: Vec<&str> = optimised.stages().iter().map(|stage| &stage.name()[1..]).collect();
@@ -86,7 +86,7 @@ fn order(stages: Vec<Document>) -> String {
 }
 
 #[test]
-fn a_filter_goes_before_stages_that_leave_its_fields_alone() {
+fn match_moves_before_independent_stages() {
     let (set, unwind) = (|| doc! { "$set": { "x.y": "$a" } }, || doc! { "$unwind": "$list" });
     let and_a = |other: Document| doc! { "$match": { "$or": [{ "a.b": 1 }, other] } };
     for (filter, expected) in [
@@ -125,7 +125,7 @@ fn a_filter_goes_before_stages_that_leave_its_fields_alone() {
 }
 
 #[test]
-fn of_a_filter_the_conditions_go_on_that_may() {
+fn match_is_split_by_predicate() {
     let set = || doc! { "$set": { "x": "$y" } };
     let unwind = || doc! { "$unwind": "$l" };
     becomes(
@@ -141,7 +141,7 @@ fn of_a_filter_the_conditions_go_on_that_may() {
             doc! { "$match": { "l": { "$eq": 3 } } },
         ],
     );
-    // Filters stay in their order where nothing is won by another.
+    // Filters keep their order unless reordering moves one past another stage.
     let (first, second) = (doc! { "$match": { "b": 1 } }, doc! { "$match": { "a": 1 } });
     becomes([first.clone(), second.clone()], [first, second]);
     let (first, second) = (doc! { "$match": { "l": 1 } }, doc! { "$match": { "a": 1 } });
@@ -149,7 +149,7 @@ fn of_a_filter_the_conditions_go_on_that_may() {
 }
 
 #[test]
-fn a_filter_asks_for_a_renamed_field_by_its_name_before() {
+fn match_follows_field_renames() {
     let eq = |path: &str, value: i32| doc! { "$match": { path: { "$eq": value } } };
     for (stage, path, before) in [
         (doc! { "$project": { "b": "$a" } }, "b.c", Some("a.c")),
@@ -170,7 +170,8 @@ fn a_filter_asks_for_a_renamed_field_by_its_name_before() {
             None => becomes([stage.clone(), eq(path, 1)], [stage, eq(path, 1)]),
         }
     }
-    // A group shows one of several values that are equal, and null where there was none.
+    // A group key represents several equal values, and null also stands for missing, so these
+    // predicates cannot move.
     for condition in [doc! { "$type": "int" }, doc! { "$exists": true }] {
         let stages = [doc! { "$group": { "_id": "$a" } }, doc! { "$match": { "_id": condition } }];
         becomes(stages.clone(), stages);
@@ -183,7 +184,7 @@ fn a_filter_asks_for_a_renamed_field_by_its_name_before() {
 }
 
 #[test]
-fn a_filter_goes_to_both_sides_of_a_union() {
+fn match_is_pushed_into_both_union_branches() {
     let filter = doc! { "$match": { "a": { "$eq": 1 } } };
     let limit = doc! { "$limit": 1 };
     becomes(
@@ -204,7 +205,7 @@ fn a_filter_goes_to_both_sides_of_a_union() {
 }
 
 #[test]
-fn a_window_and_a_sort_go_before_stages_that_give_one_for_one() {
+fn sort_and_limit_precede_one_to_one_stages() {
     let window = [doc! { "$skip": 1 }, doc! { "$limit": 2 }];
     let lookup =
         doc! { "$lookup": { "from": "f", "localField": "a", "foreignField": "a", "as": "j" } };
@@ -231,7 +232,7 @@ fn a_window_and_a_sort_go_before_stages_that_give_one_for_one() {
 }
 
 #[test]
-fn a_sort_keeps_only_the_documents_and_fields_that_are_asked_for() {
+fn sort_keeps_only_needed_rows_and_fields() {
     let group = doc! { "$group": { "_id": "$a" } };
     becomes(
         [
@@ -280,9 +281,9 @@ fn a_sort_keeps_only_the_documents_and_fields_that_are_asked_for() {
     assert_eq!(run_parsed(&optimised, docs).unwrap(), [doc! {}, doc! { "b": 2 }]);
 }
 
-/// Fields have their places in a document, which matter only to whoever sees it.
+/// An overwritten field keeps its position, which matters only if field order is observable.
 #[test]
-fn what_a_stage_writes_is_kept_in_its_place_only_for_whoever_sees_the_order() {
+fn overwritten_field_keeps_position_when_observable() {
     let total = doc! { "$sum": "$n", "window": { "documents": ["unbounded", "current"] } };
     let windows = |output: &str| {
         let output = doc! { output: total.clone() };
@@ -313,10 +314,10 @@ fn what_a_stage_writes_is_kept_in_its_place_only_for_whoever_sees_the_order() {
         ),
     ] {
         let optimised = parse(stages.clone()).unwrap().optimised().unwrap();
-        let (_, in_order) = optimised.for_sorted().expect("an order");
+        let (_, in_order) = optimised.for_sorted().expect("a presorted variant");
         for pipeline in [optimised, in_order] {
             let given = run_parsed(&pipeline, vec![document()]).unwrap();
-            // Documents are equal whatever order their fields have; their bytes are not.
+            // Compare bytes, because document equality ignores field order.
             let given: Vec<DocBuf> = given.iter().map(DocBuf::from).collect();
             assert_eq!(given, [DocBuf::from(&expected)], "{stages:?}");
         }
@@ -324,7 +325,7 @@ fn what_a_stage_writes_is_kept_in_its_place_only_for_whoever_sees_the_order() {
 }
 
 #[test]
-fn a_lookup_takes_in_what_takes_its_result_apart_and_asks_about_it() {
+fn lookup_absorbs_unwind_and_match() {
     let lookup = |more: Document| {
         let mut options = doc! { "from": "f", "localField": "a", "foreignField": "k", "as": "x.y" };
         options.extend(more);
@@ -355,7 +356,7 @@ fn a_lookup_takes_in_what_takes_its_result_apart_and_asks_about_it() {
 }
 
 #[test]
-fn filters_do_not_become_many_stages() {
+fn splitting_filters_keeps_stage_count_bounded() {
     let asks = |count: i32| {
         let conditions = (0..count).map(|n| (format!("f{n}"), bson!({ "$ne": 7 })));
         doc! { "$match": conditions.collect::<Document>() }

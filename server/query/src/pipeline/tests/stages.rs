@@ -1,11 +1,11 @@
-//! Tables of cases: stages.
+//! Table-driven tests of pipeline parsing and the basic stages.
 
 use super::*;
 use crate::pipeline::Provided;
 use quire_bson::bson;
 
 #[test]
-fn a_pipeline_is_an_array_of_known_stages() {
+fn invalid_pipeline_structure_is_rejected() {
     all_refused([
         (doc! { "$foo": 1 }, 40324, "Unrecognized pipeline stage name: '$foo'"),
         (doc! {}, 40323, "A pipeline stage specification object must contain exactly one field."),
@@ -32,18 +32,18 @@ fn a_pipeline_is_an_array_of_known_stages() {
 }
 
 #[test]
-fn the_longest_pipeline_runs() {
+fn maximum_length_pipeline_runs() {
     let stages = std::iter::repeat_n(doc! { "$addFields": { "a": { "$add": ["$a", 1] } } }, 1000);
     assert_eq!(run(stages, [doc! { "a": 0 }]).unwrap(), [doc! { "a": 1000 }]);
 }
 
 #[test]
-fn an_empty_pipeline_passes_documents_on() {
+fn empty_pipeline_passes_documents_through() {
     gives([], [doc! { "a": 1 }], [doc! { "a": 1 }]);
 }
 
 #[test]
-fn a_special_source_is_set_apart() {
+fn source_stage_is_separated() {
     let pipeline = parse([doc! { "$collStats": { "count": {} } }, doc! { "$limit": 1 }]).unwrap();
     let source = pipeline.source().unwrap();
     assert_eq!(source.name(), "$collStats");
@@ -52,7 +52,7 @@ fn a_special_source_is_set_apart() {
 }
 
 #[test]
-fn a_sink_is_set_apart_and_stays_behind_the_stages_of_its_pipeline() {
+fn sink_stage_is_separated_and_survives_split() {
     let pipeline = parse([doc! { "$limit": 1 }, doc! { "$out": "x" }]).unwrap();
     assert_eq!(pipeline.sink().unwrap().name(), "$out");
     assert_eq!(pipeline.stages().len(), 1);
@@ -62,7 +62,7 @@ fn a_sink_is_set_apart_and_stays_behind_the_stages_of_its_pipeline() {
 }
 
 #[test]
-fn a_pipeline_is_known_to_write_before_it_is_parsed() {
+fn sink_is_detected_before_parsing() {
     for (stages, fills) in [
         (bson!([{ "$match": {} }, { "$merge": { "into": "x" } }]), true),
         (bson!([{ "$out": "x" }]), true),
@@ -77,7 +77,7 @@ fn a_pipeline_is_known_to_write_before_it_is_parsed() {
 }
 
 #[test]
-fn stages_show_themselves_to_explain() {
+fn stages_serialise_as_written() {
     let pipeline = parse([doc! { "$match": { "a": 1 } }, doc! { "$limit": 5_i64 }]).unwrap();
     let shown: Vec<_> =
         pipeline.stages().iter().map(|stage| stage.to_bson().as_raw().to_document()).collect();
@@ -85,7 +85,7 @@ fn stages_show_themselves_to_explain() {
 }
 
 #[test]
-fn documents_stand_in_the_pipeline_itself() {
+fn documents_stage_evaluates_literals() {
     let holder = DocBuf::from(&doc! { "d": [{ "a": { "$add": [1, 1] } }], "bad": [1], "no": 1 });
     let variables = crate::expression::Variables::default();
     let docs = |key| {
@@ -98,7 +98,7 @@ fn documents_stand_in_the_pipeline_itself() {
 }
 
 #[test]
-fn match_limit_skip_and_count_choose_documents() {
+fn match_limit_skip_and_count() {
     let docs = || [doc! { "a": 1 }, doc! { "a": 2 }, doc! { "a": 3 }, doc! { "a": 4 }];
     gives([doc! { "$match": { "a": { "$gt": 2 } } }], docs(), [doc! { "a": 3 }, doc! { "a": 4 }]);
     gives([doc! { "$limit": 2 }], docs(), [doc! { "a": 1 }, doc! { "a": 2 }]);
@@ -175,7 +175,7 @@ fn project_and_unset_shape_documents() {
 }
 
 #[test]
-fn add_fields_lays_values_over_documents_and_arrays() {
+fn add_fields_merges_into_documents_and_arrays() {
     let docs = || [doc! { "a": 1, "b": { "c": 2 }, "l": [{ "x": 1 }, 5, [{ "x": 2 }]] }];
     gives(
         [doc! { "$addFields": { "n": { "$add": ["$a", 1] }, "a": "$b.c" } }],
@@ -216,7 +216,7 @@ fn add_fields_lays_values_over_documents_and_arrays() {
 }
 
 #[test]
-fn a_constant_without_a_value_fails_before_any_document_is_read() {
+fn constant_folding_errors_fail_at_parse_time() {
     for stage in [
         doc! { "$project": { "a": { "$divide": [1, 0] } } },
         doc! { "$set": { "a": { "$divide": [1, 0] } } },
@@ -231,7 +231,7 @@ fn a_constant_without_a_value_fails_before_any_document_is_read() {
 }
 
 #[test]
-fn the_root_is_replaced_by_an_object() {
+fn replace_root_requires_object() {
     gives(
         [doc! { "$replaceRoot": { "newRoot": "$b" } }],
         [doc! { "b": { "c": 1 } }],
@@ -259,7 +259,7 @@ fn the_root_is_replaced_by_an_object() {
 }
 
 #[test]
-fn unwind_gives_a_document_for_each_element() {
+fn unwind_emits_document_per_element() {
     gives(
         [doc! { "$unwind": "$l" }],
         [
@@ -324,7 +324,7 @@ fn unwind_gives_a_document_for_each_element() {
 }
 
 #[test]
-fn sort_is_stable_and_a_limit_behind_it_changes_nothing_else() {
+fn sort_is_stable_with_and_without_limit() {
     let docs = || {
         [
             doc! { "_id": 1, "a": 3 },
@@ -354,7 +354,7 @@ fn sort_is_stable_and_a_limit_behind_it_changes_nothing_else() {
 }
 
 #[test]
-fn a_sort_that_would_take_too_much_memory_is_refused_unless_limited() {
+fn oversized_sort_fails_unless_limited() {
     let docs = || (0..120).map(|n| doc! { "n": n, "pad": "x".repeat(1024 * 1024) });
     let sort = doc! { "$sort": { "n": -1 } };
     let error = run([sort.clone()], docs()).unwrap_err();
@@ -368,7 +368,7 @@ fn a_sort_that_would_take_too_much_memory_is_refused_unless_limited() {
 }
 
 #[test]
-fn a_sample_is_drawn_once_each_and_repeats_with_the_seed() {
+fn sample_is_distinct_and_seeded() {
     let docs = || (0..100).map(|n| doc! { "n": n });
     let sample = || run([doc! { "$sample": { "size": 10 } }], docs()).unwrap();
     let mut first = sample();
@@ -432,7 +432,7 @@ fn redact_keeps_prunes_and_descends() {
 }
 
 #[test]
-fn an_update_takes_only_stages_that_keep_documents_one_to_one() {
+fn update_pipeline_allows_only_one_to_one_stages() {
     let parse = |stage: Document| {
         let holder = DocBuf::from(&doc! { "p": [stage] });
         let stages = holder.as_raw().get("p").unwrap().as_array().unwrap();
@@ -448,7 +448,7 @@ fn an_update_takes_only_stages_that_keep_documents_one_to_one() {
 }
 
 #[test]
-fn no_number_of_stages_nests_documents_too_deeply() {
+fn nesting_depth_is_limited_across_stages() {
     let stage = doc! { "$set": { "a": { "b": [{ "c": "$a" }] } } };
     let stages = |count: usize| std::iter::repeat_n(stage.clone(), count);
     assert!(run(stages(30), [doc! { "a": 1 }]).is_ok());

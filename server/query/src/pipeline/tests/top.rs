@@ -1,11 +1,12 @@
-//! The first of sorted documents: those of a sort of all.
+//! Property test that a top-k sort returns a prefix of the full sort.
 
 use super::*;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quire_bson::bson;
 
-/// Values by which documents sort: mostly numbers of every kind, also such as no double has.
+/// Generates sort values: mostly numbers of all types, including integers that no double represents
+/// exactly.
 fn value() -> BoxedStrategy<Bson> {
     let large = (1_i64 << 53)..(1 << 53) + 9;
     prop_oneof![
@@ -26,14 +27,14 @@ fn value() -> BoxedStrategy<Bson> {
 
 proptest! {
     #[test]
-    fn a_limit_gives_the_first_documents_of_the_sort(
+    fn top_k_matches_full_sort_prefix(
         values in vec((value(), 0..3_i32), 0..60),
         limit in 1..9_usize,
     ) {
         let documents = (0..).zip(values).map(|(n, (a, b))| doc! { "_id": n, "a": a, "b": b });
         let documents: Vec<Document> = documents.collect();
         let count = i64::try_from(limit).unwrap();
-        // What is no number equals nothing, so that only the ids are compared.
+        // Compare only ids, because NaN is not equal to itself.
         let ids = doc! { "$project": { "_id": 1 } };
         for pattern in [doc! { "a": 1 }, doc! { "a": -1 }, doc! { "b": 1, "a": -1 }] {
             let sort = doc! { "$sort": pattern };

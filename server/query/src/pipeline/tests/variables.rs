@@ -1,9 +1,9 @@
-//! Pipelines that are parsed once and run with other values for their variables each time, as for each
-//! document of another pipeline.
+//! Tests of pipelines that are parsed once and run with different variable bindings, as `$lookup`
+//! sub-pipelines are.
 
 use super::*;
 
-/// Runs the stages, parsed once, for each value of `x`; gives what comes out each time.
+/// Parses the stages once, runs them for each value of `x`, and returns each output.
 #[track_caller]
 fn runs<const N: usize>(stages: Vec<Document>, values: [i32; N]) -> [Vec<Document>; N] {
     let constants = Constants { unbound: [("x", 0)].into(), ..Constants::clone(&constants()) };
@@ -16,7 +16,7 @@ fn runs<const N: usize>(stages: Vec<Document>, values: [i32; N]) -> [Vec<Documen
 }
 
 #[test]
-fn every_stage_that_computes_sees_the_variables_of_its_run() {
+fn stages_see_variables_of_each_run() {
     let over = doc! { "$cond": [{ "$gt": ["$n", "$$x"] }, "$$PRUNE", "$$DESCEND"] };
     let first = doc! { "$firstN": { "input": "$_id", "n": "$$x" } };
     for (stage, expected) in [

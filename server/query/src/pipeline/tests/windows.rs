@@ -1,4 +1,4 @@
-//! `$setWindowFields`: what functions make of the documents around each one.
+//! Tests of `$setWindowFields`.
 
 use super::*;
 use crate::context::workspace::{DiskUse, Workspace};
@@ -7,20 +7,21 @@ use quire_bson::{DateTime, Decimal, bson};
 use quire_memory::MemoryBudget;
 use std::str::FromStr;
 
-/// The values that a function gives for documents in the order of their `t`.
+/// Returns a window function's results for documents sorted by `t`, and checks that the presorted
+/// variant agrees.
 #[track_caller]
 fn results(function: &Document, docs: &[Document]) -> Result<Vec<Bson>> {
     let stage = doc! { "$setWindowFields": { "sortBy": { "t": 1 }, "output": { "v": function } } };
     let pipeline = parse([stage])?;
     let found = run_parsed(&pipeline, docs.to_vec());
-    let (order, sorted) = pipeline.for_sorted().expect("an order");
+    let (order, sorted) = pipeline.for_sorted().expect("a presorted variant");
     let key = |doc: &Document| order.key(DocBuf::from(doc).as_raw()).unwrap();
     if docs.is_sorted_by_key(key) {
         let in_order = run_parsed(&sorted, docs.to_vec());
         match (&found, &in_order) {
-            (Ok(found), Ok(in_order)) => assert_eq!(found, in_order, "without a sort"),
+            (Ok(found), Ok(in_order)) => assert_eq!(found, in_order, "presorted variant"),
             (Err(found), Err(in_order)) => assert_eq!(found.code(), in_order.code()),
-            _ => panic!("{found:?} and without a sort {in_order:?}"),
+            _ => panic!("sorting gave {found:?}, but the presorted variant gave {in_order:?}"),
         }
     }
     let found = found?;
@@ -40,7 +41,7 @@ fn fails(function: &Document, docs: &[Document]) -> i32 {
     results(function, docs).expect_err("an error").code().number()
 }
 
-/// Documents with these values of `x`, at 1, 2, 3 and so on.
+/// Returns documents with these values of `x`, at `t` = 1, 2, 3, ...
 fn series<const N: usize>(values: [Bson; N]) -> Vec<Document> {
     (1..).zip(values).map(|(t, x)| doc! { "t": t, "x": x }).collect()
 }
@@ -50,7 +51,7 @@ fn numbers() -> Vec<Document> {
 }
 
 #[test]
-fn a_window_gives_what_a_group_of_its_documents_gives() {
+fn window_results_match_group_results() {
     let values = [
         bson!(3),
         bson!(null),
@@ -116,7 +117,7 @@ fn a_window_gives_what_a_group_of_its_documents_gives() {
     }
 }
 
-/// What a function makes of a window without documents.
+/// Returns a function's expected result for an empty window.
 fn of_nothing(function: &Document) -> Bson {
     match function.keys().next().unwrap().as_str() {
         "$sum" | "$count" => bson!(0),
@@ -126,14 +127,13 @@ fn of_nothing(function: &Document) -> Bson {
     }
 }
 
-/// Whether two results are equal but for the length of an integer, which is as short as it can be where
-/// numbers leave a window.
+/// Compares results by value, ignoring integer width: sliding windows use the narrowest type.
 fn same(a: &Bson, b: &Bson) -> bool {
     quire_bson::compare_bson(a, b).is_eq()
 }
 
 #[test]
-fn numbers_that_leave_a_window_are_gone() {
+fn values_leaving_window_are_removed() {
     let passing = series([bson!(10), bson!(f64::INFINITY), bson!(20), bson!(30), bson!(40)]);
     let window = doc! { "documents": [-1, 0] };
     give(
@@ -159,7 +159,7 @@ fn numbers_that_leave_a_window_are_gone() {
 }
 
 #[test]
-fn pairs_have_a_covariance() {
+fn covariance_handles_sliding_and_infinite_values() {
     let pairs = |pairs: &[(Bson, i32)]| -> Vec<Document> {
         (1..).zip(pairs).map(|(t, (x, y))| doc! { "t": t, "x": x, "y": *y }).collect()
     };
@@ -191,7 +191,7 @@ fn pairs_have_a_covariance() {
 }
 
 #[test]
-fn a_range_measures_by_the_field_that_is_sorted_by() {
+fn range_window_uses_sort_field_values() {
     let docs = [(1.0, 1), (1.5, 2), (2.0, 4), (2.0, 8), (7.0, 16)];
     let docs = docs.map(|(t, x)| doc! { "t": t, "x": x });
     for (range, expected) in [
@@ -205,7 +205,7 @@ fn a_range_measures_by_the_field_that_is_sorted_by() {
         let function = doc! { "$sum": "$x", "window": { "range": range } };
         give(function, &docs, expected.map(Bson::Int32));
     }
-    // As they are written, and not as two doubles have them.
+    // Range bounds use decimal arithmetic, not binary floating point.
     let docs = [(0.1, 1), (0.7, 2), (0.8, 4)].map(|(t, x)| doc! { "t": t, "x": x });
     for (range, expected) in [([-10.0, 0.0], [1, 3, 7]), ([-0.1, 0.1], [1, 6, 6])] {
         let function =
@@ -219,7 +219,7 @@ fn a_range_measures_by_the_field_that_is_sorted_by() {
 }
 
 #[test]
-fn a_range_of_dates_goes_by_the_calendar() {
+fn date_range_window_follows_calendar() {
     const DAY: i64 = 86_400_000;
     let day = |day: i64| Bson::DateTime(DateTime::from_millis(day * DAY));
     // The first days of January, February, March and June of 1970.
@@ -241,7 +241,7 @@ fn a_range_of_dates_goes_by_the_calendar() {
 }
 
 #[test]
-fn documents_have_positions_in_their_partition() {
+fn rank_functions_number_each_partition() {
     let docs = [("b", 5), ("a", 7), ("a", 7), ("b", 1), ("a", 9)];
     let docs = docs.map(|(p, s)| doc! { "p": p, "s": s });
     gives(
@@ -266,7 +266,7 @@ fn documents_have_positions_in_their_partition() {
 }
 
 #[test]
-fn missing_and_null_are_one_partition_and_an_array_is_none() {
+fn partition_key_merges_null_and_rejects_arrays() {
     let count =
         doc! { "$setWindowFields": { "partitionBy": "$p", "output": { "n": { "$count": {} } } } };
     gives(
@@ -283,18 +283,18 @@ fn missing_and_null_are_one_partition_and_an_array_is_none() {
 }
 
 #[test]
-fn documents_see_others_at_a_distance() {
+fn shift_reads_document_at_offset() {
     let function =
         |by: i32| doc! { "$shift": { "output": "$x", "by": by, "default": { "$add": [1, 2] } } };
     give(function(1), &numbers(), [2, 4, 8, 16, 3].map(Bson::Int32));
     give(function(-2), &numbers(), [3, 3, 1, 2, 4].map(Bson::Int32));
-    // The default is for places where no document is.
+    // The default applies only outside the partition, not to missing fields.
     let gone = doc! { "$shift": { "output": "$gone", "by": -1, "default": "none" } };
     give(gone, &numbers()[..2], [bson!("none"), bson!(null)]);
 }
 
 #[test]
-fn a_curve_has_a_slope_and_an_area() {
+fn derivative_and_integral() {
     let window = |from: Bson, to: Bson| doc! { "documents": [from, to] };
     give(
         doc! { "$derivative": { "input": "$x" }, "window": window(bson!(-1), bson!(0)) },
@@ -341,7 +341,7 @@ fn a_curve_has_a_slope_and_an_area() {
 }
 
 #[test]
-fn later_numbers_count_more_in_an_exponential_average() {
+fn exp_moving_avg_weights_recent_values() {
     let docs = series([bson!(10), bson!("a"), bson!(20), bson!(30)]);
     let halves = [10.0, 10.0, 15.0, 22.5].map(Bson::Double);
     give(doc! { "$expMovingAvg": { "input": "$x", "alpha": 0.5 } }, &docs, halves.clone());
@@ -356,7 +356,7 @@ fn later_numbers_count_more_in_an_exponential_average() {
 }
 
 #[test]
-fn gaps_are_filled_from_around_them() {
+fn locf_and_linear_fill_fill_gaps() {
     let docs = series([bson!(null), bson!(10), bson!(null), bson!(null), bson!(40), bson!(null)]);
     give(
         doc! { "$locf": "$x" },
@@ -375,7 +375,7 @@ fn gaps_are_filled_from_around_them() {
 }
 
 #[test]
-fn results_stand_at_their_paths_and_each_stage_sees_those_before() {
+fn outputs_are_written_to_paths_and_chain() {
     let sum = |of: &str| doc! { "$sum": of, "window": { "documents": ["unbounded", "current"] } };
     gives(
         [
@@ -398,7 +398,7 @@ fn results_stand_at_their_paths_and_each_stage_sees_those_before() {
 }
 
 #[test]
-fn a_partition_that_does_not_fit_into_memory_waits_in_a_file() {
+fn oversized_partition_spills_to_disk() {
     let store = MemoryStore::default();
     let memory = Arc::new(MemoryBudget::new(3 << 19));
     let disk = DiskUse::Allowed(Arc::new(store.clone()));
@@ -415,11 +415,11 @@ fn a_partition_that_does_not_fit_into_memory_waits_in_a_file() {
         assert_eq!(*found, doc! { "t": 300 - n, "sum": 44_850, "n": n });
     }
     assert_eq!(found.len(), 300);
-    assert_eq!(store.open.load(std::sync::atomic::Ordering::Relaxed), 0, "files are gone");
+    assert_eq!(store.open.load(std::sync::atomic::Ordering::Relaxed), 0, "spill files are closed");
 }
 
 #[test]
-fn values_that_do_not_fit_into_memory_are_refused() {
+fn oversized_window_state_fails() {
     let disk = DiskUse::Allowed(Arc::new(MemoryStore::default()));
     let workspace = Workspace { disk, ..Workspace::default() };
     let constants = Arc::new(Constants { workspace, ..Constants::default() });
@@ -430,14 +430,14 @@ fn values_that_do_not_fit_into_memory_are_refused() {
     let pads = |docs| (0..docs).map(|t| doc! { "t": t, "pad": "x".repeat(2 << 20) }).collect();
     let push = doc! { "$push": "$pad", "window": { "documents": ["current", "unbounded"] } };
     assert_eq!(refused(doc! { "v": push }, pads(60)), 5_414_201);
-    // One document may be too much for many functions.
+    // With many functions, a single document can exceed the limit.
     let last = doc! { "$last": "$pad", "window": { "documents": [-1, 1] } };
     let many = (0..60).map(|n| (format!("v{n}"), bson!(&last))).collect();
     assert_eq!(refused(many, pads(1)), 5_414_201);
 }
 
 #[test]
-fn documents_come_with_what_is_looked_at_behind_the_stage() {
+fn field_pruning_preserves_window_results() {
     let docs: Vec<Document> =
         (0..9).map(|t| doc! { "_id": t, "v": "old", "t": t, "x": t * t, "y": -t }).collect();
     for until in ["current", "unbounded"] {
@@ -449,7 +449,7 @@ fn documents_come_with_what_is_looked_at_behind_the_stage() {
             let plain = parse([windows.clone(), doc! { "$project": shown }]).unwrap();
             let expected = run_parsed(&plain, docs.clone()).unwrap();
             let optimised = plain.optimised().unwrap();
-            let (_, in_order) = optimised.for_sorted().expect("an order");
+            let (_, in_order) = optimised.for_sorted().expect("a presorted variant");
             for pipeline in [optimised, in_order] {
                 assert_eq!(run_parsed(&pipeline, docs.clone()).unwrap(), expected);
             }
@@ -458,7 +458,7 @@ fn documents_come_with_what_is_looked_at_behind_the_stage() {
 }
 
 #[test]
-fn what_is_no_window_is_refused() {
+fn malformed_window_specification_is_rejected() {
     let code = |stage: Document| refused([doc! { "$setWindowFields": stage }]).code().number();
     let of = |function: Document| code(doc! { "sortBy": { "t": 1 }, "output": { "v": function } });
     let window = |window: Bson| of(doc! { "$sum": "$x", "window": window });

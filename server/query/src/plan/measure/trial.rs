@@ -1,24 +1,25 @@
-//! The ways of a query that ends early, tried for a moment.
+//! Short trial runs of candidate plans for queries with a limit.
 //!
-//! Owns the doubt about what they are estimated to cost: estimates take it that documents that match lie anywhere, and
-//! they may all lie at one end of an index, as what is still open is mostly new. The likely way is tried first, and
-//! taken if it soon finds something; only then are others tried. Nothing is remembered of it, for with other
-//! values another way may be the first to end.
+//! Cost estimates assume evenly distributed matches, but matches may cluster at one end of an index
+//! (open orders are mostly recent, for example). The estimated best plan runs first and is accepted
+//! if it finds matches quickly; only otherwise are the others tried. Results are not cached, since
+//! the best plan depends on the queried values.
 
 use super::{Contender, PlanTrial, QueryWay};
 use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
-/// So many documents that match are enough to judge a way by.
+/// Number of matches that suffices to judge a plan.
 const SOUGHT_MAX: u64 = 16;
 
-/// At least so many documents are looked at on each way for them, more where the query is expected to look at more
-/// than [`EXAMINED_PART`] times as many itself, and at the most so many.
+/// Minimum number of documents examined per trial. The budget is the estimated cost divided by
+/// `EXAMINED_PART`, up to `EXAMINED_MAX`.
 const EXAMINED_LEAST: u64 = 64;
 const EXAMINED_PART: u64 = 4;
 const EXAMINED_MAX: u64 = 1024;
 
-/// The place of the way that ends first. By the estimates that is the `likely` one.
+/// Returns the position of the candidate expected to finish first. `likely` is the best candidate
+/// by estimate.
 pub(super) fn first_to_end(
     ways: &[QueryWay<'_>],
     mut contenders: Vec<Contender<'_>>,
@@ -27,7 +28,7 @@ pub(super) fn first_to_end(
 ) -> Result<usize> {
     contenders.sort_by_key(|it| it.place != likely);
     let first = contenders.first().filter(|it| it.provides_sort && it.cost < it.length);
-    // A way that is followed to its end anyway holds no surprise.
+    // A plan that scans its whole range does not depend on where the matches are.
     let Some(first) = first else { return Ok(likely) };
     let most = (first.cost / EXAMINED_PART).clamp(EXAMINED_LEAST, EXAMINED_MAX);
     let sought = wanted.min(SOUGHT_MAX);
@@ -45,8 +46,8 @@ pub(super) fn first_to_end(
 }
 
 impl Contender<'_> {
-    /// Corrects the cost by a trial. The estimate counts as one more document that matches, found where it was
-    /// expected.
+    /// Refines the cost with a trial result. The original estimate acts as a prior of one
+    /// additional match.
     fn learn(&mut self, PlanTrial { examined, matching }: PlanTrial, wanted: u64) {
         let cost = match matching >= wanted {
             true => examined,

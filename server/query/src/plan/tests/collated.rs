@@ -1,4 +1,4 @@
-//! Which indexes serve a query with a collation.
+//! Tests of index selection for queries with a collation.
 
 use super::*;
 
@@ -12,7 +12,7 @@ fn by(order: &ValueOrder, filter: &Document) -> Filter {
     Filter::parse(DocBuf::from(filter).as_raw(), &Arc::new(constants)).unwrap()
 }
 
-/// An index on `a` whose values are in this order.
+/// Returns an index on `a` with the given collation.
 fn on_a(order: &ValueOrder) -> IndexDescription {
     let mut index = index(doc! {"a": 1});
     Arc::make_mut(&mut index.spec).order = order.clone();
@@ -27,7 +27,7 @@ fn uses_index(asked: &ValueOrder, of_index: &ValueOrder, filter: Document) -> bo
 }
 
 #[test]
-fn strings_are_looked_up_in_an_index_of_the_same_order_alone() {
+fn string_bounds_require_matching_collation() {
     let (plain, english) = (ValueOrder::BYTES, english());
     for (filter, strings) in [
         (doc! {"a": "x"}, true),
@@ -47,7 +47,7 @@ fn strings_are_looked_up_in_an_index_of_the_same_order_alone() {
 }
 
 #[test]
-fn rows_named_by_strings_are_searched_by_a_collation() {
+fn collated_string_id_needs_collection_scan() {
     let english = english();
     let options = PlanOptions { sort_order: &english, ..options() };
     let access =
@@ -57,7 +57,7 @@ fn rows_named_by_strings_are_searched_by_a_collation() {
 }
 
 #[test]
-fn an_index_of_another_order_does_not_sort() {
+fn index_with_other_collation_cannot_sort() {
     let (plain, english) = (ValueOrder::BYTES, english());
     let sort = [("a".to_owned(), 1)];
     for (asked, of_index) in [(&plain, &plain), (&plain, &english), (&english, &english)] {
@@ -71,7 +71,7 @@ fn an_index_of_another_order_does_not_sort() {
 }
 
 #[test]
-fn bounds_show_the_bytes_of_keys() {
+fn explain_shows_collation_keys() {
     let english = english();
     let index = on_a(&english);
     let options = PlanOptions { sort_order: &english, ..options() };

@@ -1,9 +1,9 @@
-//! Plans over indexes on texts, places and whatever fields there are.
+//! Planner tests for text, geospatial and wildcard indexes.
 
 use super::*;
 use quire_text::TextRules;
 
-/// A filter as a client asks it, which searches by `rules`.
+/// Parses a client query and binds it to a text index on `t`.
 fn asked(filter: &Document) -> Filter {
     let rules = TextRules::of_index(DocBuf::from(&doc! {"weights": {"t": 1}}).as_raw());
     let filter = DocBuf::from(filter);
@@ -18,14 +18,14 @@ fn plan(filter: Document, sort: Document, indexes: &[IndexDescription]) -> Resul
     Ok(format!("{}{sorted}", shown_access(&plan.access, indexes)))
 }
 
-/// The name of the index that finds the documents.
+/// Returns the name of the chosen index.
 fn index_for(filter: Document, indexes: &[IndexDescription]) -> Result<String, i32> {
     let name = |plan: String| plan.split(':').next().unwrap_or_default().to_owned();
     plan(filter, doc! {}, indexes).map(name)
 }
 
 #[test]
-fn a_wildcard_index_is_one_of_each_path() {
+fn wildcard_index_serves_each_path() {
     let all = [index(doc! {"$**": 1})];
     check(doc! {"a": 1}, &all, "$**_1: $_path: [\"a\", \"a\"], a: [1, 1]");
     check(doc! {"a.b": {"$gt": 1}}, &all, "$**_1: $_path: [\"a.b\", \"a.b\"], a.b: (1, inf.0]");
@@ -40,7 +40,8 @@ fn a_wildcard_index_is_one_of_each_path() {
         &all,
         "$**_1: $_path: [\"a\", \"a\"], a: [inf.0, 1) backwards, sorted",
     );
-    // What has no entries there: whole documents and arrays, what is missing, positions and `_id`.
+    // A wildcard index has no entries for whole documents or arrays, missing fields, array
+    // positions or `_id`.
     for filter in [
         doc! {"a": {"b": 1}},
         doc! {"a": [1]},
@@ -60,7 +61,7 @@ fn a_wildcard_index_is_one_of_each_path() {
 }
 
 #[test]
-fn a_compound_wildcard_index_serves_the_fields_in_front_of_it_too() {
+fn compound_wildcard_index_serves_prefix_fields() {
     let options = doc! {"wildcardProjection": {"x": 0}};
     let indexes = [index_with(options, doc! {"x": 1, "$**": 1})];
     check(
@@ -77,7 +78,7 @@ fn a_compound_wildcard_index_serves_the_fields_in_front_of_it_too() {
 }
 
 #[test]
-fn a_search_of_texts_is_answered_by_their_index_alone() {
+fn text_search_uses_only_text_index() {
     let search = || doc! {"$text": {"$search": "cakes tea"}};
     let with = |field: &str, value: Bson| {
         let mut filter = search();
@@ -101,7 +102,7 @@ fn a_search_of_texts_is_answered_by_their_index_alone() {
 }
 
 #[test]
-fn what_is_near_is_found_by_the_index_with_most_of_the_conditions() {
+fn near_prefers_index_with_most_predicates() {
     let near = doc! {"$near": {"$geometry": {"type": "Point", "coordinates": [0, 0]}}};
     let filter = |others: Document| {
         let mut filter = doc! {"p": near.clone()};
@@ -119,20 +120,20 @@ fn what_is_near_is_found_by_the_index_with_most_of_the_conditions() {
     assert_eq!(index_for(filter(doc! {}), &[hidden]), Err(291));
 }
 
-/// The nearest are looked for in rings, whose ranges have all that lies within them.
+/// Proximity search proceeds in rings, whose cell ranges also cover the interior.
 #[test]
-fn entries_are_asked_whether_their_places_are_too_near() {
+fn min_distance_adds_cell_checks() {
     let ring = doc! {"$nearSphere": [0, 0], "$minDistance": 0.1, "$maxDistance": 0.2};
     for kind in ["2dsphere", "2d"] {
         let filter = asked(&doc! {"p": ring.clone()});
         let plan = choose(&filter, None, &[index(doc! {"p": kind})], &options()).unwrap();
-        let AccessPath::Index(scan) = plan.access else { panic!("an index has the places") };
+        let AccessPath::Index(scan) = plan.access else { panic!("expected a geospatial index scan") };
         assert!(!scan.checks.is_empty(), "{kind}");
     }
 }
 
 #[test]
-fn an_index_on_places_has_no_document_without_one() {
+fn geospatial_index_requires_geospatial_predicate() {
     let indexes = [index(doc! {"p": "2dsphere", "a": 1})];
     let circle = doc! {"$geoWithin": {"$centerSphere": [[0, 0], 0.1]}};
     assert!(index_for(doc! {"p": circle.clone()}, &indexes).unwrap().starts_with("p_"));
@@ -141,13 +142,13 @@ fn an_index_on_places_has_no_document_without_one() {
 }
 
 #[test]
-fn entries_of_a_wildcard_index_stand_for_no_document() {
+fn wildcard_index_never_covers_query() {
     let filter = parse(&doc! {"a": 1});
     let needed = NeededFields::of_path("a", &filter);
     let options = PlanOptions { needed: needed.as_ref(), ..options() };
     for (key, is_told) in [(doc! {"a": 1}, true), (doc! {"$**": 1}, false)] {
         let plan = choose(&filter, None, &[index(key)], &options).unwrap();
-        let AccessPath::Index(scan) = plan.access else { panic!("an index has the field") };
+        let AccessPath::Index(scan) = plan.access else { panic!("expected an index scan") };
         assert_eq!(scan.told.is_some(), is_told);
     }
 }

@@ -1,6 +1,6 @@
-//! Plans against random documents: none that matches is missed, and a promised order is kept.
+//! Property tests that plans miss no matching document and provide the order that they claim.
 //!
-//! Strategies are boxed: their nested types make frames that a test thread has no stack for.
+//! Strategies are boxed, because their nested types would overflow a test thread's stack.
 
 use super::*;
 use crate::sort::SortPattern;
@@ -9,7 +9,7 @@ use quire_bson::RawValue;
 use quire_keys::{encode_field, encode_value};
 use std::collections::BTreeSet;
 
-/// How far one field of an index has come in a document.
+/// The state of one index field during key extraction.
 #[derive(Clone)]
 enum Slot {
     Path(String),
@@ -17,8 +17,8 @@ enum Slot {
     Value(Bson),
 }
 
-/// The keys of a document in an index, by the rules of the manual; `None` for parallel arrays.
-/// Sets the bits of fields that lead through arrays.
+/// Returns a document's index keys according to the MongoDB manual, or `None` for parallel arrays.
+/// Sets the `multikey` bits of fields that traverse arrays.
 fn keys_of(
     doc: &Document,
     mut slots: Vec<Slot>,
@@ -95,14 +95,14 @@ fn row_key(id: usize) -> Vec<u8> {
     bytes
 }
 
-/// The entries of an index: key bytes with the row key behind them.
+/// Index entries: the encoded key followed by the primary key, and the row number.
 type Entries = BTreeSet<(Vec<u8>, usize)>;
 
 fn paths(index: &IndexDescription) -> Vec<Slot> {
     index.spec.fields.iter().map(|field| Slot::Path(field.path.to_string())).collect()
 }
 
-/// Fills an index from documents; those that it cannot hold are taken out of the collection.
+/// Builds an index, removing from `docs` any document that it cannot hold.
 fn build(index: &mut IndexDescription, docs: &mut Vec<Document>) -> Entries {
     let mut entries = BTreeSet::new();
     docs.retain(|doc| {
@@ -125,7 +125,7 @@ fn build(index: &mut IndexDescription, docs: &mut Vec<Document>) -> Entries {
     entries
 }
 
-/// The rows in the order that a plan visits them, each once.
+/// Returns the rows that a plan visits, in order and without duplicates.
 fn visited(access: &AccessPath, entries: &[Entries], rows: usize) -> Vec<usize> {
     let all: Vec<(Vec<u8>, usize)> = (0..rows).map(|id| (row_key(id), id)).collect();
     let (mut found, backwards): (Vec<usize>, bool) = match access {
@@ -147,11 +147,11 @@ fn visited(access: &AccessPath, entries: &[Entries], rows: usize) -> Vec<usize> 
                     true => behind.as_ref().is_some_and(|behind| other < behind),
                     false => before.as_ref().is_some_and(|before| other >= before),
                 };
-                assert!(!passing.clone().any(|entry| is_left_out(&entry)), "a gap with keys in it");
+                assert!(!passing.clone().any(|entry| is_left_out(&entry)), "a seek skipped matching keys");
             }
             let found = in_ranges(&scan.ranges, passing);
             let distinct: BTreeSet<_> = found.iter().collect();
-            assert!(scan.repeats || distinct.len() == found.len(), "an unannounced repetition");
+            assert!(scan.repeats || distinct.len() == found.len(), "duplicates in a scan not marked as repeating");
             (found, scan.backwards)
         }
         AccessPath::Merged(parts) => {
@@ -160,18 +160,18 @@ fn visited(access: &AccessPath, entries: &[Entries], rows: usize) -> Vec<usize> 
                 let within = |key: &[u8]| scan.ranges.iter().any(|range| range.contains(key));
                 for (key, id) in entries[scan.index].iter().filter(|(key, _)| within(key)) {
                     let behind = key.strip_prefix(prefix.as_slice());
-                    found.push((behind.expect("the scan keeps to its prefix"), *id));
+                    found.push((behind.expect("every key starts with the scan's prefix"), *id));
                 }
             }
             found.sort_unstable();
             let found: Vec<usize> = found.into_iter().map(|(_, id)| id).collect();
             let distinct: BTreeSet<_> = found.iter().collect();
             let repeats = parts.iter().any(|part| part.scan.repeats);
-            assert!(repeats || distinct.len() == found.len(), "an unannounced repetition");
+            assert!(repeats || distinct.len() == found.len(), "duplicates in a scan not marked as repeating");
             (found, parts.first().is_some_and(|part| part.scan.backwards))
         }
-        // Nobody counts keys here, so two indexes never meet.
-        AccessPath::Intersection(_) => panic!("an intersection without numbers"),
+        // Index intersection requires statistics, which this test does not supply.
+        AccessPath::Intersection(_) => panic!("an intersection without statistics"),
         AccessPath::Union(parts) => {
             (parts.iter().flat_map(|part| visited(part, entries, rows)).collect(), false)
         }
@@ -219,7 +219,7 @@ fn value() -> BoxedStrategy<Bson> {
         .boxed()
 }
 
-/// Small documents below `a`, often several in an array: where multikey rules matter.
+/// Generates small subdocuments, often in arrays, to exercise the multikey rules.
 fn items() -> BoxedStrategy<Bson> {
     let few = prop_oneof![4 => (0..3_i32).prop_map(Bson::Int32), 1 => value()];
     let few = few.boxed();
@@ -317,7 +317,7 @@ fn an_index() -> BoxedStrategy<IndexDescription> {
         1 => path().prop_map(|path| Some(doc! { path: { "$exists": true } })),
     ];
     (fields, any::<bool>(), partial_filter)
-        .prop_filter_map("positions have keys of their own", |(fields, sparse, partial)| {
+        .prop_filter_map("numeric path components are not modelled", |(fields, sparse, partial)| {
             if fields.keys().any(|path| path.contains('0')) {
                 return None;
             }
@@ -338,7 +338,7 @@ fn a_sort() -> BoxedStrategy<Document> {
         .boxed()
 }
 
-/// Documents that differ in little but where their arrays are.
+/// Generates documents that differ mainly in where they have arrays.
 fn dense_document() -> BoxedStrategy<Document> {
     let number = (0..3_i32).prop_map(Bson::Int32);
     let numbers = prop::collection::vec(number.clone(), 1..3).prop_map(Bson::Array);
@@ -358,7 +358,7 @@ fn dense_document() -> BoxedStrategy<Document> {
     (a, leaf).prop_map(|(a, b)| doc! { "a": a, "b": b }).boxed()
 }
 
-/// Two conditions on the paths of an index with two fields, and a sort by them.
+/// Generates a two-field index with a filter and a sort on its fields.
 fn focused() -> BoxedStrategy<(IndexDescription, Document, Document)> {
     let small = || {
         let op = prop_oneof![Just("$eq"), Just("$gt"), Just("$gte"), Just("$lt"), Just("$ne")];
@@ -410,7 +410,7 @@ fn focused() -> BoxedStrategy<(IndexDescription, Document, Document)> {
         .boxed()
 }
 
-/// Builds the indexes over the documents, runs the plan and compares with looking at every document.
+/// Builds the indexes, simulates the plan, and compares the result with a collection scan.
 fn check_plan(
     mut docs: Vec<Document>,
     mut indexes: Vec<IndexDescription>,
@@ -430,7 +430,8 @@ fn check_plan(
     let entries: Vec<Entries> = indexes.iter_mut().map(|i| build(i, &mut docs)).collect();
 
     let parsed = parse(filter);
-    // A hint forces scans that are not preferred; only an index of all documents has to find all.
+    // A hint forces otherwise unused scans. Hint only complete indexes, since others may omit
+    // matches.
     let complete = !indexes[0].spec.sparse && indexes[0].partial.is_none();
     let hint = Hint::Name(indexes[0].spec.name.clone());
     let hint = (hinted && complete).then_some(&hint);
@@ -453,7 +454,7 @@ fn check_plan(
     if plan.provides_sort && !fields.is_empty() {
         let pattern =
             SortPattern::parse(DocBuf::from(sort).as_raw(), &crate::ValueOrder::BYTES).unwrap();
-        // Documents with two arrays in the sort have no key; then there is no order to keep.
+        // Documents with parallel arrays have no sort key, so the order check is skipped.
         let keys = found.iter().filter(|id| matching.contains(id)).map(|id| raw[*id].as_raw());
         let ordered: Result<Vec<_>, _> = keys.map(|doc| pattern.key(doc)).collect();
         let ordered = ordered.unwrap_or_default();
@@ -466,7 +467,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
     #[test]
-    fn a_plan_misses_no_document_and_keeps_its_order(
+    fn plans_find_all_matches_in_order(
         docs in prop::collection::vec(document(), 1..8),
         indexes in prop::collection::vec(an_index(), 1..3),
         filter in filter(),
@@ -478,7 +479,7 @@ proptest! {
     }
 
     #[test]
-    fn bounds_of_several_fields_and_arrays_miss_nothing(
+    fn compound_multikey_bounds_miss_nothing(
         docs in prop::collection::vec(dense_document(), 1..8),
         (index, filter, sort) in focused(),
         hinted in any::<bool>(),

@@ -1,4 +1,4 @@
-//! `$addToSet`: appends values that an array does not hold yet.
+//! The `$addToSet` update operator, which appends values that are not already in an array.
 
 use crate::expression::value_key::append_key;
 use crate::update::operator::{
@@ -10,12 +10,12 @@ use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
 use std::collections::BTreeSet;
 
-/// Values as bytes that are the same for equal values, whatever their numeric types.
+/// A set of encoded values, in which equal numbers of different types are identical.
 type Known = BTreeSet<Vec<u8>>;
 
 #[derive(Debug)]
 struct AddToSet {
-    /// No two are equal.
+    /// The values to add, without duplicates.
     values: Vec<TreeValue>,
     order: ValueOrder,
 }
@@ -71,7 +71,7 @@ impl UpdateOperator for AddToSet {
         let mut missing: Vec<(Vec<u8>, &TreeValue)> =
             self.values.iter().map(|value| (identity(order, value.as_raw()), value)).collect();
         if let [(_, only)] = missing.as_slice() {
-            // The usual single value is compared in place instead of encoding the whole array.
+            // Fast path: compare a single value directly instead of encoding the whole array.
             let equal = |item: &Tree<'_>| {
                 item.with_value(|value| order.compare(only.as_raw(), value).is_eq())
             };

@@ -1,7 +1,7 @@
-//! `$inc` and `$mul`.
+//! The `$inc` and `$mul` update operators.
 //!
-//! The result has the wider type of the two; a 32-bit result that does not fit becomes 64-bit, and a
-//! 64-bit result that does not fit is refused, because an update must not silently lose digits.
+//! The result has the wider of the two types. An int32 overflow widens to int64, and an int64
+//! overflow is an error, so an update never silently loses digits.
 
 use crate::update::operator::{
     Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, replace,
@@ -49,7 +49,7 @@ impl Operation {
         }
     }
 
-    /// The result; `None` when it does not fit 64 bits.
+    /// Returns the result, or `None` on int64 overflow.
     fn apply(self, a: Number, b: Number) -> Option<Number> {
         match (a, b) {
             (Number::Int32(a), Number::Int32(b)) => {
@@ -126,7 +126,7 @@ fn as_raw(number: Number) -> RawValue<'static> {
     }
 }
 
-/// A number as the overflow message shows it.
+/// Renders a number for the overflow error message.
 fn quoted(number: Number) -> String {
     let text = crate::document::render::value(as_raw(number));
     match number {
@@ -168,7 +168,7 @@ impl UpdateOperator for Arithmetic {
     fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
         let value = match self.operation {
             Operation::Add => Some(self.operand),
-            // Nothing times anything is zero, in the type of the argument.
+            // Multiplying a missing field sets it to zero, in the argument's type.
             Operation::Multiply => self.operation.apply(Number::Int32(0), self.operand),
         };
         Ok(value.map(|number| TreeValue::of(as_raw(number))))

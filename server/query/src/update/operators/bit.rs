@@ -1,4 +1,4 @@
-//! `$bit`: bitwise `and`, `or` and `xor` of integers.
+//! The `$bit` update operator: bitwise `and`, `or` and `xor` on integers.
 
 use crate::update::operator::{
     Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, replace,
@@ -7,7 +7,7 @@ use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// An integer with the width it is stored in.
+/// A 32-bit or 64-bit integer.
 #[derive(Clone, Copy, Debug)]
 enum Integer {
     Narrow(i32),

@@ -1,4 +1,5 @@
-//! `$currentDate`: the time at which the command began, as a date or a timestamp.
+//! The `$currentDate` update operator, which writes the command's start time as a date or
+//! timestamp.
 
 use crate::update::operator::{
     Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, replace,

@@ -1,4 +1,4 @@
-//! `$min` and `$max`: keep the smaller or larger value in BSON's order of all types.
+//! The `$min` and `$max` update operators, which compare in BSON order across all types.
 
 use crate::update::operator::{
     Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one,
@@ -11,7 +11,7 @@ use std::cmp::Ordering;
 #[derive(Debug)]
 struct Extreme {
     value: TreeValue,
-    /// How the argument must compare with the current value to take its place.
+    /// The comparison result for which the argument replaces the current value.
     wins_when: Ordering,
     order: ValueOrder,
 }

@@ -1,6 +1,4 @@
-//! The update operators: one file for each small family and one table of their names.
-//!
-//! Owns the table. What an operator is, [`super::operator`] says.
+//! The update operators (`$set`, `$inc`, `$push`, ...) and the table of their parsers.
 
 use super::operator::{Argument, ParsedOperator};
 use quire_errors::{CommandError, Result};
@@ -36,17 +34,17 @@ const OPERATORS: &[(&str, Parser)] = &[
     ("$unset", set::parse_unset),
 ];
 
-/// Every operator by its name, for those who make updates up.
+/// Returns the names of all update operators, for query generators.
 pub fn operator_names() -> impl Iterator<Item = &'static str> {
     OPERATORS.iter().map(|(name, _)| *name)
 }
 
-/// Parses the arguments of one operator.
+/// Parses one argument of the named operator.
 pub(super) fn parse(name: &str, argument: &Argument<'_>) -> Result<ParsedOperator> {
     parser(name)?(argument)
 }
 
-/// Refuses a name that no operator has, also where it has no arguments.
+/// Rejects an unknown operator name, even if it has no arguments.
 pub(super) fn refuse_unknown(name: &str) -> Result<()> {
     parser(name).map(|_| ())
 }

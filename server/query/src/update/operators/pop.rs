@@ -1,4 +1,4 @@
-//! `$pop`: takes the first or last element off an array.
+//! The `$pop` update operator, which removes the first or last element of an array.
 
 use crate::update::operator::{
     Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, whole,

@@ -1,4 +1,4 @@
-//! `$pull` and `$pullAll`: take matching elements out of an array.
+//! The `$pull` and `$pullAll` update operators, which remove matching array elements.
 
 use crate::filter::{Filter, ValueFilter};
 use crate::limits::interruption::checkpoint;
@@ -11,18 +11,18 @@ use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
 
-/// Which elements go.
+/// The condition that selects the elements to remove.
 #[derive(Debug)]
 enum Pull {
-    /// Documents that a filter matches.
+    /// Documents that match a filter.
     Documents(Box<Filter>),
-    /// Values that operators match.
+    /// Values that match query operators.
     Values(Box<ValueFilter>),
-    /// Values equal to one of these, which are sorted.
+    /// Values equal to one in this sorted list.
     Equal(Vec<TreeValue>, ValueOrder),
 }
 
-/// Names that make the argument a condition on the element itself instead of on its fields.
+/// Operators that make the argument a condition on the element itself rather than on its fields.
 const VALUE_OPERATORS: &[&str] = &[
     "$all",
     "$bitsAllClear",

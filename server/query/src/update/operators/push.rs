@@ -1,4 +1,5 @@
-//! `$push` with `$each`, `$position`, `$sort` and `$slice`, applied in that order.
+//! The `$push` update operator, with the modifiers `$each`, `$position`, `$sort` and `$slice`
+//! applied in that order.
 
 use crate::update::operator::{
     Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, whole,
@@ -15,10 +16,10 @@ use sort::ItemSort;
 #[derive(Debug, Default)]
 struct Push {
     values: Vec<TreeValue>,
-    /// Where to insert; from the end when negative. `None` appends.
+    /// The insertion index, counted from the end if negative. `None` appends.
     position: Option<i64>,
     sort: Option<ItemSort>,
-    /// How many to keep: the first ones, or the last ones when negative.
+    /// Number of elements to keep: the first ones, or the last ones if negative.
     slice: Option<i64>,
 }
 
@@ -71,7 +72,7 @@ fn whole_number(name: &str, value: RawValue<'_>) -> Result<i64> {
 }
 
 impl Push {
-    /// Puts the values into the items.
+    /// Inserts the values into `items`, and then sorts and slices.
     fn put(&self, items: &mut Vec<Tree<'_>>) -> Result<OperatorChange> {
         let appends = self.position.is_none() && self.sort.is_none() && !items.is_empty();
         let at = match self.position {
@@ -110,7 +111,7 @@ impl Push {
     }
 }
 
-/// The size of a count whose sign tells the end it is counted from.
+/// Returns the absolute value of a signed count.
 fn size(count: i64) -> usize {
     usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX)
 }

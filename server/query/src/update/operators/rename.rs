@@ -1,8 +1,8 @@
-//! `$rename`: moves a field.
+//! The `$rename` update operator.
 //!
-//! Two operators stand for one argument: at the target, one that takes the value from the document
-//! as it was before the update (nothing else may change it there, because that would be a
-//! conflict), and at the source one that removes it.
+//! It expands to two operators: one sets the target from the pre-update document, and one removes
+//! the source. Reading the old value is safe, because any other change to the source would be a
+//! conflict.
 
 use crate::document::field_path::array_index;
 use crate::update::operator::{
@@ -69,15 +69,15 @@ fn is_below(path: &str, above: &str) -> bool {
     path.strip_prefix(above).is_some_and(|rest| rest.starts_with('.'))
 }
 
-/// What is found at the end of a path.
+/// The result of resolving a path.
 enum Found<'a> {
     Value(RawValue<'a>),
     Nothing,
-    /// A value on the way that cannot have the next component: its name, the value, and that component.
+    /// A value that cannot be traversed: its name, the value, and the next path component.
     Blocked(&'a str, RawValue<'a>, &'a str),
 }
 
-/// Follows a path. Also returns the name of the last array on the way.
+/// Resolves a path. Also returns the name of the last array traversed.
 fn follow<'a>(document: RawDoc<'a>, path: &'a str) -> (Found<'a>, Option<&'a str>) {
     let (mut name, mut value, mut array) = ("", RawValue::Document(document), None);
     for part in path.split('.') {

@@ -1,4 +1,4 @@
-//! `$set`, `$setOnInsert` and `$unset`.
+//! The `$set`, `$setOnInsert` and `$unset` update operators.
 
 use crate::update::operator::{
     Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, replace,

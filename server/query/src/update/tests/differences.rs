@@ -1,4 +1,4 @@
-//! How a change by operators is told: as MongoDB's oplog has it, and so `updateDescription`.
+//! Tests of the diffs that operator updates produce for the oplog and `updateDescription`.
 
 use super::parse;
 use crate::update::UpdateOutcome;
@@ -10,12 +10,12 @@ fn difference_of(before: &Document, change: &Document) -> Document {
     let UpdateOutcome::Changed { doc, whole } = update.apply(before.as_raw(), None).unwrap() else {
         panic!("{change} changes nothing");
     };
-    let whole = whole.expect("what operators made");
+    let whole = whole.expect("an operator update");
     difference::by_operators(before.as_raw(), doc.as_raw(), &whole).as_raw().to_document()
 }
 
 #[test]
-fn a_value_is_told_at_the_path_that_the_operator_named() {
+fn diff_reports_change_at_operator_path() {
     let nested = || doc! { "a": { "b": 1, "c": { "d": 1, "e": 1 } } };
     let list = || doc! { "a": [1, 2, 3] };
     for (before, change, expected) in [
@@ -48,7 +48,7 @@ fn a_value_is_told_at_the_path_that_the_operator_named() {
 }
 
 #[test]
-fn what_is_pushed_is_told_alone_while_nothing_else_moves() {
+fn push_diff_reports_only_appended_elements() {
     let each = |more: Document| {
         let mut push = doc! { "$each": [9] };
         push.extend(more);

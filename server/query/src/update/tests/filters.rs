@@ -1,11 +1,11 @@
-//! Where updates meet filters: `$pull`, `arrayFilters` and upserts.
+//! Tests of updates that involve filters: `$pull`, `arrayFilters` and upserts.
 
 use super::{Outcome, constants, error, parse, update, update_at};
 use crate::filter::Filter;
 use quire_bson::{Bson, DocBuf, Document, Regex, doc};
 
 #[test]
-fn pull_takes_what_a_condition_matches() {
+fn pull_removes_matching_elements() {
     let regex = Bson::RegularExpression(Regex {
         pattern: "^a".try_into().unwrap(),
         options: "".try_into().unwrap(),
@@ -39,7 +39,7 @@ fn pull_takes_what_a_condition_matches() {
 }
 
 #[test]
-fn array_filters_choose_elements() {
+fn array_filters_select_elements() {
     let doc = doc! { "a": [{ "b": 1 }, { "b": 7 }, { "b": 9 }] };
     for (change, filters, expected) in [
         (
@@ -77,7 +77,7 @@ fn array_filters_choose_elements() {
 }
 
 #[test]
-fn array_filters_must_be_named_used_and_well_formed() {
+fn invalid_array_filters_are_rejected() {
     let set = |path: &str| doc! { "$set": { path: 1 } };
     for (change, filters, expected) in [
         (
@@ -152,7 +152,7 @@ fn upsert(filter: Document, change: impl Into<Bson>) -> Outcome {
 }
 
 #[test]
-fn an_upsert_starts_from_what_the_filter_pins() {
+fn upsert_is_seeded_from_filter_equalities() {
     for (filter, change, expected) in [
         (doc! { "a": 1 }, doc! { "$set": { "b": 2 } }, Ok(doc! { "a": 1, "b": 2 })),
         (doc! { "a": 1, "_id": 7 }, doc! { "$inc": { "a": 2 } }, Ok(doc! { "_id": 7, "a": 3 })),
@@ -177,7 +177,7 @@ fn an_upsert_starts_from_what_the_filter_pins() {
 }
 
 #[test]
-fn an_upsert_refuses_what_the_filter_cannot_pin() {
+fn upsert_rejects_conflicting_filter_fields() {
     for (filter, change, expected) in [
         (
             doc! { "_id": 1 },
@@ -227,13 +227,13 @@ fn an_upsert_refuses_what_the_filter_cannot_pin() {
 }
 
 #[test]
-fn operators_start_from_the_parts_of_an_id() {
+fn upsert_builds_id_from_dotted_equalities() {
     let made = upsert(doc! { "_id.x": 1, "_id.y": 2 }, doc! { "$set": { "b": 1 } });
     assert_eq!(made, Ok(doc! { "_id": { "x": 1, "y": 2 }, "b": 1 }));
 }
 
 #[test]
-fn an_upsert_with_stages_starts_from_the_filter_too() {
+fn pipeline_upsert_is_seeded_from_filter() {
     let stages = Bson::Array(vec![Bson::Document(doc! { "$set": { "b": "$a" } })]);
     assert_eq!(upsert(doc! { "a": 1, "_id": 7 }, stages), Ok(doc! { "_id": 7, "a": 1, "b": 1 }));
 }

@@ -1,24 +1,24 @@
-//! The forms of an update, `_id` and limits.
+//! Tests of update forms, `_id` immutability and size limits.
 
 use super::{constants, error, is_no_change, parse, update};
 use crate::update::{Update, UpdateKind, UpdateOptions};
 use quire_bson::{Bson, DocBuf, RawValue, Timestamp, doc};
 
 #[test]
-fn the_first_name_tells_operators_from_a_replacement() {
+fn first_field_determines_update_kind() {
     assert_eq!(parse(doc! { "$set": { "a": 1 } }, &[]).unwrap().kind(), UpdateKind::Operators);
     assert_eq!(parse(doc! { "a": 1 }, &[]).unwrap().kind(), UpdateKind::Replacement);
     assert_eq!(parse(doc! {}, &[]).unwrap().kind(), UpdateKind::Replacement);
 }
 
 #[test]
-fn only_an_update_with_a_dollar_needs_the_matched_position() {
+fn only_positional_operator_needs_position() {
     assert!(parse(doc! { "$set": { "a.$.b": 1 } }, &[]).unwrap().needs_position());
     assert!(!parse(doc! { "$set": { "a.$[].b": 1 } }, &[]).unwrap().needs_position());
 }
 
 #[test]
-fn malformed_updates_are_refused() {
+fn malformed_updates_are_rejected() {
     for (change, expected) in [
         (
             Bson::Document(doc! { "$foo": { "a": 1 } }),
@@ -60,7 +60,7 @@ fn malformed_updates_are_refused() {
 }
 
 #[test]
-fn a_replacement_cannot_be_multi() {
+fn replacement_cannot_be_multi() {
     let options = UpdateOptions { multi: true, ..UpdateOptions::default() };
     let doc = DocBuf::from(&doc! { "a": 1 });
     let refused = Update::parse(RawValue::Document(doc.as_raw()), &constants(), options);
@@ -71,7 +71,7 @@ fn a_replacement_cannot_be_multi() {
 }
 
 #[test]
-fn a_replacement_keeps_the_id_in_first_place() {
+fn replacement_keeps_id_first() {
     let before = doc! { "_id": 1, "a": 1, "b": 2 };
     for (replacement, expected) in [
         (doc! { "c": 3 }, Ok(doc! { "_id": 1, "c": 3 })),
@@ -97,12 +97,13 @@ fn a_replacement_keeps_the_id_in_first_place() {
         assert_eq!(update(before.clone(), replacement.clone()), expected, "{replacement}");
     }
     assert!(is_no_change(before.clone(), before.clone()));
-    // A document that is not written as it is stored counts as a change, also where it makes none.
+    // A replacement that differs from the stored bytes counts as a modification, even if the result
+    // is identical.
     assert_eq!(update(before.clone(), doc! { "a": 1, "b": 2 }), Ok(before));
 }
 
 #[test]
-fn a_replacement_may_hold_a_database_reference() {
+fn replacement_may_contain_dbref() {
     let reference = doc! { "$ref": "c", "$id": 1, "$db": "d" };
     assert_eq!(update(doc! {}, reference.clone()).unwrap_err().0, 9);
     let mut replacement = doc! { "a": 1 };
@@ -112,14 +113,14 @@ fn a_replacement_may_hold_a_database_reference() {
 }
 
 #[test]
-fn a_replacement_fills_empty_timestamps() {
+fn replacement_fills_empty_timestamps() {
     let empty = Bson::Timestamp(Timestamp { time: 0, increment: 0 });
     let filled = Bson::Timestamp(Timestamp { time: 1_700_000_000, increment: 5 });
     assert_eq!(update(doc! { "_id": 1 }, doc! { "a": empty }), Ok(doc! { "_id": 1, "a": filled }));
 }
 
 #[test]
-fn operators_cannot_change_the_id() {
+fn operators_cannot_change_id() {
     let refused = |path: &str| {
         error(
             66,
@@ -146,7 +147,7 @@ fn operators_cannot_change_the_id() {
 }
 
 #[test]
-fn a_result_too_large_or_too_deep_is_refused() {
+fn oversized_or_deep_result_is_rejected() {
     let large = "x".repeat(9 * 1024 * 1024);
     let found = update(doc! { "a": large.clone() }, doc! { "$set": { "b": large } });
     assert_eq!(found.unwrap_err().0, 10334);
@@ -156,7 +157,7 @@ fn a_result_too_large_or_too_deep_is_refused() {
 }
 
 #[test]
-fn a_long_value_for_many_elements_is_refused_before_it_is_written() {
+fn repeated_large_value_fails_before_materialising() {
     let items = vec![doc! {}; 50];
     let before = doc! { "a": items.clone(), "b": items };
     let long = "x".repeat(1 << 20);
@@ -167,7 +168,7 @@ fn a_long_value_for_many_elements_is_refused_before_it_is_written() {
         doc! { "$set": { "a.$[]": &long[..1 << 18], "b.$[]": &long[..1 << 18] } },
     ] {
         let (code, message) = update(before.clone(), change).unwrap_err();
-        // Of a document that was written the first element is told.
+        // Only the error for a fully built document quotes its first element.
         assert!(code == 10334 && !message.contains("First element"), "{code} {message:.200}");
     }
     let change = doc! { "$set": { "a.$[]": &long[..1 << 18] } };

@@ -1,4 +1,4 @@
-//! What each operator does to values of each type, and what it refuses.
+//! Tests of each update operator's results and errors.
 
 use super::{Outcome, error, is_no_change, update, update_at};
 use quire_bson::{Bson, DateTime, Decimal128, Document, Timestamp, doc};
@@ -7,7 +7,7 @@ fn decimal(text: &str) -> Bson {
     Bson::Decimal128(text.parse::<Decimal128>().unwrap())
 }
 
-/// Applies each update to its document and compares with what is expected.
+/// Applies each update to its document and checks the outcome.
 fn check(table: Vec<(Document, Document, Outcome)>) {
     for (before, change, expected) in table {
         assert_eq!(update(before.clone(), change.clone()), expected, "{before} {change}");
@@ -15,7 +15,7 @@ fn check(table: Vec<(Document, Document, Outcome)>) {
 }
 
 #[test]
-fn set_puts_values_of_any_type() {
+fn set_writes_any_type() {
     check(vec![
         (doc! { "a": 1 }, doc! { "$set": { "a": "x" } }, Ok(doc! { "a": "x" })),
         (doc! { "a": 1 }, doc! { "$set": { "b": [1] } }, Ok(doc! { "a": 1, "b": [1] })),
@@ -30,7 +30,7 @@ fn set_puts_values_of_any_type() {
 }
 
 #[test]
-fn an_update_that_changes_nothing_is_told_apart() {
+fn no_op_updates_are_detected() {
     for (doc, change) in [
         (doc! { "a": 1 }, doc! { "$set": { "a": 1 } }),
         (doc! { "a": { "b": 1 } }, doc! { "$set": { "a.b": 1 } }),
@@ -55,7 +55,7 @@ fn an_update_that_changes_nothing_is_told_apart() {
 }
 
 #[test]
-fn unset_removes_fields_and_leaves_null_in_arrays() {
+fn unset_removes_fields_and_nulls_array_elements() {
     check(vec![
         (doc! { "a": 1, "b": 2 }, doc! { "$unset": { "a": "" } }, Ok(doc! { "b": 2 })),
         (doc! { "a": { "b": 1 } }, doc! { "$unset": { "a.b": "" } }, Ok(doc! { "a": {} })),
@@ -64,7 +64,7 @@ fn unset_removes_fields_and_leaves_null_in_arrays() {
 }
 
 #[test]
-fn inc_adds_in_the_wider_type() {
+fn inc_uses_wider_type() {
     check(vec![
         (doc! { "a": 1 }, doc! { "$inc": { "a": 2 } }, Ok(doc! { "a": 3 })),
         (
@@ -84,7 +84,7 @@ fn inc_adds_in_the_wider_type() {
 }
 
 #[test]
-fn mul_multiplies_and_makes_zero_of_nothing() {
+fn mul_treats_missing_as_zero() {
     check(vec![
         (doc! { "a": 3 }, doc! { "$mul": { "a": 2 } }, Ok(doc! { "a": 6 })),
         (
@@ -105,7 +105,7 @@ fn mul_multiplies_and_makes_zero_of_nothing() {
 }
 
 #[test]
-fn arithmetic_refuses_what_is_no_number_or_does_not_fit() {
+fn arithmetic_rejects_non_numbers_and_overflow() {
     check(vec![
         (
             doc! { "_id": 1, "a": "x" },
@@ -168,7 +168,7 @@ fn min_and_max_compare_across_types() {
 }
 
 #[test]
-fn rename_moves_a_value() {
+fn rename_moves_value() {
     check(vec![
         (doc! { "a": 1, "b": 2 }, doc! { "$rename": { "a": "c" } }, Ok(doc! { "b": 2, "c": 1 })),
         (doc! { "a": 1, "b": 2 }, doc! { "$rename": { "a": "b" } }, Ok(doc! { "b": 1 })),
@@ -182,7 +182,7 @@ fn rename_moves_a_value() {
 }
 
 #[test]
-fn rename_refuses_arrays_and_overlapping_paths() {
+fn rename_rejects_arrays_and_overlapping_paths() {
     check(vec![
         (
             doc! { "_id": 1, "a": [1] },
@@ -244,7 +244,7 @@ fn rename_refuses_arrays_and_overlapping_paths() {
 }
 
 #[test]
-fn current_date_writes_the_time_of_the_command() {
+fn current_date_writes_command_time() {
     let date = Bson::DateTime(DateTime::from_millis(1_700_000_000_123));
     let timestamp = Bson::Timestamp(Timestamp { time: 1_700_000_000, increment: 5 });
     check(vec![
@@ -282,7 +282,7 @@ fn current_date_writes_the_time_of_the_command() {
 }
 
 #[test]
-fn push_appends_and_its_modifiers_place_sort_and_cut() {
+fn push_applies_position_sort_and_slice() {
     let push = |spec: Bson| doc! { "$push": { "a": spec } };
     let each = |spec: Document| push(Bson::Document(spec));
     check(vec![
@@ -335,7 +335,7 @@ fn push_appends_and_its_modifiers_place_sort_and_cut() {
 }
 
 #[test]
-fn push_refuses_what_it_cannot_do() {
+fn push_rejects_invalid_arguments() {
     let push = |spec: Document| doc! { "$push": { "a": spec } };
     check(vec![
         (
@@ -391,7 +391,7 @@ fn push_refuses_what_it_cannot_do() {
 }
 
 #[test]
-fn pop_takes_from_either_end() {
+fn pop_removes_from_either_end() {
     check(vec![
         (doc! { "a": [1, 2, 3] }, doc! { "$pop": { "a": 1 } }, Ok(doc! { "a": [1, 2] })),
         (doc! { "a": [1, 2, 3] }, doc! { "$pop": { "a": -1.0 } }, Ok(doc! { "a": [2, 3] })),
@@ -412,7 +412,7 @@ fn pop_takes_from_either_end() {
 }
 
 #[test]
-fn pull_all_and_pull_take_equal_values() {
+fn pull_and_pull_all_remove_equal_values() {
     check(vec![
         (doc! { "a": [1, 2, 1, 3] }, doc! { "$pullAll": { "a": [1.0, 3] } }, Ok(doc! { "a": [2] })),
         (doc! { "a": [1, "x", 1.0] }, doc! { "$pull": { "a": 1 } }, Ok(doc! { "a": ["x"] })),
@@ -441,7 +441,7 @@ fn pull_all_and_pull_take_equal_values() {
 }
 
 #[test]
-fn add_to_set_adds_what_is_missing() {
+fn add_to_set_adds_only_new_values() {
     check(vec![
         (doc! { "a": [1] }, doc! { "$addToSet": { "a": 2 } }, Ok(doc! { "a": [1, 2] })),
         (doc! {}, doc! { "$addToSet": { "a": 2 } }, Ok(doc! { "a": [2] })),
@@ -494,7 +494,7 @@ fn bit_combines_integers() {
 }
 
 #[test]
-fn bit_refuses_what_is_no_integer() {
+fn bit_rejects_non_integers() {
     check(vec![
         (
             doc! { "_id": 1, "a": 1.5 },
@@ -545,7 +545,7 @@ fn bit_refuses_what_is_no_integer() {
 }
 
 #[test]
-fn values_nobody_touches_stay_as_they_are_byte_for_byte() {
+fn untouched_values_are_preserved_exactly() {
     let doc = doc! { "_id": 1, "d": decimal("1.10"), "n": { "deep": [1, { "x": 2i64 }] }, "z": 1 };
     let mut expected = doc.clone();
     expected.insert("z", 2);

@@ -1,4 +1,4 @@
-//! Where operators reach: dotted paths, arrays, `$`, `$[]`, `$[identifier]`, and conflicts.
+//! Tests of update paths: dotted paths, array indexes, `$`, `$[]`, `$[identifier]` and conflicts.
 
 use super::{Outcome, error, update, update_at};
 use quire_bson::{Bson, Document, doc};
@@ -10,7 +10,7 @@ fn check(table: Vec<(Document, Document, Outcome)>) {
 }
 
 #[test]
-fn missing_levels_are_made_as_documents() {
+fn missing_levels_are_created_as_documents() {
     check(vec![
         (doc! {}, doc! { "$set": { "a.b.c": 1 } }, Ok(doc! { "a": { "b": { "c": 1 } } })),
         (doc! {}, doc! { "$set": { "a.0": 1 } }, Ok(doc! { "a": { "0": 1 } })),
@@ -28,7 +28,7 @@ fn missing_levels_are_made_as_documents() {
 }
 
 #[test]
-fn numbers_reach_into_arrays_and_pad_with_null() {
+fn array_indexes_pad_with_null() {
     check(vec![
         (doc! { "a": [1, 2] }, doc! { "$set": { "a.1": 9 } }, Ok(doc! { "a": [1, 9] })),
         (
@@ -56,7 +56,7 @@ fn numbers_reach_into_arrays_and_pad_with_null() {
 }
 
 #[test]
-fn new_fields_come_in_the_order_of_their_names_with_numbers_as_numbers() {
+fn new_fields_are_added_in_name_order() {
     check(vec![
         (doc! {}, doc! { "$set": { "c": 1, "a": 2, "b": 3 } }, Ok(doc! { "a": 2, "b": 3, "c": 1 })),
         (doc! {}, doc! { "$set": { "10": 1, "9": 2 } }, Ok(doc! { "9": 2, "10": 1 })),
@@ -66,7 +66,7 @@ fn new_fields_come_in_the_order_of_their_names_with_numbers_as_numbers() {
 }
 
 #[test]
-fn a_path_through_a_scalar_is_not_viable() {
+fn path_through_scalar_is_not_viable() {
     check(vec![
         (
             doc! { "a": 1 },
@@ -99,7 +99,7 @@ fn a_path_through_a_scalar_is_not_viable() {
 }
 
 #[test]
-fn two_operators_on_one_path_or_one_above_it_conflict() {
+fn overlapping_paths_conflict() {
     let conflict = |path: &str, at: &str| {
         error(40, &format!("Updating the path '{path}' would create a conflict at '{at}'"))
     };
@@ -115,7 +115,7 @@ fn two_operators_on_one_path_or_one_above_it_conflict() {
 }
 
 #[test]
-fn malformed_paths_are_refused() {
+fn malformed_paths_are_rejected() {
     check(vec![
         (doc! {}, doc! { "$set": { "": 1 } }, error(56, "An empty update path is not valid.")),
         (
@@ -163,7 +163,7 @@ fn malformed_paths_are_refused() {
 }
 
 #[test]
-fn the_positional_operator_means_the_matched_element() {
+fn positional_operator_updates_matched_element() {
     for (change, position, expected) in [
         (doc! { "$set": { "a.$": 9 } }, Some(1), Ok(doc! { "a": [1, 9] })),
         (doc! { "$inc": { "a.$": 1, "a.0": 5 } }, Some(1), Ok(doc! { "a": [6, 3] })),
@@ -190,7 +190,7 @@ fn the_positional_operator_means_the_matched_element() {
 }
 
 #[test]
-fn the_all_elements_operator_means_every_element() {
+fn all_positional_operator_updates_every_element() {
     check(vec![
         (doc! { "a": [1, 2] }, doc! { "$inc": { "a.$[]": 10 } }, Ok(doc! { "a": [11, 12] })),
         (

@@ -1,4 +1,4 @@
-//! Updates written as stages.
+//! Tests of pipeline updates.
 
 use super::{Outcome, error, is_no_change, parse, update, update_at};
 use crate::update::UpdateKind;
@@ -13,7 +13,7 @@ fn run(before: Document, pipeline: &[Document]) -> Outcome {
 }
 
 #[test]
-fn stages_compute_fields_from_the_document() {
+fn stages_compute_fields_from_document() {
     let before = doc! { "_id": 1, "a": 2, "b": 3 };
     for (pipeline, expected) in [
         (
@@ -39,7 +39,7 @@ fn stages_compute_fields_from_the_document() {
 }
 
 #[test]
-fn stages_that_change_nothing_are_told_apart() {
+fn no_op_pipeline_is_detected() {
     assert!(is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[])));
     assert!(is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[doc! { "$set": { "a": 1 } }])));
     // MongoDB counts this as a change, although `_id` is restored.
@@ -47,7 +47,7 @@ fn stages_that_change_nothing_are_told_apart() {
 }
 
 #[test]
-fn stages_cannot_change_the_id() {
+fn stages_cannot_change_id() {
     let refused = error(
         66,
         "After applying the update, the (immutable) field '_id' was found to have been altered to \
@@ -57,7 +57,7 @@ fn stages_cannot_change_the_id() {
 }
 
 #[test]
-fn other_stages_and_array_filters_are_refused() {
+fn other_stages_and_array_filters_are_rejected() {
     assert_eq!(
         run(doc! {}, &[doc! { "$match": { "a": 1 } }]),
         error(72, "$match is not allowed to be used within an update")
@@ -70,6 +70,6 @@ fn other_stages_and_array_filters_are_refused() {
 }
 
 #[test]
-fn an_array_is_a_pipeline() {
+fn array_parses_as_pipeline() {
     assert_eq!(parse(stages(&[]), &[]).unwrap().kind(), UpdateKind::Pipeline);
 }

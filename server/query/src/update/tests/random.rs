@@ -1,4 +1,4 @@
-//! Whatever is applied to whatever, the outcome is a refusal or a valid document.
+//! Property tests that any update on any document yields an error or a valid document.
 
 use super::{constants, parse};
 use crate::update::{Update, UpdateOptions, UpdateOutcome};
@@ -78,7 +78,7 @@ fn change() -> impl Strategy<Value = Document> {
 
 proptest! {
     #[test]
-    fn an_update_gives_a_valid_document_with_its_id_or_a_refusal(
+    fn update_yields_valid_document_or_error(
         before in stored(), change in change(), position in prop::option::of(0usize..3),
     ) {
         let Ok(update) = parse(change, &[]) else { return Ok(()) };
@@ -96,7 +96,7 @@ proptest! {
     }
 
     #[test]
-    fn setting_a_field_makes_it_what_was_set_and_once_is_enough(
+    fn set_is_exact_and_idempotent(
         before in stored(), field in "[abc]", value in value(),
     ) {
         let change = DocBuf::from(&doc! { "$set": { &field: value } });

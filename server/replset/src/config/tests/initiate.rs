@@ -1,4 +1,4 @@
-//! The first configuration of a set.
+//! Tests for `replSetInitiate` validation.
 
 use super::{named, with_members};
 use crate::config::initiate::{Initiate, default_document};
@@ -22,7 +22,7 @@ fn refusal(doc: &Document, own: &'static str) -> String {
 }
 
 #[test]
-fn the_default_is_the_node_itself_and_then_its_seeds() {
+fn default_config_lists_self_then_seeds() {
     let host = |name: &str| HostPort::parse(name).unwrap();
     let is_self = |seed: &HostPort| seed.host() == "alias";
     let seeds = [host("b:2"), host("a:1"), host("alias:1"), host("c:3")];
@@ -37,14 +37,14 @@ fn the_default_is_the_node_itself_and_then_its_seeds() {
 }
 
 #[test]
-fn a_seed_named_twice_is_refused() {
+fn duplicate_seed_is_rejected() {
     let host = |name: &str| HostPort::parse(name).unwrap();
     let doc = default_document("rs0", &host("a:1"), &[host("b:2"), host("b:2")], &|_| false);
     assert!(refusal(&doc, "a").contains("same host field"));
 }
 
 #[test]
-fn a_good_configuration_gets_its_id_and_finds_the_node() {
+fn valid_config_gets_id_and_self_index() {
     let is_self = named("h1");
     let doc = with_members(&[doc! {}, doc! {}, doc! { "arbiterOnly": true }]);
     let (config, own) = initiate(&is_self).check(DocBuf::from(&doc).as_raw()).unwrap();
@@ -54,7 +54,7 @@ fn a_good_configuration_gets_its_id_and_finds_the_node() {
 }
 
 #[test]
-fn what_a_set_cannot_begin_with_is_refused() {
+fn invalid_initial_configs_are_rejected() {
     let with = |name: &str, value: quire_bson::Bson| {
         let mut doc = with_members(&[doc! {}, doc! {}]);
         doc.insert(name, value);

@@ -1,4 +1,4 @@
-//! Reading single fields and members, and writing them back.
+//! Tests for parsing and formatting replica set configurations.
 
 use super::{parsed, with_members};
 use crate::config::{NewlyAdded, ReplicaSetConfig};
@@ -10,7 +10,7 @@ fn refusal(doc: &Document) -> (i32, String) {
 }
 
 #[test]
-fn a_bare_configuration_is_shown_with_all_defaults() {
+fn minimal_config_is_formatted_with_defaults() {
     let config = parsed(doc! { "_id": "rs0", "members": [{ "_id": 0, "host": "a" }] });
     let wanted = doc! {
         "_id": "rs0",
@@ -44,7 +44,7 @@ fn a_bare_configuration_is_shown_with_all_defaults() {
 }
 
 #[test]
-fn every_field_survives_being_written_and_read() {
+fn all_fields_round_trip() {
     let original = doc! {
         "_id": "rs0",
         "version": 7,
@@ -93,7 +93,7 @@ fn every_field_survives_being_written_and_read() {
 }
 
 #[test]
-fn the_mark_of_a_member_that_waits_is_kept_and_not_shown() {
+fn newly_added_is_stored_but_hidden() {
     let config = parsed(with_members(&[doc! {}, doc! { "newlyAdded": true }]));
     assert!(config.members[1].newly_added && !config.members[1].is_voter());
     let shown = config.to_document(NewlyAdded::Hidden);
@@ -102,7 +102,7 @@ fn the_mark_of_a_member_that_waits_is_kept_and_not_shown() {
 }
 
 #[test]
-fn members_are_refused_for_what_contradicts_itself() {
+fn conflicting_member_options_are_rejected() {
     let table = [
         (doc! { "arbiterOnly": true, "votes": 0 }, "Arbiter must vote (cannot have 0 votes)"),
         (doc! { "arbiterOnly": true, "tags": { "a": "b" } }, "Cannot set tags on arbiters."),
@@ -133,7 +133,7 @@ fn members_are_refused_for_what_contradicts_itself() {
 }
 
 #[test]
-fn members_are_refused_for_values_out_of_range_or_of_another_type() {
+fn member_field_ranges_and_types_are_checked() {
     let table = [
         (doc! { "_id": 256 }, 2, "BSON field '_id' value must be <= 255, actual value '256'"),
         (doc! { "_id": -1 }, 2, "BSON field '_id' value must be >= 0, actual value '-1'"),
@@ -173,7 +173,7 @@ fn members_are_refused_for_values_out_of_range_or_of_another_type() {
 }
 
 #[test]
-fn the_whole_is_refused_for_what_it_lacks_or_has_too_much() {
+fn missing_or_unknown_config_fields_are_rejected() {
     let member = || Bson::from(vec![doc! { "_id": 0, "host": "a" }]);
     let table = [
         (doc! { "members": member() }, 40414, "'ReplSetConfig._id' is missing"),
@@ -202,7 +202,7 @@ fn the_whole_is_refused_for_what_it_lacks_or_has_too_much() {
 }
 
 #[test]
-fn settings_are_refused_for_what_they_cannot_be() {
+fn invalid_settings_are_rejected() {
     let table = [
         (doc! { "heartbeatIntervalMillis": 0 }, 2, "must be >= 1"),
         (doc! { "heartbeatTimeoutSecs": 0 }, 2, "must be >= 1"),
@@ -235,7 +235,7 @@ fn settings_are_refused_for_what_they_cannot_be() {
 }
 
 #[test]
-fn the_priority_an_arbiter_did_not_ask_for_is_none() {
+fn arbiter_priority_defaults_to_zero() {
     let config = parsed(with_members(&[doc! {}, doc! { "arbiterOnly": true }]));
     assert_eq!(config.members[1].priority, 0.0);
     assert!(config.members[1].is_voter() && !config.members[1].is_electable());

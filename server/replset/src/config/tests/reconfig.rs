@@ -1,4 +1,4 @@
-//! Which configuration may follow another.
+//! Tests for `replSetReconfig` validation.
 
 use super::{named, parsed, with_members};
 use crate::config::ReplicaSetConfig;
@@ -43,7 +43,7 @@ fn refusal(old: &[Document], next: &Document) -> (i32, String) {
 }
 
 #[test]
-fn a_new_voter_waits_for_its_vote() {
+fn new_voter_is_marked_newly_added() {
     let old = current(&[doc! {}, doc! {}]);
     let (config, own) = change(&old, &next(&[doc! {}, doc! {}, doc! {}]), Force::Safe).unwrap();
     assert_eq!(own, 0);
@@ -54,7 +54,7 @@ fn a_new_voter_waits_for_its_vote() {
 }
 
 #[test]
-fn only_voters_with_data_wait() {
+fn only_data_bearing_voters_are_newly_added() {
     let old = current(&[doc! {}, doc! {}, doc! {}, doc! {}]);
     let mut members = vec![doc! {}; 4];
     members.push(doc! { "votes": 0, "priority": 0 });
@@ -66,7 +66,7 @@ fn only_voters_with_data_wait() {
 }
 
 #[test]
-fn who_waits_already_keeps_waiting_and_who_gets_a_vote_back_does_not() {
+fn existing_members_keep_newly_added_state() {
     let mut old = current(&[doc! {}, doc! {}, doc! { "votes": 0, "priority": 0 }]);
     old.members[1].newly_added = true;
     let (config, _) = change(&old, &next(&[doc! {}, doc! {}, doc! {}]), Force::Safe).unwrap();
@@ -75,7 +75,7 @@ fn who_waits_already_keeps_waiting_and_who_gets_a_vote_back_does_not() {
 }
 
 #[test]
-fn one_vote_at_a_time_comes_or_goes() {
+fn only_one_vote_changes_per_reconfig() {
     let no_vote = || doc! { "votes": 0, "priority": 0 };
     let three = vec![doc! {}; 3];
     let allowed = [
@@ -102,7 +102,7 @@ fn one_vote_at_a_time_comes_or_goes() {
 }
 
 #[test]
-fn what_may_not_change_is_refused() {
+fn incompatible_changes_are_rejected() {
     let two = vec![doc! {}; 2];
     let with = |name: &str, value: quire_bson::Bson| {
         let mut doc = next(&[doc! {}, doc! {}]);
@@ -157,7 +157,7 @@ fn what_may_not_change_is_refused() {
 }
 
 #[test]
-fn what_cannot_be_read_has_the_code_of_an_invalid_configuration() {
+fn parse_errors_use_invalid_config_code() {
     let (code, text) = refusal(&[doc! {}], &doc! { "_id": "rs0", "version": 6, "foo": 1 });
     assert!(code == 93 && text.contains("is missing"), "{text}");
     let (code, text) = refusal(&[doc! {}], &next(&[doc! {}, doc! { "newlyAdded": true }]));
@@ -166,7 +166,7 @@ fn what_cannot_be_read_has_the_code_of_an_invalid_configuration() {
 }
 
 #[test]
-fn an_address_may_change_and_the_vote_stays() {
+fn host_change_keeps_vote() {
     let old = current(&[doc! {}, doc! {}]);
     let (config, _) =
         change(&old, &next(&[doc! {}, doc! { "host": "other:1" }]), Force::Safe).unwrap();
@@ -175,7 +175,7 @@ fn an_address_may_change_and_the_vote_stays() {
 }
 
 #[test]
-fn the_default_write_concern_does_not_change_behind_anybodys_back() {
+fn implicit_default_write_concern_cannot_change() {
     let old = current(&[doc! {}, doc! {}]);
     let doc = next(&[doc! {}, doc! {}, doc! { "arbiterOnly": true }]);
     let error = change(&old, &doc, Force::Safe).unwrap_err();
@@ -194,7 +194,7 @@ fn the_default_write_concern_does_not_change_behind_anybodys_back() {
 }
 
 #[test]
-fn an_electable_secondary_does_not_join_one_node_and_an_arbiter() {
+fn electable_secondary_cannot_complete_psa_set() {
     let old = [doc! {}, doc! { "arbiterOnly": true }];
     let arbiter = doc! { "arbiterOnly": true };
     let (code, text) = refusal(&old, &next(&[doc! {}, arbiter.clone(), doc! {}]));
@@ -204,7 +204,7 @@ fn an_electable_secondary_does_not_join_one_node_and_an_arbiter() {
 }
 
 #[test]
-fn a_forced_change_jumps_ahead_has_no_term_and_may_drop_a_majority() {
+fn forced_reconfig_jumps_version_and_skips_checks() {
     let old = current(&[doc! {}, doc! {}, doc! {}]);
     let mut doc = next(&[doc! {}, doc! { "_id": 8, "host": "h8:1" }]);
     doc.insert("version", 9);
@@ -218,7 +218,7 @@ fn a_forced_change_jumps_ahead_has_no_term_and_may_drop_a_majority() {
 }
 
 #[test]
-fn a_forced_change_may_leave_the_node_unelectable_but_not_out() {
+fn forced_reconfig_allows_unelectable_but_requires_self() {
     let old = current(&[doc! {}, doc! {}]);
     change(&old, &next(&[doc! { "priority": 0 }, doc! {}]), Force::Forced(0)).unwrap();
     let error = change(&old, &next(&[doc! { "host": "x:1" }]), Force::Forced(0)).unwrap_err();
@@ -226,7 +226,7 @@ fn a_forced_change_may_leave_the_node_unelectable_but_not_out() {
 }
 
 #[test]
-fn a_forced_version_stays_within_its_range() {
+fn forced_version_is_capped() {
     let mut old = current(&[doc! {}]);
     old.version = i64::from(i32::MAX) - 5;
     let (config, _) = change(&old, &next(&[doc! {}]), Force::Forced(u32::MAX)).unwrap();

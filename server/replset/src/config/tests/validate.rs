@@ -1,4 +1,4 @@
-//! Which configurations make sense as a whole, and what follows from them.
+//! Tests for whole-configuration validation and majority counts.
 
 use super::{parsed, with_members};
 use crate::config::validate;
@@ -14,7 +14,7 @@ fn members(count: usize, settings: &Document) -> Vec<Document> {
 }
 
 #[test]
-fn a_set_that_makes_sense_is_accepted() {
+fn valid_configs_are_accepted() {
     let non_voting = doc! { "votes": 0, "priority": 0 };
     let mut largest = members(7, &doc! {});
     largest.extend(members(43, &non_voting));
@@ -30,7 +30,7 @@ fn a_set_that_makes_sense_is_accepted() {
 }
 
 #[test]
-fn a_set_nobody_could_live_with_is_refused() {
+fn invalid_member_lists_are_rejected() {
     let non_voting = doc! { "votes": 0, "priority": 0 };
     let mut too_large = members(7, &doc! {});
     too_large.extend(members(44, &non_voting));
@@ -78,14 +78,14 @@ fn a_set_nobody_could_live_with_is_refused() {
 }
 
 #[test]
-fn a_vote_somebody_waits_for_counts_among_the_seven() {
+fn newly_added_counts_towards_voter_limit() {
     let mut all = members(7, &doc! {});
     all.push(doc! { "newlyAdded": true });
     assert!(refusal(with_members(&all)).1.contains("contains 8 voting members"));
 }
 
 #[test]
-fn the_name_the_protocol_and_the_tags_of_modes_are_looked_at() {
+fn name_protocol_and_mode_tags_are_validated() {
     let mut doc = with_members(&[doc! {}]);
     doc.insert("_id", "");
     assert!(refusal(doc).1.contains("non-empty _id field"));
@@ -98,18 +98,19 @@ fn the_name_the_protocol_and_the_tags_of_modes_are_looked_at() {
 }
 
 #[test]
-fn several_arbiters_are_allowed_where_the_operator_said_so() {
+fn multiple_arbiters_allowed_by_parameter() {
     let arbiter = || doc! { "arbiterOnly": true };
     let config = parsed(with_members(&[doc! {}, arbiter(), arbiter()]));
     assert!(validate(&config, true).is_ok());
 }
 
 #[test]
-fn majorities_are_counted_over_voters_and_writes_over_those_with_data() {
+fn election_and_write_majorities_are_computed() {
     let arbiter = || doc! { "arbiterOnly": true };
     let no_vote = || doc! { "votes": 0, "priority": 0 };
     let waits = || doc! { "newlyAdded": true };
-    // voters, of these with data, votes that win, copies for a majority, whether that is the default
+    // Columns: voters, data-bearing voters, election majority, write majority, whether majority is
+    // the implicit default.
     let table = [
         (vec![doc! {}], (1, 1, 1, 1, true)),
         (vec![doc! {}, doc! {}], (2, 2, 2, 2, true)),
@@ -135,7 +136,7 @@ fn majorities_are_counted_over_voters_and_writes_over_those_with_data() {
 }
 
 #[test]
-fn a_forced_configuration_is_compared_by_its_version_alone() {
+fn forced_config_is_compared_by_version_only() {
     let config = |version: i64, term: i64| {
         let mut config = parsed(with_members(&[doc! {}]));
         (config.version, config.term) = (version, term);

@@ -11,10 +11,10 @@ use std::task::{Context, Poll, Waker};
 
 type Answer = std::result::Result<PeerIdentity, String>;
 
-/// Who answers where.
+/// The probe result for each address.
 type Answers = Vec<(&'static str, Answer)>;
 
-/// Addresses and who answers there, one row for each round; the last row stays.
+/// A fake network with scripted probe results per round. The last round repeats.
 struct Town {
     own: ObjectId,
     rounds: Vec<Answers>,
@@ -54,7 +54,7 @@ impl ReplicaSetHost for Town {
     }
 }
 
-/// Somebody of this set without a configuration and without data.
+/// Returns the identity of an empty, unconfigured node of `rs0`.
 fn new(node: RaftId, process: ObjectId) -> PeerIdentity {
     let set_name = "rs0".to_owned();
     PeerIdentity { node, set_name, process, configuration: None, is_empty: true }
@@ -80,13 +80,13 @@ fn hosts() -> Vec<HostPort> {
 fn run(set: &ReplicaSet) {
     let hosts = hosts();
     let mut attempt = pin!(set.initiate_unasked(&hosts));
-    // Nothing in this town takes any time.
+    // The fake network never blocks, so one poll completes the future.
     let done = attempt.as_mut().poll(&mut Context::from_waker(Waker::noop()));
     assert_eq!(done, Poll::Ready(()));
 }
 
 #[test]
-fn a_member_that_is_not_the_first_leaves_it_to_the_first() {
+fn only_first_host_initiates() {
     let (own, first) = (ObjectId::new(), ObjectId::new());
     let answers = vec![("a:27017", Ok(new(2, first))), ("b:27017", Ok(new(1, own)))];
     let (set, town) = member(own, vec![answers]);
@@ -95,7 +95,7 @@ fn a_member_that_is_not_the_first_leaves_it_to_the_first() {
 }
 
 #[test]
-fn the_first_address_is_asked_until_somebody_answers_there() {
+fn first_host_is_probed_until_reachable() {
     let (own, first) = (ObjectId::new(), ObjectId::new());
     let silent = Vec::new();
     let (set, town) =
@@ -105,7 +105,7 @@ fn the_first_address_is_asked_until_somebody_answers_there() {
 }
 
 #[test]
-fn the_first_never_begins_a_set_beside_one_that_exists_or_without_somebody() {
+fn initiation_requires_all_hosts_empty_and_reachable() {
     let (own, other) = (ObjectId::new(), ObjectId::new());
     let me = || ("a:27017", Ok(new(1, own)));
     let with = |change: fn(&mut PeerIdentity)| {
@@ -135,7 +135,7 @@ fn the_first_never_begins_a_set_beside_one_that_exists_or_without_somebody() {
         let Poll::Ready(Err(error)) = refused else { panic!("{case}: {refused:?}") };
         assert_eq!(error.code(), code, "{case}: {error}");
 
-        // It goes on asking, for as long as it has no configuration and is the first.
+        // The first host keeps retrying for as long as it has no configuration.
         let moved = vec![("a:27017", Ok(new(2, other)))];
         let (set, town) = member(own, vec![answers.clone(), answers, moved]);
         run(&set);

@@ -1,4 +1,4 @@
-//! Entries of indexes, and of the order of arrival, which is one without fields.
+//! Maintains index entries during apply, including the insertion-order index.
 
 use super::{Step, mismatch};
 use crate::catalog::{Collection, Index};
@@ -13,8 +13,8 @@ use quire_log::Timestamp;
 use std::sync::Arc;
 
 impl Step<'_> {
-    /// A chunk of a background build. It is conditional by design: the build is not ordered against
-    /// writers or against a drop of the index, so rows and indexes that are gone by now are left out.
+    /// Applies one batch of a background index build. The build is not ordered against writes or an
+    /// index drop, so changed rows and missing indexes are skipped.
     pub(super) fn index_rows(
         &mut self,
         id: CollectionId,
@@ -39,7 +39,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// The keys to be written for a new document: none when the index's filter does not want it.
+    /// Returns the keys to write for a new document: none if a partial index excludes it.
     pub(super) fn new_keys(
         &mut self,
         index: &Index,
@@ -50,7 +50,7 @@ impl Step<'_> {
             return Ok(IndexKeys::default());
         }
         let keys = generator.keys(index).map_err(|error| {
-            mismatch(format!("index {} cannot hold a document: {error}", index.spec.name))
+            mismatch(format!("index {} cannot index a document: {error}", index.spec.name))
         })?;
         self.note_multikey(index, &keys);
         Ok(keys)
@@ -65,7 +65,8 @@ impl Step<'_> {
         }
     }
 
-    /// Puts rows from before into the order of arrival, and counts those that are left out of it.
+    /// Backfills existing rows into the insertion-order index, and updates the count of unindexed
+    /// rows.
     pub(super) fn note_earlier(
         &mut self,
         collection: &Collection,
@@ -83,7 +84,7 @@ impl Step<'_> {
         });
     }
 
-    /// Puts a row into the order of arrival, where that is noted.
+    /// Adds a row to the insertion-order index, if the collection has one.
     pub(super) fn note_arrival(
         &mut self,
         collection: &Collection,
@@ -95,7 +96,7 @@ impl Step<'_> {
         }
     }
 
-    /// Takes a row out of the order of arrival.
+    /// Removes a row from the insertion-order index, or from the count of unindexed rows.
     pub(super) fn forget_arrival(
         &mut self,
         collection: &Collection,
@@ -113,7 +114,7 @@ impl Step<'_> {
         }
     }
 
-    /// Puts the entries of those keys of a document that are wanted.
+    /// Writes index entries for the keys that `is_wanted` accepts.
     pub(super) fn put_entries(
         &mut self,
         index: IndexId,
@@ -139,8 +140,8 @@ impl Step<'_> {
     }
 }
 
-/// The keys under which a stored document may have entries. An index that cannot hold the document has
-/// none: its filter excludes the document, or its build has not reached it yet.
+/// Returns the keys under which a stored document may have entries. If key generation fails there
+/// are none: the partial filter excludes the document, or the build has not reached it.
 pub(super) fn stored_keys(index: &Index, generator: &mut KeyGenerator<'_>) -> IndexKeys {
     generator.keys(index).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
-//! Recording what numbered statements did.
+//! Applies session records for retryable writes.
 //!
-//! The record of a session is replaced by the first statements of a higher number, and grows by a
-//! part with each further entry of the same one.
+//! A higher transaction number replaces a session's record. Each further entry with the same number
+//! appends a part.
 
 use super::Step;
 use crate::engine_keys::space;
@@ -10,26 +10,26 @@ use quire_engine::EngineError;
 use quire_keys::{Key, KeySpace};
 use quire_log::{Term, Timestamp};
 
-/// The entry that effects come from.
+/// The term and wall clock time of the entry being applied.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::machine) struct EntryOrigin {
     pub(in crate::machine) term: Term,
     pub(in crate::machine) wall_millis: i64,
 }
 
-/// Statements that are longer are a part of their own, because a header is written again and again.
+/// Larger statement results go in a separate part, because the header is rewritten often.
 const INLINE_BYTES_MAX: usize = 1024;
 
-/// So many parts are deleted one by one, without a range's tombstone.
+/// Up to this many parts are deleted individually, to avoid a range tombstone.
 const DELETED_SINGLY_MAX: u32 = 16;
 
 impl<'a> Step<'a> {
-    /// Spares it the look at records that are known.
+    /// Supplies the session cache, which avoids reading records from the engine.
     pub(in crate::machine) fn knowing(self, recent_sessions: &'a RecentSessions) -> Step<'a> {
         Step { recent_sessions: Some(recent_sessions), ..self }
     }
 
-    /// Names the entry of the effects that follow.
+    /// Sets the entry that the following effects belong to.
     pub(in crate::machine) fn enter(&mut self, origin: EntryOrigin) {
         self.origin = origin;
     }
@@ -42,8 +42,8 @@ impl<'a> Step<'a> {
         statements: &[Statements],
     ) -> Result<(), EngineError> {
         let before = self.header(session)?;
-        // A session keeps only its highest number, and retries of lower numbers are rejected, so this
-        // record could never be read.
+        // A session keeps only its highest transaction number and rejects retries of lower ones, so
+        // this record could never be read.
         if before.as_ref().is_some_and(|header| header.number > number) {
             return Ok(());
         }
@@ -100,7 +100,7 @@ impl<'a> Step<'a> {
         let stored = self.below.get(space(KeySpace::Sessions), &key)?;
         let read = |bytes: Vec<u8>| {
             SessionHeader::decode(&bytes).map_err(|why| {
-                EngineError::Corruption(format!("the record of session {:02x?}: {why}", session.id))
+                EngineError::Corruption(format!("corrupt record for session {:02x?}: {why}", session.id))
             })
         };
         stored.map(read).transpose()

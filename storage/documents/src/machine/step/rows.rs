@@ -1,4 +1,4 @@
-//! Rows that come, change and go, with their entries in the indexes.
+//! Applies row inserts, updates and deletes, and maintains their index entries.
 
 use super::entries::stored_keys;
 use super::{Step, mismatch};
@@ -14,27 +14,27 @@ use quire_keys::{Key, KeySpace};
 use quire_log::Timestamp;
 use std::collections::BTreeMap;
 
-/// Where the batch has the rows that this step has written. That is looked up only once an effect has to know
-/// the row that is there, which most do not.
+/// An index of the rows written to the batch in this step. Built lazily, since most effects need
+/// not read the existing row.
 #[derive(Default)]
 pub(super) struct WrittenRows {
-    /// The last change of each, by its key.
+    /// The batch position of each key's latest write.
     places: BTreeMap<Vec<u8>, usize>,
-    /// So many changes of the batch were looked through.
+    /// The number of batch operations indexed so far.
     seen: usize,
 }
 
-/// What takes the row of a revision to its next one.
+/// A diff that turns one revision of a row into the next.
 pub(super) struct Patch<'e> {
     pub(super) seen: Timestamp,
     pub(super) revision: Timestamp,
     pub(super) difference: &'e DocBuf,
-    /// The length of the document that comes of it.
+    /// The expected size of the resulting document.
     pub(super) bytes: usize,
 }
 
 impl WrittenRows {
-    /// The last change that a batch, which only grows, makes at this key.
+    /// Returns the batch's latest write to `key`. The batch must be append-only.
     fn last<'b>(&mut self, batch: &'b Batch, key: &[u8]) -> Option<BatchOperation<'b>> {
         for place in self.seen..batch.len() {
             if let Some((changed, BatchOperation::Put { key, .. } | BatchOperation::Delete { key })) =
@@ -71,7 +71,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// `new` is the row as if it had arrived now.
+    /// Replaces a row's document, keeping the existing row's insertion timestamp.
     pub(super) fn replace(
         &mut self,
         id: CollectionId,
@@ -95,7 +95,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Applies a difference to the stored row, which must have the revision that the leader read.
+    /// Applies a diff to the stored row, which must have the revision that the leader read.
     pub(super) fn patch(
         &mut self,
         id: CollectionId,
@@ -120,7 +120,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Counts a row that takes the place of another, and changes its entries in the indexes.
+    /// Updates the counts and index entries for a row whose document is replaced.
     fn exchange(
         &mut self,
         collection: &Collection,
@@ -139,10 +139,10 @@ impl Step<'_> {
             for key in old_keys.iter().filter(|key| !new_keys.contains(key)) {
                 self.delete_entry(index.id, key, reference);
             }
-            // An old key says nothing about an old entry while the build has not come to the row,
-            // or when the old document may have failed the filter.
+            // An old key does not imply an existing entry if the index is still building or is
+            // partial.
             let complete = index.state == IndexState::Ready && index.spec.partial_filter.is_none();
-            // Values of other types may have the same key.
+            // Equal keys can come from different BSON types, and the entry stores the types.
             let holds = complete && old_keys.types() == new_keys.types();
             let is_changed = |key: &[u8]| !(holds && old_keys.contains(key));
             self.put_entries(index.id, &new_keys, reference, is_changed);
@@ -194,7 +194,7 @@ impl Step<'_> {
         key.encode_into(&mut self.key);
     }
 
-    /// The bytes of the row that is there now, whether this step has written it or the engine has it.
+    /// Returns the current encoded row, including writes made in this step.
     pub(super) fn present(
         &mut self,
         id: CollectionId,
@@ -208,14 +208,14 @@ impl Step<'_> {
         };
         match present {
             Some(bytes) if Row::decode(&bytes).is_none() => {
-                Err(EngineError::Corruption(format!("a row of collection {id}: {row_key:02x?}")))
+                Err(EngineError::Corruption(format!("corrupt row in collection {id}: key {row_key:02x?}")))
             }
             present => Ok(present),
         }
     }
 }
 
-/// The stored row that an effect changes or deletes.
+/// Decodes the stored row that an effect changes or deletes, which must exist.
 fn required_row<'b>(
     collection: &Collection,
     row_key: &[u8],
@@ -228,7 +228,7 @@ fn row_mismatch(collection: &Collection, row_key: &[u8], why: &str) -> EngineErr
     mismatch(format!("row {} of {} {why}", crate::row::abbreviated(row_key), collection.namespace))
 }
 
-/// Whether what a row held decides over entries of indexes.
+/// Returns whether the collection has index entries that depend on a row's contents.
 fn has_entries(collection: &Collection) -> bool {
     collection.indexes.iter().any(|index| index.is_maintained())
 }

@@ -1,4 +1,4 @@
-//! Entries as a whole: carried out at once, or kept until their transaction is.
+//! Applies whole log entries, staging the parts of a multi-entry transaction until it commits.
 
 use super::{Step, mismatch};
 use crate::effect::Effects;
@@ -9,7 +9,7 @@ use quire_keys::{Key, KeySpace};
 use quire_log::Entry;
 
 impl Step<'_> {
-    /// Carries out an entry, or has it wait. `staged` is what waits, before and afterwards.
+    /// Applies an entry, or stages it if it is a transaction part. Updates `staged` accordingly.
     pub(in crate::machine) fn carry_out(
         &mut self,
         entry: &Entry,
@@ -27,15 +27,15 @@ impl Step<'_> {
         if let Some(whole) = whole {
             self.publish(whole)?;
         }
-        // The transaction is over, by its commit or by anything else.
+        // Any entry other than a part ends the staged transaction, by commit or abort.
         self.drop_staged(waiting);
         if parts.is_some() && whole.is_none() {
-            return Err(mismatch("a transaction commits, but its parts are missing"));
+            return Err(mismatch("the staged parts of a committed transaction are missing"));
         }
         content.effects.iter().try_for_each(|effect| self.apply(effect))
     }
 
-    /// Has an entry wait behind those of its transaction.
+    /// Stores an entry as the next staged part of its transaction.
     fn stage(
         &mut self,
         entry: &Entry,
@@ -45,21 +45,21 @@ impl Step<'_> {
         if is_first {
             self.drop_staged(waiting);
         } else if waiting.is_none() {
-            return Err(mismatch("a transaction continues, but its first part is missing"));
+            return Err(mismatch("a transaction part arrived without its first part"));
         }
         let key = Key::StagedEntry { index: entry.index.0 }.encode();
         self.batch.put(space(KeySpace::Meta), &key, &entry.payload);
         Ok(Some(StagedEntries::followed_by(waiting.filter(|_| !is_first), entry)))
     }
 
-    /// Carries out what waits. It has to be in the store, from where one entry is read after the other.
+    /// Applies the staged parts in order. They must already be in the engine.
     fn publish(&mut self, whole: StagedEntries) -> Result<(), EngineError> {
         for key in whole.keys() {
             let damaged = |why: String| {
-                EngineError::Corruption(format!("a part of a transaction, {key:02x?}: {why}"))
+                EngineError::Corruption(format!("corrupt staged transaction part {key:02x?}: {why}"))
             };
             let payload = self.below.get(space(KeySpace::Meta), &key)?;
-            let payload = payload.ok_or_else(|| damaged("it is gone".to_owned()))?;
+            let payload = payload.ok_or_else(|| damaged("not found".to_owned()))?;
             let content =
                 Effects::decode(&payload.into()).map_err(|why| damaged(why.to_string()))?;
             content.effects.iter().try_for_each(|effect| self.apply(effect))?;

@@ -1,4 +1,4 @@
-//! States that are saved or forgotten, and collections that begin as one was.
+//! Applies the effects that create, fork and drop named snapshots, and merges layers.
 
 use super::{Step, catalog_mismatch, mismatch};
 use crate::catalog::LayerMerge;
@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Merging copies the upper layer into the lower one while the entry is applied, so its cost is bounded: a layer
-/// larger than the first limit stays, and merges beyond the second are left to later entries.
+/// Limits on merging, which copies the upper layer into the lower one during apply. A layer above
+/// the first limit is not merged; merges beyond the second are deferred to later entries.
 const MERGED_LAYER_BYTES_MAX: usize = 4 << 20;
 const MERGED_ENTRY_BYTES_MAX: usize = 16 << 20;
 
@@ -20,8 +20,9 @@ const MERGED_ENTRY_BYTES_MAX: usize = 16 << 20;
 const KEY_COST_BYTES: usize = 32;
 
 impl<'a> Step<'a> {
-    /// Merges layers that no state separates any more. Returns the writes to the lower layers, with their stored keys;
-    /// [`crate::layers::place`] deletes the upper ones. `unpacked` must show the same keys on every member.
+    /// Merges the layers that no snapshot separates any more. Returns the writes to the lower
+    /// layers, with physical keys; the upper layers are deleted once unreferenced. `unpacked` must
+    /// yield the same keys on every member.
     pub(in crate::machine) fn merge_layers(
         &mut self,
         unpacked: &dyn Read,
@@ -68,17 +69,18 @@ impl<'a> Step<'a> {
         Ok(copies)
     }
 
-    /// Says where the keys lie as they are stored, which is below what `below` shows where there are layers.
+    /// Supplies the physical reader, which does not resolve layers.
     pub(in crate::machine) fn over(self, stored: &'a dyn Read) -> Step<'a> {
         Step { stored, ..self }
     }
 
-    /// The entry that comes is the only one of this step, or it is not.
+    /// Sets whether the next entry is the only one in this step.
     pub(in crate::machine) fn stand_apart(&mut self, is_apart: bool) {
         self.is_apart = is_apart;
     }
 
-    /// What is stored decides here, and among other entries that would be another thing on each member.
+    /// Applies a named snapshot effect. The result depends on stored data, so the entry must have
+    /// its own batch to be deterministic.
     pub(super) fn change_states(&mut self, effect: &Effect) -> Result<(), EngineError> {
         let outcome = match effect {
             _ if !self.is_apart => Err(CatalogError::NoState),
@@ -124,7 +126,7 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// The layers without a key among those that these collections are written in.
+    /// Returns the top layers of these collections that contain no keys.
     fn unwritten(&self, collections: &[CollectionId]) -> Result<BTreeSet<KeyLayer>, EngineError> {
         let mut unwritten = BTreeSet::new();
         for collection in collections.iter().filter_map(|id| self.catalog.collection(*id)) {

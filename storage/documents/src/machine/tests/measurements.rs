@@ -1,9 +1,10 @@
-//! Time series: neighbouring rows and entries are stored as one, and nobody sees it.
+//! Tests that time series column blocks are transparent to readers.
 
 use super::*;
 use quire_bson::{Bson, DateTime, bson};
 
-/// A time series with so many measurements, in as many entries, and an index `a` in whose order the last comes first.
+/// Returns a time series with `count` measurements, one per entry, and an index `a` that sorts them
+/// in reverse.
 pub(super) fn series(count: i32) -> (Arc<MemoryEngine>, Documents) {
     let series = doc! { "timeseries": { "timeField": "at", "metaField": "of" } };
     let created = Effect::CreateCollection {
@@ -34,7 +35,7 @@ pub(super) fn forgotten(n: u64) -> Effect {
 }
 
 #[test]
-fn measurements_lie_together_and_are_seen_one_by_one() {
+fn measurements_are_stored_in_blocks_transparently() {
     let (engine, at_once) = series(900);
     for space in [KeySpace::Rows, KeySpace::Index] {
         assert!(dump(engine.as_ref(), space).len() < 100, "{space:?}");
@@ -67,10 +68,10 @@ fn measurements_lie_together_and_are_seen_one_by_one() {
     assert_eq!(dump(engine.as_ref(), KeySpace::Rows), []);
 }
 
-/// What entries note of a value is its type, and what packs begin with must be none: most sensors are told by a
-/// document.
+/// An index entry's value starts with a BSON type byte, which must never equal the column block
+/// marker. Documents are the common type of meta fields.
 #[test]
-fn an_entry_of_any_value_is_not_taken_for_a_pack() {
+fn index_entry_is_not_mistaken_for_block() {
     let values = [bson!({"no": 1}), bson!([1]), bson!("x"), bson!(1.5), bson!(null), Bson::MaxKey];
     let (_, documents) = series(0);
     let next = documents.applied().index.0 + 1;

@@ -1,5 +1,5 @@
-//! Transactions that take several entries: all of them takes effect with the last one and nothing before,
-//! whatever happens in between. And a step that takes long keeps no reader waiting.
+//! Tests that multi-entry transactions apply atomically across restarts, snapshots and failures,
+//! and that a large batch does not block readers.
 
 use super::super::BATCH_BYTES_MAX;
 use super::{
@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
-/// An entry that waits, of a transaction that has so many effects before it.
+/// Builds a staged transaction part that follows `effects_before` earlier effects.
 fn part(index: u64, effects_before: u64, mut effects: Vec<Effect>) -> Entry {
     effects.push(Effect::StagePart(TransactionPart {
         session: SESSION,
@@ -38,7 +38,7 @@ fn commit(index: u64, parts: u32) -> Entry {
     entry(index, vec![Effect::PublishParts { parts }, record])
 }
 
-/// A collection with an index and two rows, by five entries.
+/// Returns a store with an indexed collection and two rows, at log index 5.
 fn store() -> Store {
     applied(vec![
         create(COLLECTION, "c", Layout::ById),
@@ -49,7 +49,7 @@ fn store() -> Store {
     ])
 }
 
-/// The second part is about what the first one has left. Entries 6 to 8.
+/// Returns a transaction in entries 6 to 8, whose second part depends on the first.
 fn transaction() -> [Entry; 3] {
     [
         part(6, 0, vec![insert(701, doc! { "_id": 3, "a": 1 }), delete(1)]),
@@ -70,7 +70,7 @@ fn after_it() -> [Document; 3] {
     [doc! { "_id": 2, "a": 3 }, doc! { "_id": 3, "a": 2 }, doc! { "_id": 4, "a": 3 }]
 }
 
-/// How many entries wait in a store.
+/// Returns the number of staged entries in the engine.
 fn waiting(engine: &MemoryEngine) -> usize {
     dump(engine, KeySpace::Meta).iter().filter(|(key, _)| key[0] == 0x06).count()
 }
@@ -81,7 +81,7 @@ fn is_recorded(documents: &Documents) -> bool {
 
 type Store = (Arc<MemoryEngine>, Documents);
 
-/// What becomes of a member between two entries.
+/// An event, such as a restart, that a member goes through between two entries.
 type Passage = fn(Store) -> Store;
 
 fn restarted((engine, documents): Store) -> Store {
@@ -90,7 +90,7 @@ fn restarted((engine, documents): Store) -> Store {
     (engine, documents)
 }
 
-/// Another member that got its state from this one.
+/// Returns a new member initialised from a snapshot of the given one.
 fn copied((_, from): Store) -> Store {
     let engine = memory();
     let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
@@ -105,7 +105,7 @@ fn copied((_, from): Store) -> Store {
 }
 
 #[test]
-fn parts_take_effect_with_the_commit_over_restarts_and_copies() {
+fn staged_parts_survive_restarts_and_snapshots() {
     let passages: [Passage; 3] = [|same| same, restarted, copied];
     let mut hashes = Vec::new();
     for passage in passages {
@@ -134,7 +134,7 @@ fn parts_take_effect_with_the_commit_over_restarts_and_copies() {
 }
 
 #[test]
-fn whatever_comes_in_the_place_of_the_rest_ends_the_transaction() {
+fn unrelated_entry_aborts_staged_transaction() {
     let term = Entry { kind: EntryKind::TermStart, payload: Bytes::new(), ..entry(7, vec![]) };
     let other = entry(7, vec![insert(700, doc! { "_id": 9 })]);
     for (next, more) in [(term, 0), (other, 1)] {
@@ -142,7 +142,7 @@ fn whatever_comes_in_the_place_of_the_rest_ends_the_transaction() {
         let [first, _, _] = transaction();
         documents.apply(&[first, next]).unwrap();
         assert_eq!(waiting(&engine), 0);
-        // No leader commits it now; if one did, half of it would not be there.
+        // No leader would commit the transaction now; doing so is corruption.
         super::assert_corrupt(&documents, commit(8, 2));
         assert_eq!(rows(&documents.view()).len(), 2 + more);
         assert!(!is_recorded(&documents));
@@ -151,7 +151,7 @@ fn whatever_comes_in_the_place_of_the_rest_ends_the_transaction() {
 }
 
 #[test]
-fn another_transaction_takes_the_place_of_one_that_was_lost() {
+fn new_transaction_replaces_abandoned_one() {
     let (engine, documents) = store();
     let lost = part(6, 0, vec![delete(1), delete(2)]);
     let other = part(7, 0, vec![insert(700, doc! { "_id": 9 })]);
@@ -162,7 +162,7 @@ fn another_transaction_takes_the_place_of_one_that_was_lost() {
 }
 
 #[test]
-fn a_commit_that_fails_takes_effect_once_when_it_comes_again() {
+fn retried_commit_applies_once() {
     for effect in [Done::Nothing, Done::Complete] {
         let engine = Arc::new(FaultyEngine::new(memory()));
         let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
@@ -183,7 +183,7 @@ fn a_commit_that_fails_takes_effect_once_when_it_comes_again() {
 }
 
 #[test]
-fn a_commit_weighs_what_it_lets_take_effect() {
+fn commit_weight_includes_staged_parts() {
     let (_, documents) = store();
     let [first, second, last] = transaction();
     let (small, parts) = (last.payload.len(), first.payload.len() + second.payload.len());
@@ -195,7 +195,8 @@ fn a_commit_weighs_what_it_lets_take_effect() {
     assert_eq!(documents.staged_bytes(), 0);
 }
 
-/// Has somebody read while a batch is being written: its changes are there, and the call has not returned.
+/// An engine that reads the store during a write, after the batch has taken effect but before the
+/// call returns.
 struct ReadMeanwhile {
     inner: MemoryEngine,
     reader: Mutex<Option<Arc<Documents>>>,
@@ -273,7 +274,7 @@ impl Engine for ReadMeanwhile {
 }
 
 #[test]
-fn who_reads_while_a_large_step_is_written_sees_the_state_before_it() {
+fn reader_sees_old_state_during_large_batch() {
     let engine = Arc::new(ReadMeanwhile {
         inner: MemoryEngine::new(KeySpace::ALL.len()),
         reader: Mutex::default(),

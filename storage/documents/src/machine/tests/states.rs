@@ -1,4 +1,4 @@
-//! States that are saved, restored, forked and forgotten.
+//! Tests of creating, restoring, forking and dropping named snapshots.
 
 use super::measurements::{forgotten, measured, series};
 use super::*;
@@ -16,7 +16,7 @@ fn forget() -> Effect {
     Effect::ForgetState { name: STATE.into() }
 }
 
-/// A collection of this name that is as the first one was.
+/// Builds the effect that forks the test collection from the snapshot under a new name.
 fn fork(documents: &Documents, name: &str) -> Effect {
     let NextIds { collection, index } = documents.catalog().next_ids();
     Effect::ForkCollection(ForkedCollection {
@@ -29,12 +29,12 @@ fn fork(documents: &Documents, name: &str) -> Effect {
     })
 }
 
-/// Applies an entry behind those that there are.
+/// Applies the effects as the next log entry.
 fn then(documents: &Documents, effects: Vec<Effect>) {
     documents.apply(&[entry(documents.applied().index.0 + 1, effects)]).unwrap();
 }
 
-/// Three documents and an index over them.
+/// Returns a store with three documents and an index.
 fn filled() -> (Arc<MemoryEngine>, Documents) {
     applied(vec![
         create(COLLECTION, "c", Layout::ById),
@@ -46,7 +46,7 @@ fn filled() -> (Arc<MemoryEngine>, Documents) {
     ])
 }
 
-/// The `_id`s of a collection, in the order of its rows and in that of its index, which has to be sound.
+/// Validates a collection and returns its `_id`s in row order and in index order.
 fn seen(documents: &Documents, name: &str) -> (Vec<i32>, Vec<i32>) {
     let view = documents.view();
     let collection = view.catalog().find_by_name("db", name).unwrap().clone();
@@ -75,7 +75,7 @@ fn seen(documents: &Documents, name: &str) -> (Vec<i32>, Vec<i32>) {
 }
 
 #[test]
-fn a_saved_state_stays_as_it_was_and_what_begins_as_it_goes_its_own_way() {
+fn snapshot_fork_and_source_are_independent() {
     let (engine, documents) = filled();
     then(&documents, vec![save(&documents)]);
     then(&documents, vec![delete(1), insert(700, doc! { "_id": 4, "a": 5 })]);
@@ -92,7 +92,7 @@ fn a_saved_state_stays_as_it_was_and_what_begins_as_it_goes_its_own_way() {
     assert_eq!(seen(&documents, "f"), (vec![1, 2], vec![2, 1]));
     assert_eq!(seen(&documents, "c"), (vec![2, 3, 4], vec![4, 3, 2]));
 
-    // The same again from what is stored, and in another member.
+    // Repeat the checks after reopening the store.
     let again = Documents::open(Arc::clone(&engine) as _).unwrap();
     assert_eq!(seen(&again, "f"), (vec![1, 2], vec![2, 1]));
     assert_eq!(*again.catalog(), *documents.catalog());
@@ -101,7 +101,7 @@ fn a_saved_state_stays_as_it_was_and_what_begins_as_it_goes_its_own_way() {
 }
 
 #[test]
-fn packed_measurements_are_saved_and_forked_too() {
+fn column_blocks_are_snapshotted_and_forked() {
     let (engine, documents) = series(300);
     then(&documents, vec![save(&documents)]);
     then(&documents, (100..200).map(forgotten).collect());
@@ -121,7 +121,7 @@ fn packed_measurements_are_saved_and_forked_too() {
 }
 
 #[test]
-fn nothing_is_left_of_a_state_that_nobody_needs() {
+fn dropping_last_reference_deletes_layers() {
     let (engine, documents) = filled();
     then(&documents, vec![save(&documents)]);
     then(&documents, vec![insert(700, doc! { "_id": 4, "a": 5 })]);
@@ -130,16 +130,16 @@ fn nothing_is_left_of_a_state_that_nobody_needs() {
     assert_eq!(seen(&documents, "c"), (vec![1, 2, 3], vec![3, 2, 1]));
     let id = documents.catalog().find_by_name("db", "c").unwrap().id;
     then(&documents, vec![Effect::DropCollection { id }]);
-    assert_eq!(dump(engine.as_ref(), KeySpace::Rows).len(), 3, "the state has its rows");
+    assert_eq!(dump(engine.as_ref(), KeySpace::Rows).len(), 3, "the snapshot must retain its rows");
     then(&documents, vec![forget()]);
     for space in [KeySpace::Rows, KeySpace::Index] {
         assert_eq!(dump(engine.as_ref(), space), [], "{space:?}");
     }
-    assert!(documents.catalog().layers().is_none(), "all is as if there had been no state");
+    assert!(documents.catalog().layers().is_none(), "no layers may remain");
 }
 
 #[test]
-fn it_does_not_matter_how_many_entries_come_at_once() {
+fn snapshot_result_is_independent_of_batching() {
     let (_, one_by_one) = filled();
     let (_, at_once) = filled();
     let first = one_by_one.applied().index.0 + 1;
@@ -157,9 +157,10 @@ fn it_does_not_matter_how_many_entries_come_at_once() {
     assert_eq!(one_by_one.state_hash().unwrap(), at_once.state_hash().unwrap());
 }
 
-/// A fork with ids behind those that saving takes: one for the collection, two for its indexes.
+/// Builds a fork whose ids follow those that the snapshot allocates: one for the collection and two
+/// for its indexes.
 fn fork_behind_save(documents: &Documents) -> Effect {
-    let Effect::ForkCollection(forked) = fork(documents, "f") else { panic!("it is one") };
+    let Effect::ForkCollection(forked) = fork(documents, "f") else { panic!("expected a fork effect") };
     Effect::ForkCollection(ForkedCollection {
         id: CollectionId(forked.id.0 + 1),
         id_index: IndexId(forked.id_index.0 + 2),
@@ -168,7 +169,7 @@ fn fork_behind_save(documents: &Documents) -> Effect {
 }
 
 #[test]
-fn what_an_entry_saves_and_drops_is_saved() {
+fn snapshot_captures_collection_dropped_in_same_entry() {
     let (_, documents) = filled();
     let dropped = Effect::DropCollection { id: COLLECTION };
     then(&documents, vec![save(&documents), dropped, fork_behind_save(&documents)]);
@@ -176,7 +177,7 @@ fn what_an_entry_saves_and_drops_is_saved() {
 }
 
 #[test]
-fn saving_what_nobody_has_written_since_puts_no_layer_upon_another() {
+fn snapshot_of_unwritten_layer_adds_no_depth() {
     let (_, documents) = filled();
     for _ in 0..5 {
         then(&documents, vec![save(&documents)]);
@@ -186,7 +187,7 @@ fn saving_what_nobody_has_written_since_puts_no_layer_upon_another() {
 }
 
 #[test]
-fn what_does_not_fit_changes_nothing() {
+fn invalid_snapshot_effects_change_nothing() {
     let (_, documents) = filled();
     let next = documents.applied().index.0 + 1;
     let free = NextIds::default();
@@ -204,9 +205,9 @@ fn what_does_not_fit_changes_nothing() {
     assert_eq!(seen(&documents, "c"), (vec![1, 2, 3], vec![3, 2, 1]));
 }
 
-/// Who reads the log comes with the ids of then, as streams do that tell how updated documents are by now.
+/// Log readers use old collection ids, for example change streams that look up an updated document.
 #[test]
-fn nobody_finds_what_was_saved_by_the_id_of_a_collection_that_is_gone() {
+fn dropped_collection_id_cannot_read_snapshot_data() {
     let (_, documents) = filled();
     then(&documents, vec![save(&documents)]);
     then(&documents, vec![Effect::DropCollection { id: COLLECTION }]);
@@ -225,7 +226,7 @@ fn nobody_finds_what_was_saved_by_the_id_of_a_collection_that_is_gone() {
 }
 
 #[test]
-fn what_a_node_is_told_of_a_collection_does_not_hold_for_its_forks() {
+fn forks_do_not_inherit_local_state() {
     let (_, documents) = filled();
     let told = |name: &str| {
         let catalog = documents.catalog();
@@ -238,7 +239,7 @@ fn what_a_node_is_told_of_a_collection_does_not_hold_for_its_forks() {
 }
 
 #[test]
-fn replaced_states_are_merged_and_retained_ones_are_not() {
+fn only_replaced_snapshots_are_merged() {
     let (engine, documents) = filled();
     then(&documents, vec![save(&documents)]);
     then(&documents, vec![fork(&documents, "f")]);
@@ -261,7 +262,7 @@ fn replaced_states_are_merged_and_retained_ones_are_not() {
 }
 
 #[test]
-fn packed_layers_are_merged() {
+fn column_block_layers_are_merged() {
     let (_, documents) = series(300);
     then(&documents, vec![save(&documents)]);
     then(&documents, (100..200).map(forgotten).collect());

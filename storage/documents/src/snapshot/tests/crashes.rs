@@ -1,10 +1,10 @@
-//! Whatever fails and whenever the power goes: what is there is one state or the other, or says that
-//! it is none.
+//! Tests that a failure or crash during snapshot installation leaves the old state, the new state,
+//! or a store marked incomplete.
 
 use super::*;
 use quire_engine::FailedCallEffect as Done;
 
-/// How far the receiver has come, by what its calls answered.
+/// How far the installation has progressed, according to its successful calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Old,
@@ -13,7 +13,7 @@ enum Stage {
     InUse,
 }
 
-/// The two states that may be found, by their hashes.
+/// The hashes of the old and the new state.
 struct States {
     old: Fingerprint,
     new: Fingerprint,
@@ -21,7 +21,8 @@ struct States {
 }
 
 impl States {
-    /// Opens what a crash left after everything up to `stage` was answered.
+    /// Opens the store left by a crash, checks that it reached at least `stage`, and returns the
+    /// stage found.
     fn check(&self, engine: MemoryEngine, stage: Stage) -> Stage {
         let engine = Arc::new(engine);
         let found = open(&engine);
@@ -42,12 +43,12 @@ impl States {
                 Stage::InUse
             }
         };
-        assert!(stage_found >= stage, "{stage_found:?} was found where {stage:?} was reached");
+        assert!(stage_found >= stage, "found {stage_found:?} after reaching {stage:?}");
         stage_found
     }
 }
 
-/// The calls of a receiver, each made until it succeeds.
+/// Drives an installation, retrying each call until it succeeds and simulating crashes after each.
 struct Receiver<'a> {
     memory: &'a Arc<MemoryEngine>,
     documents: &'a Documents,
@@ -88,7 +89,7 @@ impl Receiver<'_> {
 }
 
 #[test]
-fn a_crash_or_failure_at_any_call_leaves_one_state_or_none() {
+fn installation_is_crash_safe_at_every_call() {
     let (_, source) = state("new", 6);
     let chunks = chunks(&source, SMALL);
     let mut found = Vec::new();
@@ -124,7 +125,7 @@ fn a_crash_or_failure_at_any_call_leaves_one_state_or_none() {
 }
 
 #[test]
-fn a_receiver_that_could_not_begin_goes_on_with_what_it_had() {
+fn failed_start_keeps_old_state() {
     let (memory, _) = state("old", 4);
     let (faults, documents) = failing(&memory);
     let before = hash(&documents);
@@ -137,7 +138,7 @@ fn a_receiver_that_could_not_begin_goes_on_with_what_it_had() {
 }
 
 #[test]
-fn a_state_that_cannot_be_told_counts_for_nothing() {
+fn unknown_write_outcome_marks_store_partial() {
     let (memory, _) = state("old", 4);
     let (faults, documents) = failing(&memory);
     let error = || EngineError::Io("planned".into());
@@ -145,7 +146,8 @@ fn a_state_that_cannot_be_told_counts_for_nothing() {
         effect: Done::Unsynced,
         ..EngineFault::once(EngineCall::Write, 1, error())
     });
-    // four reads look for the ends of the spaces; the next one looks at what the write has left
+    // Four reads find the ends of the key spaces; the fifth reloads the state after the failed
+    // write.
     faults.fail(EngineFault { lasting: true, ..EngineFault::once(EngineCall::Read, 5, error()) });
     assert!(documents.begin_install().is_err());
     assert_eq!(documents.completeness(), Completeness::Partial);
@@ -157,7 +159,7 @@ fn a_state_that_cannot_be_told_counts_for_nothing() {
 }
 
 #[test]
-fn an_interrupted_copy_is_begun_again_after_a_restart() {
+fn interrupted_installation_restarts_from_scratch() {
     let (_, source) = state("new", 20);
     let chunks = chunks(&source, SMALL);
     for taken in 0..=chunks.len() {
@@ -172,7 +174,7 @@ fn an_interrupted_copy_is_begun_again_after_a_restart() {
         }
         let target = open(&engine);
         assert_eq!(target.completeness(), Completeness::Partial);
-        assert!(target.finish_install().is_err(), "nobody knows what has come");
+        assert!(target.finish_install().is_err(), "installation progress must not survive a restart");
         assert!(chunks.get(taken).is_none_or(|next| target.install_chunk(next).is_err()));
         receive(&target, &chunks).unwrap();
         let target = open(&Arc::new(engine.after_crash(0)));
@@ -184,7 +186,7 @@ fn an_interrupted_copy_is_begun_again_after_a_restart() {
 }
 
 #[test]
-fn a_copy_can_be_replaced_by_another_before_it_is_used() {
+fn inactive_snapshot_can_be_replaced() {
     let (_, first) = state("first", 9);
     let (_, second) = state("second", 2);
     let target = open(&memory());

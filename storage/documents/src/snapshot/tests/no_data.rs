@@ -1,4 +1,4 @@
-//! States that effects were left out of.
+//! Tests of stores that skip effects and hold no data, such as an arbiter's.
 
 use super::*;
 
@@ -13,28 +13,28 @@ fn next_of(documents: &Documents) -> Entry {
 }
 
 #[test]
-fn effects_that_are_left_out_are_missed_for_good() {
+fn skipping_effects_permanently_marks_no_data() {
     let (engine, documents) = state("c", 5);
     let start = entry(documents.applied().index.0 + 1, EntryKind::TermStart, Vec::new());
     documents.pass(&[start]).unwrap();
-    assert!(!documents.has_no_data(), "nothing was left out so far");
+    assert!(!documents.has_no_data(), "no effect has been skipped yet");
     let before = rows(&documents.view());
     let next = next_of(&documents);
     documents.pass(std::slice::from_ref(&next)).unwrap();
     assert!(documents.has_no_data());
     assert_eq!(documents.applied().index, next.index);
     assert_eq!(rows(&documents.view()), before);
-    assert!(documents.apply(&[next_of(&documents)]).is_err(), "holes are nothing to build on");
+    assert!(documents.apply(&[next_of(&documents)]).is_err(), "applying must fail after skipped effects");
     documents.flush().unwrap();
 
     let reopened = open(&Arc::new(engine.after_crash(0)));
-    assert!(reopened.has_no_data(), "the mark is where the position is");
+    assert!(reopened.has_no_data(), "the marker must be as durable as the position");
     assert!(reopened.apply(&[next_of(&reopened)]).is_err());
     reopened.pass(&[next_of(&reopened)]).unwrap();
 }
 
 #[test]
-fn a_copy_of_the_position_has_the_configuration_and_holes() {
+fn position_snapshot_has_configuration_but_no_data() {
     let (_, source) = state("c", 50);
     let (engine, target) = state("old", 5);
     let applied = receive(&target, &position_chunks(&source)).unwrap();
@@ -49,7 +49,7 @@ fn a_copy_of_the_position_has_the_configuration_and_holes() {
 }
 
 #[test]
-fn a_whole_copy_fills_the_holes_and_one_with_holes_makes_them() {
+fn snapshot_transfers_no_data_marker() {
     let (_, source) = state("c", 20);
     let (_, target) = state("old", 5);
     target.pass(&[next_of(&target)]).unwrap();
@@ -63,5 +63,5 @@ fn a_whole_copy_fills_the_holes_and_one_with_holes_makes_them() {
     let (_, misled) = state("other", 5);
     receive(&misled, &copy_of_holes).unwrap();
     misled.log_restarted().unwrap();
-    assert!(misled.has_no_data(), "nobody takes them for a state");
+    assert!(misled.has_no_data(), "the no-data marker must be copied");
 }

@@ -1,4 +1,4 @@
-//! What is not the next chunk of the copy is refused and changes nothing.
+//! Tests that invalid snapshot chunks are rejected without side effects.
 
 use super::super::chunk::{Content, SnapshotChunk, Totals, put_pair};
 use super::*;
@@ -20,7 +20,7 @@ fn numbered(number: u64, content: Content<'_>) -> Vec<u8> {
 }
 
 #[test]
-fn a_chunk_with_any_changed_bit_is_refused_and_changes_nothing() {
+fn corrupt_chunk_is_rejected() {
     let (_, source) = state("new", 8);
     let (engine, target) = state("old", 2);
     target.begin_install().unwrap();
@@ -32,7 +32,7 @@ fn a_chunk_with_any_changed_bit_is_refused_and_changes_nothing() {
             assert!(target.install_chunk(&bad).is_err(), "byte {place}");
         }
         for length in [0, 1, 4, 5, chunk.len() - 1] {
-            assert!(target.install_chunk(&chunk[..length]).is_err(), "cut at {length}");
+            assert!(target.install_chunk(&chunk[..length]).is_err(), "truncated to {length} bytes");
         }
         assert_eq!(engine.unsynced_batches(), before);
         target.install_chunk(&chunk).unwrap();
@@ -42,44 +42,44 @@ fn a_chunk_with_any_changed_bit_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn chunks_out_of_turn_are_refused() {
+fn out_of_sequence_chunks_are_rejected() {
     let (_, source) = state("new", 30);
     let (_, other) = state("new", 31);
     let (ours, theirs) = (chunks(&source, SMALL), chunks(&other, SMALL));
     let (_, target) = state("old", 2);
-    assert!(target.install_chunk(&ours[0]).is_err(), "nothing was begun");
+    assert!(target.install_chunk(&ours[0]).is_err(), "installation has not started");
     assert!(target.finish_install().is_err());
     target.begin_install().unwrap();
-    assert!(target.install_chunk(&ours[1]).is_err(), "the first one is missing");
+    assert!(target.install_chunk(&ours[1]).is_err(), "the first chunk is missing");
     for (n, chunk) in ours.iter().enumerate() {
-        assert!(target.finish_install().is_err(), "{n} of {} are here", ours.len());
+        assert!(target.finish_install().is_err(), "only {n} of {} chunks were received", ours.len());
         target.install_chunk(chunk).unwrap();
-        assert!(target.install_chunk(chunk).is_err(), "it is here already");
+        assert!(target.install_chunk(chunk).is_err(), "duplicate chunk");
         let foreign = theirs.get(n + 1);
         assert!(foreign.is_none_or(|chunk| target.install_chunk(chunk).is_err()), "chunk {n}");
     }
     target.finish_install().unwrap();
-    assert!(target.install_chunk(&ours[0]).is_err(), "it is finished");
-    assert!(target.finish_install().is_err(), "it is finished");
+    assert!(target.install_chunk(&ours[0]).is_err(), "installation already finished");
+    assert!(target.finish_install().is_err(), "installation already finished");
     assert_eq!(hash(&target), hash(&source));
 }
 
 #[test]
-fn pairs_that_no_copy_holds_are_refused() {
+fn invalid_keys_are_rejected() {
     let (format, mark, applied) =
         (Key::FormatVersion.encode(), Key::CopyMark.encode(), Key::Applied.encode());
     let sound = (KeySpace::Rows, &[0, 0, 0, 1, 5][..], &b"row"[..]);
     let bodies: [(&str, Vec<u8>); 10] = [
-        ("the format", pairs(&[(KeySpace::Meta, &format, &[1, 0, 0, 0])])),
-        ("the mark", pairs(&[(KeySpace::Meta, &mark, &[2])])),
-        ("the position", pairs(&[(KeySpace::Meta, &applied, &[0; 24])])),
-        ("a key nobody writes", pairs(&[(KeySpace::Meta, &[0x7F], &[])])),
-        ("a session's name cut off", pairs(&[(KeySpace::Sessions, &[0; 47], &[])])),
-        ("a row without collection", pairs(&[(KeySpace::Rows, &[1], &[])])),
-        ("the same key twice", pairs(&[sound, sound])),
-        ("a step back", pairs(&[sound, (KeySpace::Rows, &[0, 0, 0, 1, 4], &[])])),
-        ("an earlier space", pairs(&[sound, (KeySpace::Meta, &Key::Counters.encode(), &[])])),
-        ("a space nobody knows", vec![9, 0, 0]),
+        ("format version key", pairs(&[(KeySpace::Meta, &format, &[1, 0, 0, 0])])),
+        ("installation marker key", pairs(&[(KeySpace::Meta, &mark, &[2])])),
+        ("applied position key", pairs(&[(KeySpace::Meta, &applied, &[0; 24])])),
+        ("unknown key", pairs(&[(KeySpace::Meta, &[0x7F], &[])])),
+        ("truncated session key", pairs(&[(KeySpace::Sessions, &[0; 47], &[])])),
+        ("row key without a collection id", pairs(&[(KeySpace::Rows, &[1], &[])])),
+        ("duplicate key", pairs(&[sound, sound])),
+        ("descending keys", pairs(&[sound, (KeySpace::Rows, &[0, 0, 0, 1, 4], &[])])),
+        ("descending key spaces", pairs(&[sound, (KeySpace::Meta, &Key::Counters.encode(), &[])])),
+        ("unknown key space", vec![9, 0, 0]),
     ];
     for (what, body) in bodies {
         let (_, target) = state("old", 2);
@@ -94,7 +94,7 @@ fn pairs_that_no_copy_holds_are_refused() {
 }
 
 #[test]
-fn an_end_that_counts_otherwise_is_refused() {
+fn mismatched_totals_are_rejected() {
     let body = pairs(&[(KeySpace::Rows, &[0, 0, 0, 1, 5], b"row")]);
     let sent = Totals::default().with(1, &body);
     let target = open(&memory());
@@ -116,7 +116,7 @@ fn an_end_that_counts_otherwise_is_refused() {
 }
 
 #[test]
-fn a_copy_of_a_damaged_catalogue_does_not_become_the_state() {
+fn snapshot_with_corrupt_catalog_is_rejected() {
     let key = Key::Collection { collection: 1 }.encode();
     let body = pairs(&[(KeySpace::Meta, &key, b"no record")]);
     let (engine, target) = state("old", 2);
@@ -132,7 +132,7 @@ fn a_copy_of_a_damaged_catalogue_does_not_become_the_state() {
 }
 
 #[test]
-fn what_is_not_whole_is_neither_applied_to_nor_copied_from() {
+fn incomplete_store_rejects_apply_and_export() {
     let (_, source) = state("new", 3);
     let (_, target) = state("old", 3);
     let next = |of: &Documents| effects(of.applied().index.0 + 1, vec![]);
@@ -144,15 +144,15 @@ fn what_is_not_whole_is_neither_applied_to_nor_copied_from() {
         target.install_chunk(&chunk).unwrap();
     }
     target.finish_install().unwrap();
-    assert!(target.apply(&[next(&target)]).is_err(), "a restart would cut it off the log");
+    assert!(target.apply(&[next(&target)]).is_err(), "applying must fail until the log is reset");
     target.log_restarted().unwrap();
     target.apply(&[next(&target)]).unwrap();
 }
 
 proptest! {
-    /// A checksum protects from accidents only: a peer may have sent anything under it.
+    /// A checksum only detects accidents: a peer can send anything with a valid one.
     #[test]
-    fn bytes_of_any_kind_under_a_good_checksum_do_no_harm(
+    fn arbitrary_checksummed_chunks_are_harmless(
         bytes: Vec<u8>,
         body in proptest::collection::vec(0..8_u8, 0..60),
     ) {

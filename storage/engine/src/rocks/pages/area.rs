@@ -1,20 +1,22 @@
-//! The pages of some collections or indexes, and what is written there meanwhile.
+//! A scan cache shard ("area"): the cached pages and recent writes of a group of collections or
+//! indexes.
 //!
-//! Owns the rule by which no page is ever older than its reader:
+//! This protocol guarantees that a reader never sees a stale page:
 //!
 //! ```text
 //!   writer:  writing + 1 ─► has_pages?
-//!              no:  ─► RocksDB ─► unknown_until ─► writing - 1
-//!              yes: ─► lock: remove the pages of its keys, remember these ─► writing - 1 ─► RocksDB ─► note when
-//!   reader:  snapshot ─► scan ─► lock: has_pages ─► writing = 0, and nothing written here since? ─► page is in
+//!              no:  ─► RocksDB ─► untracked_until ─► writing - 1
+//!              yes: ─► lock: invalidate pages, track keys ─► writing - 1 ─► RocksDB ─► record sequence number
+//!   reader:  snapshot ─► scan ─► lock: set has_pages ─► writing = 0 and range unmodified? ─► admit page
 //! ```
 //!
-//! - Each side tells of itself first and looks at the other then, all of it in one order (`SeqCst`). So either the
-//!   writer finds that there are pages, or the reader finds the writer and lets his page go.
-//! - Of what was written where there were no pages, only the last sequence number is known, which a snapshot must not
-//!   be older than. Else it is known to which keys, and only those count that a page tells about.
-//! - A page tells about every snapshot from the last write to its keys on: whatever was written there later has removed
-//!   it first, before any snapshot could have that.
+//! - Each side sets its own flag before reading the other's (`SeqCst`), so either the writer sees
+//!   that pages exist, or the reader sees the writer and discards its page.
+//! - For writes to an area without pages, only the last sequence number is recorded, and older
+//!   snapshots cannot admit pages. Otherwise the written keys are tracked, and only writes that
+//!   overlap a page block it.
+//! - A page is valid for every snapshot since the last write to its range, because a later write
+//!   invalidates it before becoming visible.
 
 use super::changes::{KeySpan, RememberedWrites};
 use super::first_key::FirstKey;
@@ -26,20 +28,20 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-/// A snapshot may be older than pages; so many of those are passed by in search of one that is not.
+/// Maximum number of pages examined when searching for one that is valid for an old snapshot.
 const TOO_YOUNG_MAX: usize = 16;
 
-/// By the first key that they tell about. None tells about a key that another one tells about.
+/// Non-overlapping pages, ordered by the start of their key range.
 type PagesByKey = BTreeMap<FirstKey, Arc<ScanPage>>;
 
 pub(super) struct PageArea {
     pub(super) number: usize,
-    /// Writes that have begun and not ended, without those that are remembered.
+    /// Number of in-progress writes whose keys are not tracked.
     writing: AtomicUsize,
-    /// A sequence number that no write lies behind which has ended and is not remembered.
+    /// Upper bound on the sequence numbers of all completed, untracked writes.
     unknown_until: AtomicU64,
     has_pages: AtomicBool,
-    /// Keys that were looked up and in no page, since the last write.
+    /// Number of lookup cache misses since the last write to this area.
     misses: AtomicUsize,
     state: Mutex<AreaState>,
 }
@@ -47,9 +49,10 @@ pub(super) struct PageArea {
 #[derive(Default)]
 struct AreaState {
     pages: PagesByKey,
-    /// Those that found that there are pages.
+    /// Recent writes that started while this area had pages.
     writes: RememberedWrites,
-    /// Where the last one of many changes found none: the next ones mostly go there, too.
+    /// The page-free key range hit by the last change of a batch, cached because the next changes
+    /// usually fall into it too.
     without_pages: Option<KeysBetween>,
 }
 
@@ -64,10 +67,11 @@ impl KeysBetween {
     }
 }
 
-/// What there is for a scan that stands at a key.
+/// The result of a page search at a scan's current position.
 pub(super) enum PageFound {
     Here(Arc<ScanPage>),
-    /// Up to the next one, if there is one, the store has to be read. The page before ends right here.
+    /// No page covers the position. The scan must read RocksDB up to `next`, if set. `before` is
+    /// the page that ends exactly at the position.
     Gap {
         next: Option<Vec<u8>>,
         before: Option<Arc<ScanPage>>,
@@ -90,26 +94,28 @@ impl PageArea {
         }
     }
 
-    /// Gives whether there are pages. Then the write is remembered by this number, and its changes have to be, too.
+    /// Registers an in-progress write. Returns true if the area has pages, in which case the caller
+    /// must track each change of the write.
     pub(super) fn begin_write(&self, write: u64) -> bool {
         self.writing.fetch_add(1, Ordering::SeqCst);
         self.misses.store(0, Ordering::Relaxed);
         let is_remembered = self.has_pages();
         if is_remembered {
-            // No page comes in before this is noted: the write counts as going on until it is remembered.
+            // No page can be admitted before this update, because `writing` stays non-zero until
+            // the write is fully tracked.
             let forgotten = self.state.lock().writes.begin(write);
             self.unknown_until.fetch_max(forgotten.unwrap_or(0), Ordering::SeqCst);
         }
         is_remembered
     }
 
-    /// What was written has taken effect, and has no sequence number behind this one.
+    /// Completes an untracked write whose sequence number is at most `sequence`.
     pub(super) fn end_write(&self, sequence: u64) {
         self.unknown_until.fetch_max(sequence, Ordering::SeqCst);
         self.writing.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// Remembers a change of a write, and removes the pages that tell about its keys.
+    /// Tracks one change of a write and invalidates the pages covering its keys.
     pub(super) fn remember(&self, write: u64, change: BatchOperation<'_>) {
         let state = &mut *self.state.lock();
         let is_first = state.writes.add(write, KeySpan::of(change));
@@ -128,12 +134,12 @@ impl PageArea {
         self.note_pages(&state.pages);
     }
 
-    /// All changes of a write are remembered, which need not keep all pages out any more.
+    /// Marks a write as fully tracked, so that it blocks only pages that overlap its keys.
     pub(super) fn remembered(&self) {
         self.writing.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// [`PageArea::end_write`] of one that is remembered.
+    /// Completes a tracked write whose sequence number is at most `sequence`.
     pub(super) fn end_remembered(&self, write: u64, sequence: u64) {
         self.state.lock().writes.end(write, sequence);
     }
@@ -142,27 +148,29 @@ impl PageArea {
         self.has_pages.load(Ordering::SeqCst)
     }
 
-    /// Whether a page may come in that is as old as this snapshot.
+    /// Returns false if an untracked write is newer than `snapshot`, which rules out admitting
+    /// pages read from it.
     pub(super) fn takes(&self, snapshot: u64) -> bool {
         self.unknown_until.load(Ordering::SeqCst) <= snapshot
     }
 
-    /// A sequence number since which these keys are as they are in a snapshot, unless one of them was written later.
+    /// Returns the sequence number since which `keys` are unchanged, or `None` if they may have
+    /// been written after `snapshot`.
     fn unchanged_since(
         &self,
         writes: &RememberedWrites,
         keys: KeySpan,
         snapshot: u64,
     ) -> Option<u64> {
-        // In this order: who ends notes his number first.
+        // Order matters: a writer publishes its sequence number before decrementing `writing`.
         let is_quiet = self.writing.load(Ordering::SeqCst) == 0;
         let unknown_until = self.unknown_until.load(Ordering::SeqCst);
         let since = unknown_until.max(writes.last_of(keys));
         (is_quiet && since <= snapshot).then_some(since)
     }
 
-    /// Takes in the page that `make` gives, which tells about all keys between these as they are in a snapshot,
-    /// unless one of them was written since.
+    /// Admits the page built by `make` for `[from, to)`, unless that range was written after
+    /// `snapshot`.
     pub(super) fn admit(
         &self,
         (from, to): (&[u8], &[u8]),
@@ -182,7 +190,7 @@ impl PageArea {
         page
     }
 
-    /// Removes this very page.
+    /// Removes the page if it is still cached, compared by identity.
     pub(super) fn remove(&self, page: &Arc<ScanPage>) {
         let pages = &mut self.state.lock().pages;
         if pages.get(&FirstKey::of(page.from())).is_some_and(|held| Arc::ptr_eq(held, page)) {
@@ -191,30 +199,31 @@ impl PageArea {
         self.note_pages(pages);
     }
 
-    /// To be called under the lock.
+    /// The caller must hold the state lock.
     fn note_pages(&self, pages: &PagesByKey) {
         self.has_pages.store(!pages.is_empty(), Ordering::SeqCst);
     }
 
-    /// For each key the page that may tell about it in a snapshot; nothing at all where there are no pages.
+    /// Returns for each key the page that may cover it in `snapshot`, or an empty vector if the
+    /// area has no pages.
     pub(super) fn holding(&self, keys: &[&[u8]], snapshot: u64) -> Vec<Option<Arc<ScanPage>>> {
         if !self.has_pages() {
             return Vec::new();
         }
         let pages = &self.state.lock().pages;
-        // Each loop waits for memory in one place, and so for several keys at once.
+        // Separate passes let the CPU overlap the cache misses of several keys.
         let found: Vec<_> = keys.iter().map(|key| up_to(pages, key)).collect();
         let found: Vec<_> =
             found.into_iter().map(|page| page.filter(|it| it.is_for(snapshot))).collect();
         found.into_iter().map(Option::<&Arc<ScanPage>>::cloned).collect()
     }
 
-    /// Counts keys that were in no page. Gives how many there were before them since the last write.
+    /// Adds `keys` to the miss counter and returns its previous value.
     pub(super) fn count_misses(&self, keys: usize) -> usize {
         self.misses.fetch_add(keys, Ordering::Relaxed)
     }
 
-    /// What a scan finds that goes on with the key `at`.
+    /// Finds the page or gap for a forward scan positioned at `at`.
     pub(super) fn ahead(&self, at: &[u8], snapshot: u64) -> PageFound {
         if !self.has_pages() {
             return PageFound::NOTHING;
@@ -235,7 +244,7 @@ impl PageArea {
         }
     }
 
-    /// What a scan finds that goes on backwards with the last key before `at`.
+    /// Finds the page or gap for a backward scan positioned just before `at`.
     pub(super) fn behind(&self, at: &[u8], snapshot: u64) -> PageFound {
         if !self.has_pages() {
             return PageFound::NOTHING;
@@ -250,12 +259,12 @@ impl PageArea {
     }
 }
 
-/// The last page that begins with this key or before.
+/// Returns the last page that starts at or before `key`.
 fn up_to<'p>(pages: &'p PagesByKey, key: &[u8]) -> Option<&'p Arc<ScanPage>> {
     pages.range(..=FirstKey::of(key)).next_back().map(|(_, page)| page)
 }
 
-/// From a key that no page tells about up to the next one that one does.
+/// Returns the gap from the uncached `key` to the start of the next page.
 fn up_to_next(pages: &PagesByKey, key: &[u8]) -> KeysBetween {
     let next = pages.range(FirstKey::of(key)..).next();
     KeysBetween { from: key.to_vec(), to: next.map(|(_, page)| page.from().to_vec()) }

@@ -1,20 +1,20 @@
-//! To which area keys belong, and the areas that a batch writes to.
+//! Maps keys to scan cache shards (areas) by their collection or index id.
 
 use crate::{Batch, BatchOperation, Space};
 
-/// Spaces behind these have no pages.
+/// Only this many key spaces use the scan cache.
 pub(super) const SPACES_MOST: usize = 8;
-/// Of each space: ids share an area when they are equal in their last six bits, which are those of a word.
+/// Areas per key space. Ids are assigned modulo 64, so that a set of areas fits in one word.
 pub(super) const AREAS: usize = u64::BITS as usize;
-/// How long the id is that a key begins with.
+/// Length of the collection or index id that prefixes each key.
 pub(super) const ID_BYTES: usize = 4;
 
-/// Some areas: a bit for each, a word for each space.
+/// A bit set of scan cache areas, with one word per key space.
 #[derive(Clone, Copy, Default)]
 pub(super) struct AreaSet([u64; SPACES_MOST]);
 
 impl AreaSet {
-    /// Those that a batch writes to.
+    /// Returns the areas that a batch writes to.
     pub(super) fn of(batch: &Batch) -> AreaSet {
         let mut touched = AreaSet::default();
         for (space, operation) in batch.iter() {
@@ -31,7 +31,7 @@ impl AreaSet {
         }
     }
 
-    /// Those of them that an operation changes.
+    /// Returns the areas in this set that `operation` modifies.
     pub(super) fn changed_by(
         &self,
         space: Space,
@@ -42,13 +42,13 @@ impl AreaSet {
         numbers(space, areas)
     }
 
-    /// Their numbers.
+    /// Iterates over the area numbers in the set.
     pub(super) fn iter(&self) -> impl Iterator<Item = usize> {
         self.0.iter().enumerate().flat_map(|(space, areas)| numbers(space, *areas))
     }
 }
 
-/// The numbers of the areas of a space whose bits are set.
+/// Converts the bit mask of one key space to area numbers.
 fn numbers(space: usize, mut areas: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let bit = (areas != 0).then(|| areas.trailing_zeros() as usize)?;
@@ -71,27 +71,27 @@ fn bit(id: i64) -> usize {
     id.rem_euclid(AREAS as i64) as usize
 }
 
-/// The id that a key begins with. One that is too short for that belongs to the last id whose keys come before it,
-/// which may be the one before all others.
+/// Returns the id prefix of a key. A key shorter than an id maps to the last id that sorts before
+/// it, possibly -1.
 fn id_at(key: &[u8]) -> i64 {
     let whole = key.len() >= ID_BYTES;
     filled_up(key) - i64::from(!whole)
 }
 
-/// The id of all keys from one up to, not including, another one, if they have one in common.
+/// Returns the id prefix shared by all keys in `[from, to)`, if any.
 pub(super) fn common_id(from: &[u8], to: &[u8]) -> Option<i64> {
     let is_behind = to.len() > ID_BYTES;
     let last = filled_up(to) - i64::from(!is_behind);
     (id_at(from) == last).then_some(last)
 }
 
-/// The first bytes of a key as a number, with zeros for those that it lacks.
+/// Decodes the id prefix of a key, zero-padding a short key.
 fn filled_up(key: &[u8]) -> i64 {
     let byte = |place: usize| key.get(place).copied().unwrap_or_default();
     (0..ID_BYTES).fold(0, |id, place| (id << 8) | i64::from(byte(place)))
 }
 
-/// The number of the area of all keys of a space from one up to, not including, another one, if they have one.
+/// Returns the area containing all keys in `[from, to)`, or `None` if the range spans several ids.
 pub(super) fn area_of(space: Space, from: &[u8], to: &[u8]) -> Option<usize> {
     Some(usize::from(space.0) * AREAS + bit(common_id(from, to)?))
 }

@@ -1,17 +1,19 @@
-//! What was written lately to where there are pages: enough to tell whether what a scan has passed is still so.
+//! Tracks recent writes to a scan cache area, to detect whether a scanned range has been modified
+//! since its snapshot.
 
 use super::area_set::{ID_BYTES, common_id};
 use crate::BatchOperation;
 use std::collections::VecDeque;
 
-/// So many writes to an area are remembered.
+/// Maximum number of writes tracked per area.
 const WRITES_MAX: usize = 128;
-/// So many changes of a write are remembered each by itself, and all others as one.
+/// Maximum number of key spans tracked per write. Further changes are merged into the last span.
 const CHANGES_MAX: usize = 32;
-/// How far a write has come that has not ended.
+/// Sentinel sequence number of a write that is still in progress.
 const NOT_ENDED: u64 = u64::MAX;
 
-/// Where keys lie: what follows their id, as numbers that are in the same order. Different keys may have the same one.
+/// An approximate key range: order-preserving 16-byte prefixes of the keys after their id. Distinct
+/// keys may share a prefix.
 #[derive(Clone, Copy)]
 pub(super) struct KeySpan {
     first: u128,
@@ -20,12 +22,12 @@ pub(super) struct KeySpan {
 
 struct RememberedWrite {
     number: u64,
-    /// Its sequence number is not behind this one.
+    /// Upper bound on the write's sequence number.
     until: u64,
     keys: Vec<KeySpan>,
 }
 
-/// In the order in which they began.
+/// The recent writes to a scan cache area, in start order.
 #[derive(Default)]
 pub(super) struct RememberedWrites(VecDeque<RememberedWrite>);
 
@@ -44,7 +46,8 @@ impl KeySpan {
         }
     }
 
-    /// From one key to another one of the same id, or to the end of that.
+    /// Returns the span between two keys with the same id, or to the end of that id if `to` is the
+    /// next id.
     pub(super) fn between(from: &[u8], to: &[u8]) -> KeySpan {
         if from.len() < ID_BYTES {
             return KeySpan::ALL;
@@ -62,7 +65,7 @@ impl KeySpan {
     }
 }
 
-/// The first bytes behind the id, with zeros for those that the key lacks.
+/// Returns the first 16 bytes after the id as a zero-padded integer.
 fn number(key: &[u8]) -> u128 {
     let mut bytes = [0; 16];
     for (byte, of_key) in bytes.iter_mut().zip(key.iter().skip(ID_BYTES)) {
@@ -72,14 +75,16 @@ fn number(key: &[u8]) -> u128 {
 }
 
 impl RememberedWrites {
-    /// Remembers a write that begins. Gives what is forgotten for it: whatever was written up to a sequence number.
+    /// Starts tracking a write. If that evicts an older write, returns the sequence number up to
+    /// which writes are now untracked.
     pub(super) fn begin(&mut self, number: u64) -> Option<u64> {
         let forgotten = (self.0.len() >= WRITES_MAX).then(|| self.forget_one());
         self.0.push_back(RememberedWrite { number, until: NOT_ENDED, keys: Vec::new() });
         forgotten
     }
 
-    /// The first one that has ended. Where none has, more go on than are remembered, and nothing is known any more.
+    /// Evicts the oldest completed write and returns its sequence number. If all writes are in
+    /// progress, drops them all and returns `u64::MAX`.
     fn forget_one(&mut self) -> u64 {
         let ended = self.0.iter().position(|write| write.until != NOT_ENDED);
         match ended.and_then(|place| self.0.remove(place)) {
@@ -91,7 +96,7 @@ impl RememberedWrites {
         }
     }
 
-    /// The write changes these keys. Gives whether they are its first ones.
+    /// Adds a key span to a tracked write. Returns true if it is the write's first span.
     pub(super) fn add(&mut self, number: u64, keys: KeySpan) -> bool {
         let Some(write) = self.find(number) else { return true };
         let (is_first, is_full) = (write.keys.is_empty(), write.keys.len() >= CHANGES_MAX);
@@ -102,19 +107,20 @@ impl RememberedWrites {
         is_first
     }
 
-    /// The write has taken effect, with a sequence number that is not behind this one.
+    /// Completes a write whose sequence number is at most `sequence`.
     pub(super) fn end(&mut self, number: u64, sequence: u64) {
         if let Some(write) = self.find(number) {
             write.until = sequence;
         }
     }
 
-    /// One that has not ended, which is among the last.
+    /// Searches from the back, because in-progress writes are the most recent.
     fn find(&mut self, number: u64) -> Option<&mut RememberedWrite> {
         self.0.iter_mut().rev().find(|write| write.number == number)
     }
 
-    /// A sequence number that no change of these keys is behind.
+    /// Returns an upper bound on the sequence number of the last tracked write that overlaps
+    /// `keys`.
     pub(super) fn last_of(&self, keys: KeySpan) -> u64 {
         let changes =
             |write: &&RememberedWrite| write.keys.iter().any(|changed| changed.meets(keys));

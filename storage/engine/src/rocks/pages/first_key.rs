@@ -1,13 +1,14 @@
-//! The key by which a page is found among others.
+//! The start key of a scan cache page, in a form optimised for comparison.
 
-/// So many words of a key are compared where they stand.
+/// Number of 64-bit words of the key that are stored inline.
 const WORDS: usize = 3;
 const WORD_BYTES: usize = size_of::<u64>();
 
-/// Sorts as the bytes of the key do. A search among many waits for no memory but their own, unless keys are long.
+/// A key that sorts like its bytes. The prefix is stored inline, so that comparisons rarely
+/// dereference a pointer.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FirstKey {
-    /// Filled up with zeros.
+    /// Zero-padded key prefix.
     words: [u64; WORDS],
     rest: Box<[u8]>,
     length: usize,
@@ -30,7 +31,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_sort_as_their_bytes(
+        fn order_matches_byte_order(
             common in vec(0..2_u8, 0..28), one in vec(0..2_u8, 0..4), other in vec(0..2_u8, 0..4),
         ) {
             let (one, other) = ([common.clone(), one].concat(), [common, other].concat());

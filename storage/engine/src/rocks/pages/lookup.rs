@@ -1,8 +1,9 @@
-//! Keys that are looked up in pages, and pages that are made for them.
+//! Batched point lookups through the scan cache.
 //!
-//! RocksDB waits for memory some eight times on its way to a key, one after the other; a page about twice, and for
-//! several keys at once. But a page takes as long to make as some tens of lookups, and the next write to it removes it.
-//! So lookups get pages only where nobody has written for long, and only while there is room to spare.
+//! A RocksDB lookup incurs about eight serial CPU cache misses; a page lookup about two, overlapped
+//! across keys. But building a page costs tens of lookups and the next write invalidates it, so
+//! lookups create pages only in areas without recent writes, and only if the cache has spare
+//! capacity.
 
 use super::PageCache;
 use super::area::{PageArea, PageFound};
@@ -13,30 +14,29 @@ use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// So many keys are looked up in the store since the last write to their area before a page is made for one.
+/// Number of misses since an area's last write before lookups start creating pages.
 pub(super) const QUIET_LOOKUPS: usize = 16_384;
-/// And so many for each further page: making them takes a third as long as these lookups.
+/// Misses per additional page. Building a page costs about a third as much as this many lookups.
 pub(super) const LOOKUPS_PER_PAGE: usize = 128;
 
-/// Reads a range from the store as a snapshot has it.
+/// Callback that scans a range of the RocksDB snapshot, bypassing the scan cache.
 pub(in super::super) type ReadAround<'r> =
     dyn Fn(KeyRange<'_>, Direction, &mut EntryVisitor<'_>) -> EngineResult<()> + 'r;
 
-/// Lookups in a snapshot, of keys that mostly begin with one id.
+/// A batched snapshot lookup of keys that mostly share one id prefix.
 pub(in super::super) struct PageLookup<'p> {
     cache: &'p PageCache,
     area: &'p PageArea,
-    /// The sequence number of the snapshot.
     snapshot: u64,
     id: u32,
 }
 
-/// For each of some keys the page that may tell about it; none at all where there are no pages.
+/// The candidate page for each key of a batched lookup; empty if the area has no pages.
 pub(in super::super) struct PagesOfKeys(Vec<Option<Arc<ScanPage>>>);
 
 impl PagesOfKeys {
-    /// What they tell about each of the keys. All places are found before any is looked at, so that the processor waits
-    /// for several at once.
+    /// Looks up each key in its candidate page. All slots are located first, so that the CPU
+    /// overlaps the cache misses.
     pub(in super::super) fn answers(&self, keys: &[&[u8]]) -> Vec<PageAnswer<'_>> {
         let place = |(number, key): (usize, &&[u8])| {
             let page = self.0.get(number)?.as_deref()?;
@@ -52,7 +52,7 @@ impl PagesOfKeys {
 }
 
 impl PageCache {
-    /// For keys that begin as this one does.
+    /// Prepares a batched lookup of keys with the same id prefix as `key`.
     pub(in super::super) fn lookup(
         &self,
         space: Space,
@@ -70,7 +70,8 @@ impl PageLookup<'_> {
         PagesOfKeys(self.area.holding(keys, self.snapshot))
     }
 
-    /// These keys were in no page. Makes one for the first of them when that is due.
+    /// Records cache misses and, once enough have accumulated, builds a page around the first
+    /// missed key.
     pub(in super::super) fn missed(&self, keys: &[&[u8]], read: &ReadAround<'_>) {
         let before = self.area.count_misses(keys.len());
         let pages = |misses: usize| misses.saturating_sub(QUIET_LOOKUPS) / LOOKUPS_PER_PAGE;
@@ -79,12 +80,12 @@ impl PageLookup<'_> {
             && self.area.takes(self.snapshot)
             && self.cache.has_spare_room()
         {
-            // What cannot be read beside a key is no failure of whoever has asked for the key.
+            // A read error on neighbouring keys must not fail the caller's lookup.
             let _ = self.pack_around(key, read);
         }
     }
 
-    /// Makes a page with a key in its middle, or right behind the page before if that is near.
+    /// Builds a page centred on `key`, or adjacent to the previous page if that is close.
     fn pack_around(&self, key: &[u8], read: &ReadAround<'_>) -> EngineResult<()> {
         let PageLookup { cache, area, snapshot, id } = *self;
         let behind = successor(key);
@@ -93,7 +94,7 @@ impl PageLookup<'_> {
         else {
             return Ok(());
         };
-        // Pages of other ids share the area.
+        // Ignore pages of other ids that share this area.
         let is_own = |key: &Vec<u8>| key.starts_with(&id.to_be_bytes());
         let mut from = start.filter(is_own).unwrap_or_else(|| id.to_be_bytes().to_vec());
         let mut to = end.filter(is_own).unwrap_or_else(|| (id + 1).to_be_bytes().to_vec());
@@ -112,7 +113,7 @@ impl PageLookup<'_> {
             if too_much.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         to = too_much.unwrap_or(to);
-        // An entry that is larger than a page is in none.
+        // An entry larger than a page is not cached.
         if key < to.as_slice() {
             cache.admit(area, draft, &to, snapshot);
         }

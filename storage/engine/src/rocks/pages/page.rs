@@ -1,4 +1,4 @@
-//! One page: neighbouring entries, one behind the other in one piece of memory.
+//! A scan cache page: consecutive entries stored in one contiguous buffer.
 
 use super::room::PageCharge;
 use crate::EntryVisitor;
@@ -6,16 +6,16 @@ use std::hint::black_box;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// What a page takes besides its entries, about: itself, and its places in the area and the queue.
+/// Estimated fixed memory overhead of a page, including its index and eviction queue entries.
 const PAGE_OVERHEAD_BYTES: usize = 256;
-/// And what an entry takes beside its key and value.
+/// Memory overhead per page entry, excluding key and value.
 const ENTRY_OVERHEAD_BYTES: usize = size_of::<EntryPlace>() + size_of::<KeyHead>();
 
-/// So many entries ahead of a scan the processor fetches, and so much at once.
+/// Prefetch distance of a forward scan, in entries.
 const FETCHED_AHEAD: usize = 2;
 const CACHE_LINE_BYTES: usize = 64;
 
-/// Where an entry lies among the bytes of a page.
+/// The offsets of an entry in its page's buffer.
 #[derive(Clone, Copy)]
 struct EntryPlace {
     key: u32,
@@ -23,7 +23,8 @@ struct EntryPlace {
     end: u32,
 }
 
-/// Some bytes of a key, as a number that sorts as they do.
+/// An abbreviated key: the four bytes after the page's common prefix, as an order-preserving
+/// integer.
 type KeyHead = u32;
 
 fn head_of(key: &[u8], common: usize) -> KeyHead {
@@ -31,34 +32,33 @@ fn head_of(key: &[u8], common: usize) -> KeyHead {
     KeyHead::from_be_bytes(std::array::from_fn(byte))
 }
 
-/// What is put into a page while a scan goes on.
+/// A page under construction during a scan.
 pub(super) struct PageDraft {
-    /// The first key that it tells about, whether it is there or not.
+    /// Inclusive start of the covered range. The key need not exist.
     from: Vec<u8>,
     bytes: Vec<u8>,
     places: Vec<EntryPlace>,
 }
 
-/// All entries that there are from one key up to, not including, another one.
+/// An immutable copy of all entries in the key range `[from, to)`.
 pub(super) struct ScanPage {
     entries: PageDraft,
-    /// So many bytes are the same in all keys, and this is what comes next in each. A search among these waits for
-    /// little memory.
+    /// Length of the prefix shared by all keys. `heads` holds the next bytes of each key, for
+    /// cache-friendly binary search.
     common: usize,
     heads: Vec<KeyHead>,
     to: Vec<u8>,
-    /// Snapshots before this sequence number may have seen something else.
+    /// The page is valid for snapshots at or after this sequence number.
     since: u64,
-    /// The number of its area.
     pub(super) area: usize,
-    /// Whether anybody has read it since this was asked last.
+    /// Reference bit for second-chance eviction.
     used: AtomicBool,
     _charge: PageCharge,
 }
 
-/// What pages tell about a key.
+/// The result of looking up a key in the scan cache.
 pub(in super::super) enum PageAnswer<'p> {
-    /// Its value, or that it has none.
+    /// A page covers the key: its value, or `None` if the key does not exist.
     Known(Option<&'p [u8]>),
     Unknown,
 }
@@ -68,13 +68,13 @@ impl PageDraft {
         PageDraft { from, bytes: Vec::new(), places: Vec::new() }
     }
 
-    /// A draft with all that a page has, which goes on behind it.
+    /// Copies a page into a new builder, so that it can be extended.
     pub(super) fn continuing(page: &ScanPage) -> PageDraft {
         let PageDraft { from, bytes, places } = &page.entries;
         PageDraft { from: from.clone(), bytes: bytes.clone(), places: places.clone() }
     }
 
-    /// Adds an entry behind all others; false if they would take more than `most` bytes then.
+    /// Appends an entry. Returns false if that would exceed `max_bytes`.
     pub(super) fn push(&mut self, key: &[u8], value: &[u8], most: usize) -> bool {
         if self.size() + PageDraft::size_of(key, value) > most {
             return false;
@@ -91,8 +91,7 @@ impl PageDraft {
         true
     }
 
-    /// The bytes that its entries take.
-    /// What an entry takes in a page.
+    /// Returns the number of bytes that an entry occupies in a page.
     pub(super) fn size_of(key: &[u8], value: &[u8]) -> usize {
         ENTRY_OVERHEAD_BYTES + key.len() + value.len()
     }
@@ -114,8 +113,7 @@ impl PageDraft {
         (&self.bytes[key..value], &self.bytes[value..end])
     }
 
-    /// Has the processor fetch the end of an entry, and the beginning of the one behind it. Who looks at another
-    /// entry meanwhile does not wait for that.
+    /// Prefetches the end of an entry and the start of the next into the CPU cache.
     #[inline]
     fn fetch(&self, place: Option<&EntryPlace>) {
         let end = place.map_or(0, |place| place.end as usize);
@@ -123,7 +121,7 @@ impl PageDraft {
         black_box(byte(end.saturating_sub(1)) ^ byte(end + CACHE_LINE_BYTES));
     }
 
-    /// The places of the entries from one key up to, not including, another one.
+    /// Returns the offsets of the entries in `[from, to)`.
     fn between(&self, from: &[u8], to: &[u8]) -> &[EntryPlace] {
         let before = |key: &[u8]| self.places.partition_point(|place| self.entry(place).0 < key);
         let first = if from <= self.from.as_slice() { 0 } else { before(from) };
@@ -134,7 +132,7 @@ impl PageDraft {
         }
     }
 
-    /// Takes no more memory than it needs, and says how much that is.
+    /// Releases spare capacity and returns the page's memory usage.
     pub(super) fn shrink(&mut self) -> usize {
         self.bytes.shrink_to_fit();
         self.places.shrink_to_fit();
@@ -143,7 +141,8 @@ impl PageDraft {
 }
 
 impl ScanPage {
-    /// What `entries` has is all that there is up to `to`, for snapshots from `since` on.
+    /// Creates a page. `entries` must be the complete contents of the range up to `to` for
+    /// snapshots from `since` on.
     pub(super) fn new(
         entries: PageDraft,
         to: Vec<u8>,
@@ -159,14 +158,14 @@ impl ScanPage {
         ScanPage { entries, common, heads, to, since, area, used, _charge: charge }
     }
 
-    /// The first place that a key may have, if it is not before the page.
+    /// Returns the first slot that may hold `key`, which must not sort before the page.
     #[inline]
     pub(super) fn place_of(&self, key: &[u8]) -> usize {
         let head = head_of(key, self.common);
         self.heads.partition_point(|other| *other < head)
     }
 
-    /// What it tells about a key that is not before it, and would be at this place or behind it.
+    /// Looks up `key`, starting at `slot`. The key must not sort before the page.
     #[inline]
     pub(super) fn tell(&self, key: &[u8], place: usize) -> PageAnswer<'_> {
         self.note_use();
@@ -174,7 +173,7 @@ impl ScanPage {
         let entry = |at: usize| rest.get(at).map(|place| self.entries.entry(place));
         let value = |at| entry(at).filter(|(found, _)| *found == key).map(|(_, value)| value);
         let searched = || value(rest.partition_point(|place| self.entries.entry(place).0 < key));
-        // Mostly no other key has its head.
+        // Abbreviated keys are usually unique, so try the first slot before searching.
         match value(0).or_else(searched) {
             None if key >= self.to() => PageAnswer::Unknown,
             value => PageAnswer::Known(value),
@@ -189,22 +188,23 @@ impl ScanPage {
         &self.to
     }
 
-    /// Whether a snapshot with this sequence number has the same entries.
+    /// Returns whether the page is valid for a snapshot at `sequence`.
     pub(super) fn is_for(&self, sequence: u64) -> bool {
         self.since <= sequence
     }
 
-    /// Whether so little is in it that a scan that goes on behind it had better write it anew.
+    /// Returns whether the page is under half full, so that a continuing scan should extend it
+    /// instead of starting a new one.
     pub(super) fn is_short(&self, most: usize) -> bool {
         self.entries.size() < most / 2
     }
 
-    /// Whether it was read since this was asked last.
+    /// Returns and clears the reference bit.
     pub(super) fn take_used(&self) -> bool {
         self.used.swap(false, Ordering::Relaxed)
     }
 
-    /// Shows the entries from one key up to, not including, another one.
+    /// Visits the entries in `[from, to)` in ascending order.
     pub(super) fn forward(
         &self,
         from: &[u8],
@@ -221,7 +221,7 @@ impl ScanPage {
         ControlFlow::Continue(())
     }
 
-    /// The same from the last one on.
+    /// Visits the entries in `[from, to)` in descending order.
     pub(super) fn backward(
         &self,
         from: &[u8],
@@ -237,7 +237,7 @@ impl ScanPage {
     }
 
     fn note_use(&self) {
-        // Written once only, so that readers on several cores do not take it from each other.
+        // Skip the store if already set, to avoid cache line contention between readers.
         if !self.used.load(Ordering::Relaxed) {
             self.used.store(true, Ordering::Relaxed);
         }

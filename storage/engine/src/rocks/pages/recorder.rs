@@ -1,4 +1,4 @@
-//! Makes pages of what a scan reads from the store.
+//! Builds scan cache pages from the entries that a scan reads from RocksDB.
 
 use super::PageCache;
 use super::area::PageArea;
@@ -7,21 +7,22 @@ use super::page::{PageDraft, ScanPage};
 use crate::rocks::read::successor;
 use std::sync::Arc;
 
-/// Scans that end sooner than after this part of a page are not worth one.
+/// Caching starts only after a scan has read `page_bytes / WARMUP_DIVISOR`, so that short scans
+/// create no pages.
 const PASSED_PART: usize = 8;
 
-/// Is shown every entry that a scan passes in a gap between pages.
+/// Receives every entry that a scan reads in a gap between cached pages.
 pub(super) struct PageRecorder<'p> {
     cache: &'p PageCache,
     area: &'p PageArea,
     snapshot: u64,
     draft: Option<PageDraft>,
-    /// So many bytes are passed before there is another draft.
+    /// Bytes to skip before starting another page.
     pause: usize,
 }
 
 impl<'p> PageRecorder<'p> {
-    /// For a scan that stands at `at`, maybe right behind a page.
+    /// Starts recording at key `at`. `before` is the cached page that ends there, if any.
     pub(super) fn begin(
         (cache, area, snapshot): (&'p PageCache, &'p PageArea, u64),
         at: &[u8],
@@ -29,9 +30,9 @@ impl<'p> PageRecorder<'p> {
     ) -> PageRecorder<'p> {
         let pause = cache.page_bytes / PASSED_PART;
         let mut recorder = PageRecorder { cache, area, snapshot, draft: None, pause };
-        // Whoever goes on where another one stopped, or reads all that there is, mostly goes far.
+        // Resumed scans and full scans are usually long, so start caching immediately.
         if before.is_some() || at.len() == ID_BYTES {
-            // What a slice of a query left unfinished is finished by the next one.
+            // Extend a partial page left by the query's previous time slice.
             let short = before.filter(|page| page.is_short(cache.page_bytes));
             recorder.open(|| match short {
                 Some(page) => PageDraft::continuing(&page),
@@ -53,7 +54,7 @@ impl<'p> PageRecorder<'p> {
             if self.draft.as_mut().is_some_and(|draft| draft.push(key, value, most)) {
                 return;
             }
-            // An entry that is larger than a page is in none.
+            // An entry larger than a page is not cached.
             self.draft = None;
         }
         self.pause = self.pause.saturating_sub(key.len() + value.len());
@@ -62,12 +63,12 @@ impl<'p> PageRecorder<'p> {
         }
     }
 
-    /// The scan has passed all that there is up to `end`.
+    /// Finishes recording for a scan that has read every entry up to `end`.
     pub(super) fn reach(mut self, end: &[u8]) {
         self.close(end);
     }
 
-    /// The scan was stopped at the last entry that it passed.
+    /// Finishes recording for a scan that its visitor stopped at the last recorded entry.
     pub(super) fn stop(mut self) {
         let end = self.draft.as_ref().and_then(PageDraft::last_key).map(successor);
         if let Some(end) = end {
@@ -77,7 +78,7 @@ impl<'p> PageRecorder<'p> {
 
     fn open(&mut self, draft: impl FnOnce() -> PageDraft) {
         if !self.area.takes(self.snapshot) {
-            // Nobody knows what of this snapshot is as later ones have it.
+            // The snapshot is older than an untracked write, so none of its data can be cached.
             self.pause = usize::MAX;
         } else if self.cache.has_room() {
             self.draft = Some(draft());

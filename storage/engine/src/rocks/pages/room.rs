@@ -1,11 +1,12 @@
-//! How much memory pages take, and that the cache of blocks has so much less.
+//! Memory accounting for the scan cache, which borrows from the block cache.
 
 use parking_lot::Mutex;
 use rocksdb::Cache;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Of the memory for reads: what pages may take while blocks do not need it, and what they may always take.
+/// The scan cache may use a quarter of the cache budget, or a sixteenth when the block cache is
+/// full.
 const PART_MOST: usize = 4;
 const PART_ALWAYS: usize = 16;
 
@@ -21,7 +22,7 @@ pub(super) struct PageRoom {
     taken: Arc<AtomicUsize>,
 }
 
-/// What a page takes, for as long as anybody has it.
+/// A page's memory reservation, released when the page is dropped.
 pub(super) struct PageCharge {
     taken: Arc<AtomicUsize>,
     bytes: usize,
@@ -42,7 +43,7 @@ impl PageRoom {
         self.taken.load(Ordering::Relaxed)
     }
 
-    /// What pages may take now.
+    /// Returns the scan cache's current size limit.
     pub(super) fn most(&self) -> usize {
         let for_blocks = self.total - *self.lent.lock();
         // The block cache starts to evict slightly below its capacity.
@@ -55,7 +56,7 @@ impl PageRoom {
         PageCharge { taken: Arc::clone(&self.taken), bytes }
     }
 
-    /// To be called when there are more pages or fewer: the cache of blocks gets what they leave.
+    /// Resizes the block cache after the scan cache has grown or shrunk.
     pub(super) fn share(&self) {
         let mut lent = self.lent.lock();
         let step = (self.total / STEP_PART).max(1);

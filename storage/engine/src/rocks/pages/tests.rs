@@ -1,4 +1,4 @@
-//! Pages against an engine that has none.
+//! Scan cache tests, including comparison with an uncached engine.
 
 use super::lookup::{LOOKUPS_PER_PAGE, QUIET_LOOKUPS};
 use super::walk::ReadGap;
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 const SPACES: &[&str] = &["rows", "index"];
 const ROWS: Space = Space(0);
 const INDEX: Space = Space(1);
-/// The second one shares its area with the first.
+/// The first two ids map to the same cache area.
 const IDS: [u32; 3] = [5, 5 + AREAS as u32, 6];
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
@@ -29,7 +29,7 @@ fn key(id: u32, rest: &[u8]) -> Vec<u8> {
     [&id.to_be_bytes(), rest].concat()
 }
 
-/// Rows of the first id, with values of a hundred bytes.
+/// Writes rows with 100-byte values under the first id.
 fn put_rows(engine: &dyn Engine, rows: Range<u32>) {
     let mut batch = Batch::new();
     for row in rows {
@@ -38,7 +38,7 @@ fn put_rows(engine: &dyn Engine, rows: Range<u32>) {
     engine.write(&batch, Durability::Unsynced).unwrap();
 }
 
-/// What a scan shows up to so many entries.
+/// Returns the first `limit` entries of a scan.
 fn scanned(
     reader: &dyn Read,
     space: Space,
@@ -72,7 +72,8 @@ fn scan_all(engine: &RocksEngine) -> usize {
     scanned(&*engine.snapshot(), ROWS, range, Direction::Forward, usize::MAX).len()
 }
 
-/// How many rows a scan finds in pages before it has to ask the store, and whether those are all.
+/// Returns how many rows a scan finds in the cache before its first miss, and whether the scan
+/// completed.
 fn found_in_pages(engine: &RocksEngine, direction: Direction) -> (usize, bool) {
     let (from, to) = (key(IDS[0], &[]), key(IDS[0] + 1, &[]));
     let mut found = 0;
@@ -87,16 +88,16 @@ fn found_in_pages(engine: &RocksEngine, direction: Direction) -> (usize, bool) {
     (found, is_whole)
 }
 
-/// How many rows a scan finds in pages before a gap and behind it.
+/// Returns the number of cached rows on both sides of a single gap.
 fn found_around_gap(engine: &RocksEngine) -> usize {
     let before = found_in_pages(engine, Direction::Forward);
     let behind = found_in_pages(engine, Direction::Backward);
-    assert!(!before.1 && !behind.1, "there is no gap");
+    assert!(!before.1 && !behind.1, "expected a gap between cached pages");
     before.0 + behind.0
 }
 
 #[test]
-fn what_one_scan_has_passed_the_next_finds_in_pages() {
+fn repeated_scan_is_served_from_cache() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4 << 10);
     put_rows(&engine, 0..1000);
@@ -107,11 +108,11 @@ fn what_one_scan_has_passed_the_next_finds_in_pages() {
 }
 
 #[test]
-fn lookups_get_pages_where_nobody_writes_and_nowhere_else() {
+fn lookups_create_pages_only_without_writes() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4096);
     put_rows(&engine, 0..1000);
-    // Scattered, and some behind the last row.
+    // Scattered keys, some past the last row.
     let rows: Vec<u32> = (0..1100).map(|row| row * 37 % 1100).collect();
     let keys: Vec<_> = rows.iter().map(|row| key(IDS[0], &row.to_be_bytes())).collect();
     let expected: Vec<_> =
@@ -121,7 +122,7 @@ fn lookups_get_pages_where_nobody_writes_and_nowhere_else() {
         assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
     }
     assert_eq!(engine.store.pages.bytes(), 0);
-    // The last gaps are small, and seldom met.
+    // Many rounds are needed because the last small gaps are rarely hit.
     for _ in 0..2000 {
         assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
     }
@@ -129,7 +130,7 @@ fn lookups_get_pages_where_nobody_writes_and_nowhere_else() {
 }
 
 #[test]
-fn keys_that_differ_late_are_told_apart_in_a_page() {
+fn keys_with_equal_heads_are_distinguished() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4096);
     let late = |first: u8, last: u8| key(IDS[0], &[first, 0, 0, 0, 0, 0, last]);
@@ -144,7 +145,7 @@ fn keys_that_differ_late_are_told_apart_in_a_page() {
 }
 
 #[test]
-fn a_write_costs_the_page_that_it_goes_to_and_no_other() {
+fn write_invalidates_only_its_page() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4 << 10);
     put_rows(&engine, 0..1000);
@@ -156,7 +157,7 @@ fn a_write_costs_the_page_that_it_goes_to_and_no_other() {
 }
 
 #[test]
-fn a_scan_beside_writes_keeps_what_they_left_alone() {
+fn concurrent_scan_caches_unmodified_ranges() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4 << 10);
     put_rows(&engine, 0..1000);
@@ -164,7 +165,7 @@ fn a_scan_beside_writes_keeps_what_they_left_alone() {
     let scan = |reader: &dyn Read, most| {
         scanned(reader, ROWS, KeyRange::between(&from, &to), Direction::Forward, most).len()
     };
-    // Writes are remembered only where there is a page.
+    // Create one page first: writes are tracked only in areas that have pages.
     scan(&*engine.snapshot(), 1);
     let snapshot = engine.snapshot();
     put_rows(&engine, 500..501);
@@ -173,7 +174,7 @@ fn a_scan_beside_writes_keeps_what_they_left_alone() {
 }
 
 #[test]
-fn scans_that_go_on_where_others_stopped_leave_no_crumbs() {
+fn resumed_scans_do_not_fragment_pages() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4 << 10);
     put_rows(&engine, 0..1000);
@@ -192,7 +193,7 @@ fn scans_that_go_on_where_others_stopped_leave_no_crumbs() {
 }
 
 #[test]
-fn pages_stay_within_their_part_of_the_memory_and_give_it_back() {
+fn cache_respects_budget_and_releases_memory() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4 << 10);
     put_rows(&engine, 0..10_000);
@@ -209,7 +210,7 @@ fn pages_stay_within_their_part_of_the_memory_and_give_it_back() {
 }
 
 #[test]
-fn lookups_get_no_more_pages_than_there_is_room_for() {
+fn lookup_pages_respect_budget() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 16 << 10);
     put_rows(&engine, 0..20_000);
@@ -223,7 +224,7 @@ fn lookups_get_no_more_pages_than_there_is_room_for() {
 }
 
 #[test]
-fn nothing_is_kept_of_what_is_being_written() {
+fn in_progress_write_blocks_caching() {
     let mut batch = Batch::new();
     batch.put(ROWS, &key(IDS[0], &500_u32.to_be_bytes()), &[]);
     for had_pages in [false, true] {
@@ -243,9 +244,9 @@ fn nothing_is_kept_of_what_is_being_written() {
     }
 }
 
-/// A disk may be full for a while, and whoever applies entries tries again and again.
+/// While the disk is full, the apply loop retries the same write many times.
 #[test]
-fn writes_that_failed_keep_no_later_page_out() {
+fn failed_writes_do_not_block_caching() {
     let mut batch = Batch::new();
     batch.put(ROWS, &key(IDS[0], &500_u32.to_be_bytes()), &[]);
     for had_pages in [false, true] {
@@ -255,7 +256,7 @@ fn writes_that_failed_keep_no_later_page_out() {
         if had_pages {
             scan_all(&engine);
         }
-        // RocksDB refuses to sync what it has no log for.
+        // Force failures: RocksDB rejects a synced write when the WAL is disabled.
         Arc::get_mut(&mut engine.store).unwrap().unsynced_writes.set_sync(true);
         for _ in 0..200 {
             engine.write(&batch, Durability::Unsynced).unwrap_err();
@@ -267,7 +268,7 @@ fn writes_that_failed_keep_no_later_page_out() {
 }
 
 #[test]
-fn what_cannot_be_read_is_not_taken_for_empty() {
+fn read_error_is_not_cached_as_empty() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4 << 10);
     assert_eq!(found_in_pages(&engine, Direction::Forward), (0, false));
@@ -283,7 +284,7 @@ enum Change {
 
 #[derive(Clone, Debug)]
 struct Scan {
-    /// Counted from the newest snapshot.
+    /// Snapshot index, counting back from the newest.
     snapshot: usize,
     space: Space,
     range: (Bound<Vec<u8>>, Bound<Vec<u8>>),
@@ -296,13 +297,13 @@ enum Step {
     Write(Vec<(Space, Change)>),
     Snapshot,
     Scan(Scan),
-    /// All of an id, twice.
+    /// Scans all keys of one id twice.
     ScanId(Space, u32),
-    /// In a snapshot that is counted from the newest one, so often that pages are made for them.
+    /// Looks up keys often enough to create pages, in the n-th newest snapshot.
     LookUp(usize, Space, Vec<Vec<u8>>),
 }
 
-/// Mostly those of few ids, and some that are shorter than an id.
+/// Generates keys under a few ids, and occasionally keys shorter than an id.
 fn any_key() -> impl Strategy<Value = Vec<u8>> {
     let rest = vec(prop_oneof![Just(0_u8), Just(1), Just(0x80), Just(0xff)], 0..3);
     prop_oneof![
@@ -376,7 +377,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn reads_show_what_they_would_without_pages(
+    fn cached_reads_match_uncached_engine(
         steps in vec(any_step(), 1..60), page_bytes in 40_usize..300,
     ) {
         let directory = tempfile::tempdir().unwrap();
@@ -423,17 +424,17 @@ proptest! {
     }
 }
 
-/// The steps of two writes together.
+/// Total number of steps of two interleaved writes.
 const STEPS: usize = 6;
-/// So many places there are before, between and behind them.
+/// Number of interleaving points before, between and after the write steps.
 const PLACES: usize = STEPS + 1;
 
-/// Two writes, step by step as `Store::write` does them, in one of the orders in which their steps may follow.
+/// Executes the steps of `Store::write` for two writes in a chosen interleaving.
 struct SteppedWrites<'e> {
     store: &'e Store,
-    /// Each with the number of its steps that are done.
+    /// Each write with its number of completed steps.
     writes: [(Batch, PagedWrite, usize); 2],
-    /// A bit for each step says whose it is.
+    /// One bit per step, selecting the write that performs it.
     order: u32,
     done: usize,
 }
@@ -457,7 +458,7 @@ impl SteppedWrites<'_> {
     }
 }
 
-/// Writes these rows of an id, all with the same value.
+/// Returns a batch that sets the given rows of an id to `value`.
 fn rows_with(value: u32, id: u32, rows: &[u32]) -> Batch {
     let mut batch = Batch::new();
     for row in rows {
@@ -466,7 +467,7 @@ fn rows_with(value: u32, id: u32, rows: &[u32]) -> Batch {
     batch
 }
 
-/// Nobody looks for all of a space in pages.
+/// Compares a cached scan with an unbounded scan, which always bypasses the cache.
 fn check_against_store(reader: &dyn Read) {
     let (from, to) = (key(IDS[0], &[]), key(IDS[0] + 1, &[]));
     let scan = |range| scanned(reader, ROWS, range, Direction::Forward, usize::MAX);
@@ -475,8 +476,8 @@ fn check_against_store(reader: &dyn Read) {
     assert_eq!(scan(KeyRange::between(&from, &to)), stored);
 }
 
-/// Scans while writes go on: they are at the first place when the snapshot is taken, at the second one when the scan
-/// looks for pages, and at the third one when what it has passed becomes a page.
+/// Runs a scan interleaved with writes. The three positions give the writes' progress when the
+/// snapshot is taken, when the scan searches for pages, and when its page is admitted.
 fn scan_beside(
     engine: &RocksEngine,
     mut writes: SteppedWrites<'_>,
@@ -500,7 +501,7 @@ fn scan_beside(
 }
 
 #[test]
-fn no_order_of_writes_and_scans_leaves_an_old_page() {
+fn no_interleaving_leaves_stale_page() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4 << 10);
     let mut value = 0;
@@ -510,7 +511,7 @@ fn no_order_of_writes_and_scans_leaves_an_old_page() {
             if !places.is_sorted() {
                 continue;
             }
-            // Writes are remembered where there is a page, be it of other keys.
+            // Writes are tracked if the area has any page, even for another id.
             for has_page in [false, true] {
                 value += 1;
                 for id in [IDS[0], IDS[1]] {
@@ -533,10 +534,10 @@ fn no_order_of_writes_and_scans_leaves_an_old_page() {
     assert!(engine.store.pages.bytes() > 0);
 }
 
-/// Each write gives two rows that lie far from each other the same new number, so that a page that is older than its
-/// reader, or than its neighbour, shows.
+/// Each write sets two distant rows to the same new value, which exposes a page that is stale
+/// relative to its reader or to another page.
 #[test]
-fn who_reads_beside_writers_sees_no_old_page_and_no_torn_state() {
+fn concurrent_readers_see_no_stale_or_torn_state() {
     const ROWS_OF_EACH: u32 = 32;
     const WRITERS: u32 = 2;
     const WRITES: u64 = 2000;
@@ -555,7 +556,7 @@ fn who_reads_beside_writers_sees_no_old_page_and_no_torn_state() {
             }
             engine.write(&batch, Durability::Unsynced).unwrap();
             written[place as usize].store(number, Ordering::SeqCst);
-            // Now and then there is quiet for a whole scan, in which pages come about.
+            // Periodically pause for a full scan, so that pages get created.
             let seen = scans.load(Ordering::SeqCst);
             while number.is_multiple_of(8)
                 && scans.load(Ordering::SeqCst) < seen + 2
@@ -580,7 +581,7 @@ fn who_reads_beside_writers_sees_no_old_page_and_no_torn_state() {
             }
             let is_sound =
                 halves[0] == halves[1] && halves[0].iter().zip(&least).all(|(seen, is)| seen >= is);
-            // Told to the writers first, who would wait for the next scan.
+            // Signal the writers before panicking, or they would wait forever for the next scan.
             failed.fetch_or(!is_sound, Ordering::SeqCst);
             assert!(is_sound, "{halves:?}, at least {least:?}");
             scans.fetch_add(1, Ordering::SeqCst);

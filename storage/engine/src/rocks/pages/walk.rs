@@ -1,4 +1,4 @@
-//! A scan that goes from page to page, and through the store where there is none.
+//! Snapshot scans that read cached pages and fall back to RocksDB for the gaps between them.
 
 use super::PageCache;
 use super::area::{PageArea, PageFound};
@@ -7,23 +7,22 @@ use crate::rocks::read::successor;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange};
 use std::ops::{Bound, ControlFlow};
 
-/// Reads a range from the store as a snapshot has it.
+/// Callback that scans a range of the RocksDB snapshot, bypassing the scan cache.
 pub(in super::super) type ReadGap<'r> =
     dyn Fn(KeyRange<'_>, &mut EntryVisitor<'_>) -> EngineResult<()> + 'r;
 
-/// A scan of a snapshot within one area.
+/// A snapshot scan within one scan cache area.
 pub(in super::super) struct PageWalk<'p> {
     pub(super) cache: &'p PageCache,
     pub(super) area: &'p PageArea,
-    /// The sequence number of the snapshot.
     pub(super) snapshot: u64,
-    /// The first key of the range, and the first one behind it.
+    /// The scanned range is `[from, to)`.
     pub(super) from: Vec<u8>,
     pub(super) to: Vec<u8>,
 }
 
 impl PageWalk<'_> {
-    /// Shows all entries until the visitor breaks. No lock is held meanwhile.
+    /// Visits entries until the visitor breaks. No lock is held while the visitor runs.
     pub(in super::super) fn run(
         self,
         direction: Direction,
@@ -67,7 +66,7 @@ impl PageWalk<'_> {
         Ok(())
     }
 
-    /// Uses pages and makes none.
+    /// Backward scans use cached pages but do not create any.
     fn backward(self, visit: &mut EntryVisitor<'_>, read: &ReadGap<'_>) -> EngineResult<()> {
         let PageWalk { area, snapshot, from, to: mut at, .. } = self;
         while from < at {
@@ -96,7 +95,7 @@ impl PageWalk<'_> {
     }
 }
 
-/// A range as its first key and the first one behind it, if both have one.
+/// Converts a range to half-open form `[from, to)`. Returns `None` if either end is unbounded.
 pub(super) fn ends(range: KeyRange<'_>) -> Option<(Vec<u8>, Vec<u8>)> {
     let from = match range.lower {
         Bound::Included(key) => key.to_vec(),

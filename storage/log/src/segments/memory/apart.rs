@@ -1,4 +1,4 @@
-//! The file that stands apart from the log's.
+//! The in-memory acknowledgement file used for crash simulation.
 
 use super::next;
 use crate::segments::SegmentFile;
@@ -6,11 +6,11 @@ use crate::segments::format::ALIGN;
 use parking_lot::Mutex;
 use std::io;
 
-/// Writes of which a power cut may bring one back.
+/// Maximum number of unsynced writes that a simulated power failure can roll back.
 const SAID_MAX: usize = 8;
 
-/// A small file, and what a power cut may leave of it: what it said last and at the last sync, and
-/// everything in between.
+/// A small file with its version history since the last sync. A simulated power failure restores
+/// any one of these versions.
 #[derive(Default)]
 pub(super) struct FileApart(Mutex<Vec<Vec<u8>>>);
 
@@ -46,7 +46,7 @@ impl SegmentFile for FileApart {
     fn write_at(&self, _: u64, bytes: &[u8]) -> io::Result<()> {
         let mut said = self.0.lock();
         if said.len() > SAID_MAX {
-            // As if that had got to the disk by itself.
+            // Simulate background writeback by dropping the oldest version.
             said.remove(0);
         }
         said.push(bytes.to_vec());

@@ -1,6 +1,6 @@
-//! What disks do to files that were synced, for tests.
+//! Simulates corruption of synced log segments and restoration of old copies, for tests.
 //!
-//! Owns the kinds of damage, and copies that come back. What stands apart from the log is spared.
+//! The acknowledgement file is never corrupted.
 
 use super::{Content, MemoryFile, MemorySegments, Names, next};
 use parking_lot::Mutex;
@@ -10,23 +10,23 @@ use std::sync::atomic::Ordering;
 
 const SECTOR: usize = 512;
 
-/// What becomes of the files of a log.
+/// A kind of corruption to inflict on a log's segment files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileDamage {
-    /// The newest file that was written to is gone.
+    /// The newest written segment is deleted.
     NewestGone,
-    /// There is nothing in it.
+    /// The newest written segment is truncated to zero length.
     NewestEmpty,
-    /// The sector that was written last is zeros.
+    /// The last written sector is zeroed.
     LastSectorZero,
-    /// No file is left.
+    /// All written segments are deleted.
     AllGone,
-    /// One bit of what was written is another one; the number says which.
+    /// One bit of written data is flipped, chosen by the seed.
     BitFlipped(u64),
 }
 
 impl MemorySegments {
-    /// Damages the files of a log that is not open.
+    /// Corrupts the files of a closed log.
     pub fn damage(&self, damage: FileDamage) {
         let Some(&(newest, end)) = self.written().last() else { return };
         match damage {
@@ -54,7 +54,7 @@ impl MemorySegments {
         }
     }
 
-    /// The files that were written to, oldest first, and where what was written ends.
+    /// Returns the number and end offset of each written segment, oldest first.
     fn written(&self) -> Vec<(u64, usize)> {
         let contents = self.contents().into_iter();
         let ends = contents.map(|(number, content)| {
@@ -65,7 +65,7 @@ impl MemorySegments {
 }
 
 impl MemorySegments {
-    /// The same bytes, apart from these.
+    /// Returns an independent copy of all files, marked as a copy.
     #[must_use]
     pub fn copy(&self) -> MemorySegments {
         let copy = MemorySegments::default();
@@ -75,7 +75,8 @@ impl MemorySegments {
         copy
     }
 
-    /// The files of the log are what they were when they were copied. What stands apart is not.
+    /// Replaces the segment files with those of `older`, leaving the acknowledgement file
+    /// unchanged.
     pub fn come_back(&self, older: &MemorySegments) {
         let names = older.names.lock();
         let copied = names.files.iter().map(|(number, file)| {
@@ -91,7 +92,7 @@ impl MemorySegments {
         self.names.lock().files.remove(&number);
     }
 
-    /// Every file's number and bytes, but of those that are only prepared.
+    /// Returns the number and contents of each segment, except preallocated ones.
     pub(crate) fn contents(&self) -> Vec<(u64, Vec<u8>)> {
         let names = self.names.lock();
         let contents =

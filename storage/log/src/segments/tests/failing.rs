@@ -1,4 +1,5 @@
-//! Files that fail: nothing acknowledged is lost, nothing refused comes back after a reopening.
+//! I/O failure tests: acknowledged appends are never lost, and failed ones never reappear after
+//! `reopen`.
 
 use super::{LogModel, MemorySegments, entry, hard_state, open};
 use crate::{LogError, LogIndex, LogStore, SegmentFiles};
@@ -6,7 +7,7 @@ use proptest::prelude::*;
 use std::sync::Arc;
 
 #[test]
-fn every_call_may_fail_and_the_log_goes_on_behind_what_it_acknowledged() {
+fn log_recovers_from_failure_of_any_call() {
     for calls in 0..60 {
         let files = Arc::new(MemorySegments::default());
         let log = open(&files).unwrap();
@@ -36,7 +37,7 @@ fn every_call_may_fail_and_the_log_goes_on_behind_what_it_acknowledged() {
 }
 
 #[test]
-fn a_reopening_that_fails_can_be_tried_again() {
+fn failed_reopen_can_be_retried() {
     for calls in 0..6 {
         let files = Arc::new(MemorySegments::default());
         let log = open(&files).unwrap();
@@ -58,7 +59,7 @@ fn a_reopening_that_fails_can_be_tried_again() {
 }
 
 #[test]
-fn what_a_failed_sync_left_in_the_cache_is_not_taken_for_durable() {
+fn recovery_persists_data_after_failed_fsync() {
     for size in [40, 300, 3_000] {
         for calls in 1..4 {
             let files = Arc::new(MemorySegments::default());
@@ -68,7 +69,8 @@ fn what_a_failed_sync_left_in_the_cache_is_not_taken_for_durable() {
             let failed = log.append(&[entry(2, 1, size)], Some(hard_state(2, 1)));
             files.fail_after(u64::MAX);
             drop(log);
-            // The process ends, and the next one finds what the cache holds: others may be told.
+            // After a process restart, recovery sees the page cache contents and may report them to
+            // peers.
             let log = open(&files).unwrap();
             let told = LogModel::of(&log);
             assert!(failed.is_err() || told.last() == LogIndex(2));
@@ -81,12 +83,12 @@ fn what_a_failed_sync_left_in_the_cache_is_not_taken_for_durable() {
 }
 
 #[test]
-fn a_segment_that_was_given_up_does_not_come_back_over_what_was_written_since() {
+fn abandoned_segment_does_not_reappear() {
     for calls in 0..4 {
         let files = Arc::new(MemorySegments::default());
         let log = open(&files).unwrap();
         log.append(&[entry(1, 1, 2_000)], None).unwrap();
-        // Needs the next segment, and fails there.
+        // This append needs a new segment and fails while writing it.
         files.fail_after(calls);
         let _ = log.append(&[entry(2, 1, 3_000)], None);
         drop(log);
@@ -103,7 +105,7 @@ fn a_segment_that_was_given_up_does_not_come_back_over_what_was_written_since() 
 }
 
 #[test]
-fn entries_stay_readable_while_the_log_cannot_be_cut_back() {
+fn entries_stay_readable_while_truncation_fails() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     let entries: Vec<_> = (1..=5).map(|index| entry(index, 1, 100)).collect();
@@ -121,7 +123,7 @@ fn entries_stay_readable_while_the_log_cannot_be_cut_back() {
 }
 
 #[test]
-fn room_that_came_back_is_found_by_the_first_who_needs_it() {
+fn append_succeeds_once_space_is_freed() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     files.be_full(true);
@@ -133,12 +135,12 @@ fn room_that_came_back_is_found_by_the_first_who_needs_it() {
             Err(error) => break error,
         }
         index += 1;
-        assert!(index < 40, "the disk is full");
+        assert!(index < 40, "appends must eventually fail on a full disk");
     };
     assert!(matches!(refused, LogError::NoSpace(_)), "{refused}");
     log.reopen(LogIndex(index - 1)).unwrap();
     assert_eq!(log.read(1..=99, usize::MAX).unwrap(), kept);
-    // What fits into what is there is written even so.
+    // An append that fits into the current segment still succeeds.
     let small = entry(index, 2, 1);
     log.append(std::slice::from_ref(&small), None).unwrap();
     kept.push(small);
@@ -150,7 +152,7 @@ fn room_that_came_back_is_found_by_the_first_who_needs_it() {
 }
 
 #[test]
-fn what_is_too_great_for_a_full_disk_leaves_the_prepared_file_to_others() {
+fn failed_oversized_append_keeps_preallocated_file() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     while files.list().unwrap().len() < 2 {
@@ -160,7 +162,7 @@ fn what_is_too_great_for_a_full_disk_leaves_the_prepared_file_to_others() {
     let refused = log.append(&[entry(1, 1, 20_000)], None);
     assert!(matches!(refused, Err(LogError::NoSpace(_))), "{refused:?}");
     log.reopen(LogIndex(0)).unwrap();
-    // More than is left of the first one.
+    // Write more than fits into the first segment.
     for index in 1..=5 {
         log.append(&[entry(index, 1, 600)], None).unwrap();
     }
@@ -169,9 +171,9 @@ fn what_is_too_great_for_a_full_disk_leaves_the_prepared_file_to_others() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..Default::default() })]
 
-    /// An append that was cut off in the middle is there as a whole or not at all.
+    /// A torn append is atomic: it is recovered entirely or not at all.
     #[test]
-    fn a_torn_append_is_the_end_of_the_log(
+    fn torn_append_ends_log(
         before in 0..6_u64,
         sizes in prop::collection::vec(0..3_000_usize, 1..4),
         zeros in any::<bool>(),
@@ -191,7 +193,7 @@ proptest! {
             }
             torn.push(entry);
         }
-        // The write succeeds and its sync does not; with a new segment there are two writes.
+        // The write succeeds and the sync fails. With a new segment, the second write fails.
         files.fail_after(1);
         let failed = log.append(&torn, Some(hard_state(2, 0)));
         let mut new = old.clone();
@@ -201,7 +203,7 @@ proptest! {
         let log = open(&cut).unwrap();
         let found = LogModel::of(&log);
         prop_assert!(found == old || found == new, "{found:?} is neither {old:?} nor {new:?}");
-        // What is left of it does not come up again.
+        // The remains of the torn append must not reappear.
         let next = entry(found.last().0 + 1, 3, 10);
         log.append(std::slice::from_ref(&next), None).unwrap();
         let mut expected = found.clone();

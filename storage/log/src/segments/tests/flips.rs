@@ -1,4 +1,4 @@
-//! Bytes that change by themselves: it is noticed, or they are none of the log's.
+//! Bit rot tests: any corruption is either detected or does not affect the log's contents.
 
 use super::{LogModel, MemorySegments, entry, hard_state, open};
 use crate::{LogError, LogStore};
@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 const SECTOR: usize = 512;
 
-/// A log whose entries end in zeros, and hold whole sectors of them, some with a single bit; the
-/// newest segment also has so many small ones.
+/// Builds a log whose payloads contain all-zero and nearly zero sectors, followed by `small` short
+/// entries.
 fn filled(small: u64) -> (Arc<MemorySegments>, LogModel) {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
@@ -26,7 +26,7 @@ fn filled(small: u64) -> (Arc<MemorySegments>, LogModel) {
     (files, model)
 }
 
-/// Opens and reads everything: the same as before, or an error.
+/// Returns true if opening or reading the log fails. Otherwise asserts that it matches the model.
 fn is_refused(files: MemorySegments, model: &LogModel, what: &str) -> bool {
     let Ok(log) = open(&Arc::new(files)) else { return true };
     let Ok(read) = log.read(log.first_index().0..=u64::MAX, usize::MAX) else { return true };
@@ -36,7 +36,7 @@ fn is_refused(files: MemorySegments, model: &LogModel, what: &str) -> bool {
 }
 
 #[test]
-fn no_flipped_bit_changes_what_the_log_says() {
+fn bit_flip_never_changes_log_contents() {
     let (files, model) = filled(5);
     for (number, content) in files.contents() {
         for offset in (0..content.len()).step_by(5) {
@@ -48,7 +48,7 @@ fn no_flipped_bit_changes_what_the_log_says() {
 }
 
 #[test]
-fn the_last_append_is_not_given_up_because_any_bit_of_it_flipped() {
+fn bit_flip_is_not_mistaken_for_torn_write() {
     let (files, model) = filled(0);
     let (number, content) = files.contents().pop().unwrap();
     let end = content.iter().rposition(|byte| *byte != 0).unwrap();
@@ -59,14 +59,14 @@ fn the_last_append_is_not_given_up_because_any_bit_of_it_flipped() {
             is_refused(copy, &model, &format!("bit {bit} of byte {offset}"));
         }
     }
-    // Not of what fills the frame up.
+    // Corrupt the frame body rather than its padding.
     files.change(number, end - 128, |byte| *byte ^= 4);
     let Err(LogError::Corruption(told)) = open(&files) else { panic!("opened") };
-    assert!(told.contains(&format!("{number:016}.segment")), "the file is not named: {told}");
+    assert!(told.contains(&format!("{number:016}.segment")), "the error must name the file: {told}");
 }
 
 #[test]
-fn a_sector_that_lost_its_content_is_not_the_end_while_something_follows() {
+fn zeroed_sector_before_last_frame_is_corruption() {
     let (files, model) = filled(5);
     let mut last = 0;
     for (number, content) in files.contents() {
@@ -77,7 +77,7 @@ fn a_sector_that_lost_its_content_is_not_the_end_while_something_follows() {
             }
             let copy = files.copy();
             copy.change_all(number, |content| content[range.clone()].fill(0));
-            // Of the last frame alone nobody can say whether it was acknowledged.
+            // Only in the last frame is a zeroed sector indistinguishable from a torn write.
             let read = open(&Arc::new(copy)).and_then(|log| log.read(1..=u64::MAX, usize::MAX));
             match read {
                 Ok(read) => {
@@ -93,7 +93,7 @@ fn a_sector_that_lost_its_content_is_not_the_end_while_something_follows() {
 }
 
 #[test]
-fn a_file_that_was_cut_short_is_not_the_end() {
+fn truncated_segment_is_corruption() {
     let (files, _) = filled(5);
     for (number, content) in files.contents() {
         for bytes in (SECTOR..content.len()).step_by(128) {

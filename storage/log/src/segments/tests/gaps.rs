@@ -1,4 +1,4 @@
-//! Logs that lost what they had acknowledged: they know it, and how far they had been.
+//! Tests that a log detects the loss of acknowledged entries and reports the gap.
 
 use super::{MemorySegments, entry, hard_state, open};
 use crate::segments::FileDamage;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 const LAST: u64 = 40;
 const NODE: u64 = 77;
 
-/// A closed log over several segments, whose last append was a vote.
+/// Builds a closed multi-segment log whose last append recorded a vote.
 fn filled() -> Arc<MemorySegments> {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
@@ -24,7 +24,8 @@ fn voted() -> HardState {
     HardState { term: Term(9), vote: 5, commit: LogIndex(LAST - 1) }
 }
 
-/// It has lost something, has kept its promises, and is whole again when it has what was missing.
+/// Asserts that the log reports its gap, retains term, vote and node id, and closes the gap once
+/// the entries are restored.
 fn is_aware_of_it(files: &Arc<MemorySegments>, what: &str) {
     for start in 0..2 {
         let log = open(files).unwrap();
@@ -46,7 +47,7 @@ fn is_aware_of_it(files: &Arc<MemorySegments>, what: &str) {
 }
 
 #[test]
-fn whatever_damage_takes_from_the_end_of_a_log_is_known_to_be_missing() {
+fn lost_tail_is_reported_as_gap() {
     let kinds = [
         FileDamage::NewestGone,
         FileDamage::NewestEmpty,
@@ -61,7 +62,7 @@ fn whatever_damage_takes_from_the_end_of_a_log_is_known_to_be_missing() {
 }
 
 #[test]
-fn an_older_copy_of_a_log_knows_that_it_is_one() {
+fn restored_old_copy_is_reported_as_gap() {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();
     log.set_identity(NODE).unwrap();
@@ -77,7 +78,7 @@ fn an_older_copy_of_a_log_knows_that_it_is_one() {
 }
 
 #[test]
-fn what_a_later_leader_puts_in_its_place_ends_a_gap_too() {
+fn entry_of_later_term_closes_gap() {
     let files = filled();
     files.damage(FileDamage::NewestGone);
     let log = open(&files).unwrap();
@@ -88,19 +89,19 @@ fn what_a_later_leader_puts_in_its_place_ends_a_gap_too() {
 }
 
 #[test]
-fn a_note_that_is_gone_leaves_it_open_how_far_the_log_went() {
+fn missing_ack_file_gives_unknown_gap() {
     let (files, apart) = (filled(), MemorySegments::default());
     apart.come_back(&files);
     let log = open(&Arc::new(apart)).unwrap();
     assert_eq!(log.gap(), Some(Gap::UNKNOWN));
     log.append(&[entry(LAST + 1, 99, 10)], None).unwrap();
-    assert_eq!(log.gap(), Some(Gap::UNKNOWN), "no entry tells");
+    assert_eq!(log.gap(), Some(Gap::UNKNOWN), "no entry may close an unknown gap");
     log.set_gap(None).unwrap();
     assert_eq!(log.gap(), None);
 }
 
 #[test]
-fn another_nodes_log_is_damage() {
+fn log_of_other_node_is_corruption() {
     let (files, other) = (filled(), Arc::new(MemorySegments::default()));
     open(&other).unwrap().set_identity(NODE + 1).unwrap();
     files.come_back(&other);
@@ -108,7 +109,7 @@ fn another_nodes_log_is_damage() {
 }
 
 #[test]
-fn what_was_given_up_on_purpose_is_not_missing() {
+fn deliberate_reset_leaves_no_gap() {
     let files = filled();
     let log = open(&files).unwrap();
     log.append(&[], Some(HardState { commit: LogIndex::ZERO, ..voted() })).unwrap();
@@ -120,7 +121,7 @@ fn what_was_given_up_on_purpose_is_not_missing() {
 }
 
 #[test]
-fn a_damaged_log_whose_entries_others_have_is_begun_again() {
+fn corrupt_member_log_is_quarantined() {
     let files = filled();
     let shared = Arc::clone(&files) as Arc<dyn SegmentFiles>;
     let newest = files.contents().pop().unwrap().0;
@@ -130,5 +131,5 @@ fn a_damaged_log_whose_entries_others_have_is_begun_again() {
     assert!(damage.is_some());
     assert_eq!(log.last_index(), LogIndex::ZERO);
     drop(log);
-    is_aware_of_it(&files, "begun again");
+    is_aware_of_it(&files, "after quarantine");
 }

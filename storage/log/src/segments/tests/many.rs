@@ -1,4 +1,4 @@
-//! Logs of very many segments: what is opened, and what is read, does not grow with them.
+//! Tests that open files and I/O stay bounded for logs with many segments.
 
 use super::watched::WatchedFiles;
 use super::{MemorySegments, SMALL, entry, hard_state};
@@ -7,14 +7,14 @@ use crate::{DiskFiles, Entry, LogError, LogIndex, LogStore, SegmentFiles, Segmen
 use std::path::Path;
 use std::sync::Arc;
 
-/// The newest segment, and the one that will follow it.
+/// The active segment and the preallocated one.
 const ALWAYS_OPEN: usize = 2;
 
 fn entries(count: u64) -> Vec<Entry> {
     (1..=count).map(|index| entry(index, 1, 1_500)).collect()
 }
 
-/// A log of two entries in each segment, opened again, and its files.
+/// Builds and reopens a log with two entries per segment.
 fn long(count: u64) -> (Arc<MemorySegments>, Arc<WatchedFiles>, SegmentLog) {
     let files = Arc::new(MemorySegments::default());
     let log = super::open(&files).unwrap();
@@ -24,7 +24,7 @@ fn long(count: u64) -> (Arc<MemorySegments>, Arc<WatchedFiles>, SegmentLog) {
     drop(log);
     let watched = Arc::new(WatchedFiles::default());
     let log = SegmentLog::open(watched.over(&files), SMALL).unwrap();
-    // Until the next file is prepared.
+    // Wait until the next segment is preallocated.
     while watched.open_now() < ALWAYS_OPEN {
         std::thread::yield_now();
     }
@@ -32,7 +32,7 @@ fn long(count: u64) -> (Arc<MemorySegments>, Arc<WatchedFiles>, SegmentLog) {
     (files, watched, log)
 }
 
-/// Descriptors of this process for files in a directory.
+/// Counts this process's open file descriptors under `directory`.
 fn descriptors(directory: &Path) -> usize {
     let links = std::fs::read_dir("/proc/self/fd").unwrap();
     let opened = links.filter_map(|link| std::fs::read_link(link.ok()?.path()).ok());
@@ -40,7 +40,7 @@ fn descriptors(directory: &Path) -> usize {
 }
 
 #[test]
-fn two_hundred_segments_on_disk_take_a_few_descriptors() {
+fn many_segments_use_few_descriptors() {
     let directory = tempfile::tempdir().unwrap();
     let open = || {
         let files = DiskFiles::open(&directory.path().join("log")).unwrap();
@@ -52,24 +52,24 @@ fn two_hundred_segments_on_disk_take_a_few_descriptors() {
         log.append(&[entry], None).unwrap();
     }
     let open_now = descriptors(&directory.path().join("log"));
-    assert!(open_now <= most, "{open_now} while they are written");
+    assert!(open_now <= most, "{open_now} descriptors open while writing");
     drop(log);
     let log = open();
-    assert!(descriptors(&directory.path().join("log")) <= ALWAYS_OPEN + 1, "when it is opened");
+    assert!(descriptors(&directory.path().join("log")) <= ALWAYS_OPEN + 1, "too many descriptors after opening");
     assert!(log.read(1..=400, usize::MAX).unwrap() == entries(400));
     let open_now = descriptors(&directory.path().join("log"));
-    assert!((OPEN_MAX..=most).contains(&open_now), "{open_now} when all was read");
+    assert!((OPEN_MAX..=most).contains(&open_now), "{open_now} descriptors open after reading");
 }
 
 #[test]
-fn where_no_descriptors_are_left_reading_fails_and_writing_does_not() {
+fn descriptor_exhaustion_fails_reads_not_writes() {
     let (_files, watched, log) = long(40);
     watched.allow(watched.open_now());
     let told = log.read(3..=3, 1).unwrap_err();
     assert!(matches!(&told, LogError::Io(told) if told.contains("0000000000000002")), "{told}");
     assert!(log.term(LogIndex(3)).is_err());
     assert!(log.first_since(Timestamp::new(3, 0)).is_err());
-    // The newest segment, and the one after it.
+    // These appends use the active and the preallocated segment.
     for index in 41..=42 {
         log.append(&[entry(index, 1, 1_500)], None).unwrap();
     }
@@ -80,7 +80,7 @@ fn where_no_descriptors_are_left_reading_fails_and_writing_does_not() {
 }
 
 #[test]
-fn descriptors_that_nothing_needs_are_given_up_for_one_that_is_read() {
+fn cached_handles_are_closed_when_descriptors_run_out() {
     let (_files, watched, log) = long(40);
     log.read(1..=20, usize::MAX).unwrap();
     assert_eq!(watched.open_now(), ALWAYS_OPEN + OPEN_MAX);
@@ -89,7 +89,7 @@ fn descriptors_that_nothing_needs_are_given_up_for_one_that_is_read() {
 }
 
 #[test]
-fn a_segment_for_which_there_is_no_descriptor_is_begun_when_there_is_one() {
+fn rollover_resumes_when_descriptors_are_available() {
     let (_files, watched, log) = long(4);
     watched.allow(1);
     let mut index = 4;
@@ -98,9 +98,9 @@ fn a_segment_for_which_there_is_no_descriptor_is_begun_when_there_is_one() {
             Ok(()) => index += 1,
             Err(error) => break error,
         }
-        assert!(index < 20, "no file can be opened");
+        assert!(index < 20, "appends must eventually fail without descriptors");
     };
-    // As a disk without space, and not as one that is broken.
+    // Descriptor exhaustion is reported as a full disk, not as an I/O error.
     assert!(matches!(refused, LogError::NoSpace(_)), "{refused}");
     watched.allow(0);
     log.reopen(LogIndex(index)).unwrap();
@@ -111,19 +111,19 @@ fn a_segment_for_which_there_is_no_descriptor_is_begun_when_there_is_one() {
 }
 
 #[test]
-fn forgetting_reads_nothing_of_what_it_forgets() {
+fn purge_reads_no_segments() {
     let (files, watched, log) = long(100);
     log.compact(LogIndex(60)).unwrap();
     assert_eq!(watched.take_counts(), (0, 0));
-    assert_eq!(log.first_index(), LogIndex(61), "the end of a segment");
+    assert_eq!(log.first_index(), LogIndex(61), "a purge to a segment boundary is exact");
     log.compact(LogIndex(71)).unwrap();
     assert_eq!(watched.take_counts(), (0, 0));
-    assert_eq!(log.first_index(), LogIndex(71), "the end of the segment before");
+    assert_eq!(log.first_index(), LogIndex(71), "a purge inside a segment rounds down to the previous boundary");
     log.compact(LogIndex(71)).unwrap();
     log.compact(LogIndex(50)).unwrap();
     assert_eq!(log.first_index(), LogIndex(71));
     log.compact(LogIndex(99)).unwrap();
-    assert_eq!(log.first_index(), LogIndex(100), "what is known anyway");
+    assert_eq!(log.first_index(), LogIndex(100), "a purge inside an indexed segment is exact");
     assert!(log.compact(LogIndex(101)).is_err());
     drop(log);
     let log = super::open(&files).unwrap();
@@ -132,7 +132,7 @@ fn forgetting_reads_nothing_of_what_it_forgets() {
 }
 
 #[test]
-fn damage_in_an_old_segment_does_not_keep_the_log_from_forgetting_it() {
+fn corrupt_old_segment_can_be_purged() {
     let (files, _watched, log) = long(100);
     files.change(3, 1_000, |byte| *byte ^= 1);
     assert!(matches!(log.read(5..=5, 1), Err(LogError::Corruption(_))));
@@ -148,13 +148,13 @@ fn damage_in_an_old_segment_does_not_keep_the_log_from_forgetting_it() {
 }
 
 #[test]
-fn the_place_of_a_time_is_found_in_one_segment() {
+fn timestamp_search_opens_one_segment() {
     let (files, watched, log) = long(100);
     assert_eq!(log.first_since_about(Timestamp::new(70, 0)).unwrap(), LogIndex(69));
     assert_eq!(watched.take_counts(), (0, 0));
     assert_eq!(log.first_since(Timestamp::new(70, 0)).unwrap(), LogIndex(70));
     assert_eq!(watched.take_counts().0, 1);
-    // Also where there was none but the newest segment to know it from.
+    // The same must hold after a reopen, when only the newest segment was scanned.
     drop(log);
     let log = super::open(&files).unwrap();
     for index in 101..=110 {
@@ -171,13 +171,13 @@ fn the_place_of_a_time_is_found_in_one_segment() {
 }
 
 #[test]
-fn a_reader_whose_segment_is_forgotten_meanwhile_is_told_so() {
+fn read_racing_with_purge_returns_compacted() {
     for is_known in [false, true] {
         let (files, watched, log) = long(100);
         let log = Arc::new(log);
         if is_known {
             log.read(20..=20, 1).unwrap();
-            // It is known where the entry is, and the file is no longer open.
+            // Keep the segment's index cached, but close its file.
             log.opened.forget_before(0);
             log.opened.forget_before(u64::MAX);
             log.opened.forget_before(0);
@@ -196,9 +196,9 @@ fn a_reader_whose_segment_is_forgotten_meanwhile_is_told_so() {
 }
 
 #[test]
-fn what_is_older_than_a_time_ends_with_the_log_though_the_newest_segment_is_empty() {
+fn timestamp_search_handles_empty_active_segment() {
     let (_files, _watched, log) = long(10);
-    // Begins a segment.
+    // Truncation starts a new, empty segment.
     log.reopen(LogIndex(9)).unwrap();
     assert_eq!(log.first_since(Timestamp::new(1_000, 0)).unwrap(), LogIndex(10));
     assert_eq!(log.first_since_about(Timestamp::new(1_000, 0)).unwrap(), LogIndex(10));

@@ -1,17 +1,17 @@
-//! Power cuts, ends of the process and failing disks in any order, again and again over one log.
+//! Randomised test of repeated power failures, process crashes and I/O errors on one log.
 
 use super::{LogModel, MemorySegments, entry, hard_state, open};
 use crate::segments::memory::next;
 use crate::{LogIndex, LogStore, SegmentLog};
 use std::sync::Arc;
 
-/// Lives of the log in one run.
+/// Number of restarts per run.
 const LIVES: usize = 40;
 
 struct Run {
     random: u64,
     files: Arc<MemorySegments>,
-    /// What the log may be found to be: the last is what it was told to be.
+    /// The states that recovery may find. The last is the acknowledged one.
     possible: Vec<LogModel>,
     term: u64,
 }
@@ -25,7 +25,8 @@ impl Run {
         self.possible.last().cloned().unwrap_or_else(LogModel::empty)
     }
 
-    /// One append; `false` if it failed, after which it is there or not.
+    /// Performs a random append. Returns `false` if it failed, in which case it may or may not be
+    /// on disk.
     fn append(&mut self, log: &SegmentLog) -> bool {
         let told = self.told();
         let back = self.below(3);
@@ -48,7 +49,8 @@ impl Run {
         done
     }
 
-    /// After a failed append: what was before it, for good; or nobody knows yet.
+    /// Reopens the log after a failed change. Returns `false` if that fails too, leaving the state
+    /// uncertain.
     fn reopen(&mut self, log: &SegmentLog, keep_through: LogIndex) -> bool {
         let mut told = self.told();
         told.entries.retain(|entry| entry.index <= keep_through);
@@ -61,11 +63,11 @@ impl Run {
         true
     }
 
-    /// `false` if it failed and the log takes no more.
+    /// Purges a random prefix. Returns `false` if the log is left unusable.
     fn compact(&mut self, log: &SegmentLog) -> bool {
         let mut model = self.told();
         let wanted = LogIndex(self.below(model.hard_state.commit.0 + 1));
-        // As far as that is known without reading.
+        // The log purges only up to a position whose term is known without I/O.
         let through = log.state.read().known_up_to(wanted).0;
         assert!(through <= wanted);
         if log.compact(wanted).is_ok() {
@@ -79,7 +81,8 @@ impl Run {
         self.reopen(log, last)
     }
 
-    /// Opens what is left, which must be something that was possible, and goes on from there.
+    /// Recovers the log, checks that its state is a permitted one, and runs random operations until
+    /// the next crash.
     fn live(&mut self, life: usize) {
         let log = open(&self.files).unwrap();
         let found = LogModel::of(&log);
@@ -113,7 +116,7 @@ impl Run {
         }
         self.files.fail_after(u64::MAX);
         drop(log);
-        // The process ends, or with it the power.
+        // Simulate a power failure, or else only a process exit.
         if self.below(3) > 0 {
             let seed = next(&mut self.random);
             self.files = Arc::new(self.files.after_crash(seed));
@@ -122,7 +125,7 @@ impl Run {
 }
 
 #[test]
-fn no_order_of_power_cuts_and_failures_loses_or_brings_back_anything() {
+fn random_crashes_neither_lose_nor_resurrect_entries() {
     for seed in 0..40 {
         let files = Arc::new(MemorySegments::default());
         let mut run = Run { random: seed, files, possible: vec![LogModel::empty()], term: 0 };

@@ -1,4 +1,4 @@
-//! Files that tell what is done with them, and of which only so many can be open.
+//! A segment file wrapper for tests that counts opens and reads and limits open files.
 
 use super::MemorySegments;
 use crate::{FileInterceptor, InterceptedFiles, SegmentFile, SegmentFiles};
@@ -12,14 +12,14 @@ type Hook = Box<dyn FnOnce(u64) + Send>;
 #[derive(Default)]
 pub(super) struct WatchedFiles {
     counts: Counts,
-    /// Called before the next file is opened.
+    /// Hook called once, before the next file is opened.
     before_open: Mutex<Option<Hook>>,
 }
 
 #[derive(Default)]
 struct Counts {
     open: AtomicUsize,
-    /// So many may be open; no bound at zero.
+    /// Limit on open files; zero means unlimited.
     open_max: AtomicUsize,
     opened: AtomicUsize,
     reads: AtomicUsize,
@@ -30,7 +30,7 @@ impl WatchedFiles {
         Arc::new(InterceptedFiles::new(files.clone(), Arc::clone(self)))
     }
 
-    /// Files that are open now.
+    /// Returns the number of currently open files.
     pub(super) fn open_now(&self) -> usize {
         self.counts.open.load(Ordering::SeqCst)
     }
@@ -39,7 +39,7 @@ impl WatchedFiles {
         self.counts.open_max.store(open_max, Ordering::SeqCst);
     }
 
-    /// How often a file was opened, and how often one was read, since the last time.
+    /// Returns and resets the counts of opens and reads.
     pub(super) fn take_counts(&self) -> (usize, usize) {
         let take = |count: &AtomicUsize| count.swap(0, Ordering::SeqCst);
         (take(&self.counts.opened), take(&self.counts.reads))

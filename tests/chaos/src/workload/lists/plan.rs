@@ -1,7 +1,6 @@
-//! What a client does with lists, at once or in a transaction.
+//! Random plans of list operations, executed individually or in a transaction.
 //!
-//! Owns the statements, and writing down what comes of each. A write is written down before it is asked for, since it
-//! may take effect without an answer.
+//! A write is recorded before it is sent, since it may take effect without a reply.
 
 use super::{ListsWorkload, values_in};
 use crate::workload::transaction::{commit, unless_transient};
@@ -13,16 +12,16 @@ use mongodb::{ClientSession, Collection};
 use quire_check::ListAction;
 use std::time::Duration;
 
-/// Lists in use at one time.
+/// Number of lists in use at a time.
 const AT_ONCE: usize = 4;
 
-/// Statements of a transaction.
+/// Maximum number of statements in a transaction.
 const STEPS_MAX: usize = 4;
 
-/// How long a client thinks before its next statement, so that others come in between.
+/// Maximum pause between statements, which lets transactions interleave.
 const THINKING: Duration = Duration::from_millis(12);
 
-/// One of so many transactions is given up instead of committed, in percent.
+/// The percentage of transactions that are aborted instead of committed.
 const GIVEN_UP: usize = 10;
 
 pub(super) enum ListPlan {
@@ -30,12 +29,12 @@ pub(super) enum ListPlan {
     Transaction { steps: Vec<ListStep>, is_given_up: bool },
 }
 
-/// One statement.
+/// One statement of a plan.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ListStep {
     kind: StepKind,
     key: i64,
-    /// What is appended, if something is.
+    /// The value to append, if the statement writes.
     value: i64,
     thinking: Duration,
 }
@@ -43,13 +42,12 @@ pub(super) struct ListStep {
 #[derive(Clone, Copy, Debug)]
 enum StepKind {
     Read,
-    /// The same by whichever member, which no transaction can.
+    /// A read from any member, which is not possible in a transaction.
     ReadAnywhere,
     Append,
-    /// Appends, and hears what was there before.
+    /// Appends and returns the previous list.
     FindAndAppend,
-    /// Reads the list and writes a longer one over it, as programs do that change objects in memory. Nothing but a
-    /// transaction makes that safe.
+    /// A read-modify-write that replaces the document. It is safe only in a transaction.
     Rewrite,
 }
 
@@ -59,7 +57,7 @@ const ALONE: &[StepKind] =
 const IN_TRANSACTION: &[StepKind] =
     &[StepKind::Read, StepKind::Read, StepKind::Append, StepKind::FindAndAppend, StepKind::Rewrite];
 
-/// What was done, and what is known of it.
+/// The actions that a plan performed, and its outcome.
 pub(super) struct ListAttempt {
     pub(super) actions: Vec<ListAction>,
     pub(super) told: ClientKnowledge,
@@ -75,7 +73,7 @@ impl ListPlan {
         ListPlan::Transaction { steps, is_given_up: worker.random.chance(GIVEN_UP) }
     }
 
-    /// An append alone, and its value.
+    /// Returns a plan with a single append, and the appended value.
     pub(super) fn one_append(worker: &mut Worker) -> (ListPlan, i64) {
         let step = ListStep::any(worker, &[StepKind::Append]);
         (ListPlan::Alone(step), step.value)
@@ -86,7 +84,7 @@ impl ListPlan {
         worker: &mut Worker,
         session: &mut ClientSession,
     ) -> ListAttempt {
-        // Nothing takes effect that was not asked for.
+        // Until a write or commit is sent, nothing can take effect.
         let mut attempt = ListAttempt { actions: Vec::new(), told: ClientKnowledge::Refused };
         match self {
             ListPlan::Alone(step) => {
@@ -123,7 +121,7 @@ async fn transact(
     if is_given_up {
         return session.abort_transaction().await;
     }
-    // From here on it may take effect, whoever hears of it.
+    // From here on the commit may take effect, even without a reply.
     attempt.told = ClientKnowledge::Nothing;
     attempt.told = commit(session).await?;
     Ok(())
@@ -188,7 +186,7 @@ impl ListStep {
                 return Ok(());
             }
         };
-        // What was there before a write was also seen before it.
+        // The read observed the state before the write, so record it first.
         let found = found.as_ref().map(values_in).unwrap_or_default();
         done.insert(place, ListAction::Read { key, found });
         Ok(())

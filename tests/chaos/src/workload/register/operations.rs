@@ -1,7 +1,5 @@
-//! Everything that can be asked of one document.
-//!
-//! Owns the statements, each with the action that its answer proves and the one that may have happened
-//! when nobody answers.
+//! The register operations, each with the action that its reply proves and the action that may have
+//! occurred without a reply.
 
 use super::super::{Worker, unless_refused};
 use mongodb::Collection;
@@ -15,7 +13,7 @@ use std::time::Duration;
 
 const DUPLICATE_KEY: i32 = 11000;
 
-/// Where registers are, and by which field they are found.
+/// The collection that holds registers, and the field that identifies them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RegisterPlace {
     pub(super) collection: &'static str,
@@ -26,12 +24,12 @@ type Running = Pin<Box<dyn Future<Output = Result<RegisterAction>> + Send>>;
 
 pub(super) struct Asked {
     pub(super) name: &'static str,
-    /// What may have happened without an answer; a read that was not answered says nothing.
+    /// The action that may have occurred if there is no reply. `None` for a read.
     pub(super) unanswered: Option<RegisterAction>,
     pub(super) running: Running,
 }
 
-/// One document, and what to write into it.
+/// A register's document and the value to write to it.
 struct Target {
     collection: Collection<Document>,
     filter: Document,
@@ -39,7 +37,7 @@ struct Target {
 }
 
 impl Asked {
-    /// Any operation; a swap only where a value is expected.
+    /// Returns a random operation. Compare-and-swap is chosen only if there is an expected value.
     pub(super) fn any(
         worker: &mut Worker,
         place: RegisterPlace,
@@ -158,7 +156,7 @@ impl Target {
     }
 }
 
-/// The value of a register's document.
+/// Returns the value in a register's document.
 fn value_in(document: &Document) -> Option<i64> {
     document.get_i64("value").ok()
 }

@@ -1,4 +1,4 @@
-//! Histories whose verdict is known, each a story that a server could tell.
+//! Tests of the snapshot isolation checker on hand-written histories with known verdicts.
 
 use super::{Lists, append, at, see, transaction, with_outcome};
 use crate::AnomalyKind::{
@@ -14,7 +14,7 @@ fn lists([one, other]: [&[i64]; 2]) -> Lists {
     [(1, one.to_vec()), (2, other.to_vec())].into()
 }
 
-/// A story's transactions, what is there in the end under the keys 1 and 2, and what is wrong with it.
+/// Asserts which anomalies a history has, given the final lists of keys 1 and 2.
 fn story(what: &str, history: &[ObservedTransaction], end: [&[i64]; 2], wanted: &[AnomalyKind]) {
     let found = anomalies(history, &lists(end), &[]);
     let kinds: Vec<AnomalyKind> = found.iter().map(|anomaly| anomaly.kind).collect();
@@ -22,10 +22,10 @@ fn story(what: &str, history: &[ObservedTransaction], end: [&[i64]; 2], wanted: 
 }
 
 #[test]
-fn what_snapshot_isolation_allows_passes() {
+fn valid_histories_pass() {
     story("nothing happened", &[], [&[], &[]], &[]);
     story(
-        "one after another, each sees the one before and itself",
+        "serial transactions see earlier and own writes",
         &[
             transaction(&[see(1, &[]), append(1, 10), see(1, &[10]), append(1, 11)]),
             transaction(&[append(1, 12), see(1, &[10, 11, 12]), see(1, &[10, 11, 12])]),
@@ -43,7 +43,7 @@ fn what_snapshot_isolation_allows_passes() {
         &[],
     );
     story(
-        "of two commits of unknown outcome one took effect",
+        "one of two unknown commits took effect",
         &[
             with_outcome(Unknown, &[append(1, 10), append(2, 20)]),
             with_outcome(Unknown, &[append(1, 11), append(2, 21)]),
@@ -53,7 +53,7 @@ fn what_snapshot_isolation_allows_passes() {
         &[],
     );
     story(
-        "one that was aborted saw a state too, and left nothing",
+        "an aborted transaction read a valid state and wrote nothing",
         &[
             transaction(&[append(1, 10), append(2, 20)]),
             with_outcome(Aborted, &[see(1, &[10]), append(2, 21), see(2, &[20, 21])]),
@@ -64,11 +64,11 @@ fn what_snapshot_isolation_allows_passes() {
 }
 
 #[test]
-fn who_need_not_see_the_newest_may_see_what_was_there_before() {
+fn stale_reads_pass_when_allowed() {
     for (written, read) in [
         (at(0, Any, &[append(1, 10)]), at(2, Any, &[see(1, &[])])),
         (at(0, Session(1), &[append(1, 10)]), at(2, Session(2), &[see(1, &[])])),
-        // It begins at the moment of the answer.
+        // The read begins exactly when the write is acknowledged.
         (at(0, Any, &[append(1, 10)]), at(1, Newest, &[see(1, &[])])),
     ] {
         story("an old state", &[written, read], [&[10], &[]], &[]);
@@ -76,9 +76,9 @@ fn who_need_not_see_the_newest_may_see_what_was_there_before() {
 }
 
 #[test]
-fn circles_are_found_and_called_by_their_names() {
+fn cycles_are_found_and_classified() {
     story(
-        "each wrote over the other",
+        "transactions overwrote each other",
         &[
             transaction(&[append(1, 10), append(2, 20)]),
             transaction(&[append(1, 11), append(2, 21)]),
@@ -87,7 +87,7 @@ fn circles_are_found_and_called_by_their_names() {
         &[DirtyWrite],
     );
     story(
-        "half of what somebody wrote to a list is seen",
+        "an intermediate version was read",
         &[transaction(&[append(1, 10), append(1, 11)]), transaction(&[see(1, &[10])])],
         [&[10, 11], &[]],
         &[IntermediateRead],
@@ -102,13 +102,13 @@ fn circles_are_found_and_called_by_their_names() {
         &[CircularFlow],
     );
     story(
-        "one saw its own write before it was made",
+        "a transaction read its own future write",
         &[transaction(&[see(1, &[10]), append(1, 10)])],
         [&[10], &[]],
         &[CircularFlow],
     );
     story(
-        "both saw the same and wrote",
+        "both read the same version and wrote",
         &[transaction(&[see(1, &[]), append(1, 10)]), transaction(&[see(1, &[]), append(1, 11)])],
         [&[10, 11], &[]],
         &[LostUpdate],
@@ -120,7 +120,7 @@ fn circles_are_found_and_called_by_their_names() {
         &[FracturedRead],
     );
     story(
-        "an answer was seen, and not what it answers",
+        "a write was seen without the write it depends on",
         &[
             transaction(&[append(1, 10)]),
             transaction(&[see(1, &[10]), append(2, 20)]),
@@ -130,7 +130,7 @@ fn circles_are_found_and_called_by_their_names() {
         &[ReadSkew],
     );
     story(
-        "two saw two writes in another order",
+        "two readers saw two writes in different orders",
         &[
             transaction(&[append(1, 10)]),
             transaction(&[append(2, 20)]),
@@ -143,7 +143,7 @@ fn circles_are_found_and_called_by_their_names() {
 }
 
 #[test]
-fn who_sees_less_than_he_has_to_is_found() {
+fn recency_violations_are_detected() {
     story(
         "a session does not see its own write",
         &[at(0, Session(1), &[append(1, 10)]), at(2, Session(1), &[see(1, &[])])],
@@ -161,13 +161,13 @@ fn who_sees_less_than_he_has_to_is_found() {
         &[StaleRead],
     );
     story(
-        "the newest state lacks what was acknowledged",
+        "a read of the newest state misses an acknowledged write",
         &[at(0, Any, &[append(1, 10)]), at(2, Newest, &[see(1, &[])])],
         [&[10], &[]],
         &[StaleSnapshot],
     );
     story(
-        "one writes by the state before the last but one",
+        "a writer's snapshot misses an acknowledged write",
         &[
             at(0, Any, &[append(1, 10)]),
             at(2, Any, &[append(2, 20)]),
@@ -177,7 +177,7 @@ fn who_sees_less_than_he_has_to_is_found() {
         &[StaleSnapshot],
     );
     story(
-        "a write comes before one that was acknowledged before it was asked for",
+        "a write is ordered before an earlier acknowledged write",
         &[at(0, Any, &[append(1, 10)]), at(2, Any, &[append(1, 11)])],
         [&[11, 10], &[]],
         &[StaleSnapshot],
@@ -185,20 +185,20 @@ fn who_sees_less_than_he_has_to_is_found() {
 }
 
 #[test]
-fn what_is_wrong_with_the_lists_themselves_is_found() {
+fn final_list_anomalies_are_detected() {
     let written = [transaction(&[append(1, 10)])];
     story("a write is lost", &written, [&[], &[]], &[LostWrite]);
-    story("a write came twice", &written, [&[10, 10], &[]], &[DoubledWrite]);
-    story("nobody wrote it", &written, [&[10, 11], &[]], &[ForeignValue]);
-    story("it is in another list", &written, [&[], &[10]], &[ForeignValue, LostWrite]);
+    story("a write was applied twice", &written, [&[10, 10], &[]], &[DoubledWrite]);
+    story("a value was never written", &written, [&[10, 11], &[]], &[ForeignValue]);
+    story("a value is in the wrong list", &written, [&[], &[10]], &[ForeignValue, LostWrite]);
     let aborted = [with_outcome(Aborted, &[append(1, 10)])];
-    story("what was aborted is there", &aborted, [&[10], &[]], &[AbortedWrite]);
+    story("an aborted write took effect", &aborted, [&[10], &[]], &[AbortedWrite]);
     let in_both = [with_outcome(Unknown, &[append(1, 10), append(2, 20)])];
-    story("a part of a transaction is there", &in_both, [&[10], &[]], &[HalfCommit]);
+    story("part of a transaction took effect", &in_both, [&[10], &[]], &[HalfCommit]);
 }
 
 #[test]
-fn who_writes_over_a_lost_write_is_named() {
+fn lost_write_names_overwriting_transaction() {
     let history =
         [transaction(&[see(1, &[]), append(1, 10)]), transaction(&[see(1, &[]), append(1, 11)])];
     let found = anomalies(&history, &lists([&[11], &[]]), &[]);
@@ -206,34 +206,34 @@ fn who_writes_over_a_lost_write_is_named() {
 }
 
 #[test]
-fn reads_that_show_no_version_are_found() {
+fn invalid_reads_are_detected() {
     for outcome in [Aborted, Unknown] {
         let gone = with_outcome(outcome, &[append(1, 10)]);
         let history = [gone, transaction(&[see(1, &[10])])];
-        story("what was never committed is seen", &history, [&[], &[]], &[AbortedRead]);
+        story("an uncommitted write was read", &history, [&[], &[]], &[AbortedRead]);
     }
     story(
-        "one does not see its own write",
+        "a transaction misses its own write",
         &[transaction(&[append(1, 10), see(1, &[])])],
         [&[10], &[]],
         &[UnseenOwnWrite],
     );
     story(
-        "one sees a write that comes meanwhile",
+        "a transaction sees a concurrent write",
         &[transaction(&[append(1, 10)]), transaction(&[see(1, &[]), see(1, &[10])])],
         [&[10], &[]],
         &[UnrepeatableRead],
     );
     story(
-        "the list was never like that",
+        "the version never existed",
         &[transaction(&[append(1, 10), append(1, 11)]), transaction(&[see(1, &[11])])],
         [&[10, 11], &[]],
         &[UnknownVersion],
     );
 }
 
-/// What is wrong with a stream that told this of two transactions that depend on each other, and of a third
-/// that never committed.
+/// Returns the anomalies of a stream with these values, in a history of three dependent
+/// transactions and one that never committed.
 fn wrong_with(told: &[i64]) -> Vec<String> {
     let history = [
         transaction(&[append(1, 10), append(2, 20)]),
@@ -248,20 +248,20 @@ fn wrong_with(told: &[i64]) -> Vec<String> {
 }
 
 #[test]
-fn a_stream_tells_of_each_commit_once_and_whole_and_in_order() {
+fn stream_must_report_commits_once_in_order() {
     assert_eq!(wrong_with(&[10, 20, 11, 21]), [""; 0]);
     for (told, wanted) in [
-        (&[10, 20, 11][..], "the stream did not tell of 21 of T2"),
-        (&[], "the stream did not tell of 10 of T0"),
-        (&[10, 20, 11, 11, 21], "the stream told of 11, for the second time, behind 3 others"),
+        (&[10, 20, 11][..], "the stream missed 21 of T2"),
+        (&[], "the stream missed 10 of T0"),
+        (&[10, 20, 11, 11, 21], "the stream reported 11, for the second time, after 3 other values"),
         (
             &[10, 11, 20, 21],
-            "the stream told of 10, apart from what was committed with it, behind 0",
+            "the stream reported 10, without the rest of its transaction, after 0",
         ),
-        (&[10, 20, 21, 22], "the stream told of 22, which was never committed, behind 3 others"),
-        (&[10, 20, 9], "the stream told of 9, that nobody wrote, behind 2 others"),
-        (&[11], "the stream told of 11, and not of what came before it, behind 0 others"),
-        (&[10, 20, 21, 11], "a change stream told of T2 before T1"),
+        (&[10, 20, 21, 22], "the stream reported 22, which was never committed, after 3 other values"),
+        (&[10, 20, 9], "the stream reported 9, which no transaction wrote, after 2 other values"),
+        (&[11], "the stream reported 11, skipping an earlier value, after 0 other values"),
+        (&[10, 20, 21, 11], "a change stream reported T2 before T1"),
     ] {
         let found = wrong_with(told);
         assert!(found.len() == 1 && found[0].contains(wanted), "{told:?}: {found:?}");
@@ -269,7 +269,7 @@ fn a_stream_tells_of_each_commit_once_and_whole_and_in_order() {
 }
 
 #[test]
-fn an_anomaly_is_told_with_its_transactions_in_their_order() {
+fn anomaly_report_lists_transactions_by_start() {
     let long: Vec<i64> = (0..10).collect();
     let writes: Vec<_> = long.iter().map(|value| append(7, *value)).collect();
     let mut history = vec![

@@ -1,5 +1,5 @@
-//! Random histories: on tiny ones the check must agree with trying everything, and what a true store did must
-//! pass.
+//! Property tests: the checker must agree with brute force on tiny histories, and must accept
+//! histories from a correct store.
 
 use super::{Lists, append, see, transaction};
 use crate::{CommitOutcome, ListAction, ObservedStream, ObservedTransaction, Recency, anomalies};
@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 const KEYS: i64 = 2;
 
-/// One action: of which list, and how much of it was seen; nothing where it was appended to.
+/// An action: the list's key, and the length read or `None` for an append.
 type PlannedAction = (i64, Option<usize>);
 
-/// What a transaction does, and where its writes come in each list.
+/// A transaction's actions, and the rank of its writes in each list.
 type TinyPlan = (Vec<PlannedAction>, [u8; 2]);
 
 fn any_tiny_plan() -> impl Strategy<Value = TinyPlan> {
@@ -19,8 +19,8 @@ fn any_tiny_plan() -> impl Strategy<Value = TinyPlan> {
     (prop::collection::vec(action, 1..4), any::<[u8; 2]>())
 }
 
-/// Committed transactions at one time. Their lists may have come in any order, and what they saw may never have
-/// been there at once.
+/// Builds concurrent committed transactions with arbitrary write orders and reads, which may
+/// violate snapshot isolation.
 fn tiny_history(plans: &[TinyPlan]) -> (Vec<ObservedTransaction>, Lists) {
     let value = |writer: usize, step: usize| i64::try_from(writer * 10 + step).expect("few");
     let mut end = Lists::new();
@@ -54,16 +54,16 @@ fn tiny_history(plans: &[TinyPlan]) -> (Vec<ObservedTransaction>, Lists) {
     (history.collect(), end)
 }
 
-/// A store that keeps its promise, with what its transactions have seen.
+/// A reference implementation of snapshot isolation.
 #[derive(Clone)]
 struct Store {
     lists: Lists,
-    /// Of each transaction its snapshot, once it has one, and whether it has committed.
+    /// For each transaction, its snapshot once taken and whether it has committed.
     transactions: Vec<(Option<Lists>, bool)>,
 }
 
 impl Store {
-    /// Whether the transaction saw this state, and itself.
+    /// Returns whether the transaction's reads match this state plus its own writes.
     fn explains(&self, transaction: &ObservedTransaction) -> bool {
         let mut lists = self.lists.clone();
         transaction.actions.iter().all(|action| match action {
@@ -75,7 +75,7 @@ impl Store {
         })
     }
 
-    /// Commits what a transaction has written, unless somebody else has written there since its snapshot.
+    /// Commits a transaction's writes, unless one of its lists has changed since its snapshot.
     fn commit(&mut self, transaction: &ObservedTransaction, snapshot: &Lists) -> bool {
         let written: Vec<(i64, i64)> = transaction.appended().collect();
         let is_free = |(key, _): &(i64, i64)| self.lists.get(key) == snapshot.get(key);
@@ -88,7 +88,7 @@ impl Store {
         true
     }
 
-    /// Tries every order of all moments that are left.
+    /// Returns whether any order of the remaining snapshots and commits produces `end`.
     fn leads_to(&self, history: &[ObservedTransaction], end: &Lists) -> bool {
         if self.transactions.iter().all(|(_, has_committed)| *has_committed) {
             return self.lists == *end;
@@ -115,7 +115,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
 
     #[test]
-    fn the_check_agrees_with_trying_everything(
+    fn checker_agrees_with_brute_force(
         plans in prop::collection::vec(any_tiny_plan(), 0..5),
     ) {
         let (history, end) = tiny_history(&plans);
@@ -126,11 +126,11 @@ proptest! {
     }
 }
 
-/// What a transaction does, and how long it waits before it begins, until its snapshot, until its commit and until
-/// its answer, which it may never get.
+/// A transaction's actions; its delays until start, snapshot, commit and reply; and whether the
+/// reply arrives.
 type TruePlan = (Vec<(i64, bool)>, (u64, u64, u64, u64), bool);
 
-/// So much a transaction may have written to one list itself.
+/// Maximum number of appends by one transaction to one list.
 const OWN_MAX: usize = 4;
 
 fn any_true_plan() -> impl Strategy<Value = TruePlan> {
@@ -139,10 +139,10 @@ fn any_true_plan() -> impl Strategy<Value = TruePlan> {
     (prop::collection::vec(action, 1..=OWN_MAX), waits, prop::bool::weighted(0.9))
 }
 
-/// A moment of a true run: when, of which transaction, and whether it is the commit.
+/// A simulated event: its time, its transaction, and whether it is the commit.
 type TrueMoment = (u64, usize, bool);
 
-/// Has clients, each a session, use a true store at the same time.
+/// Simulates concurrent client sessions on the reference store.
 fn true_run(clients: &[Vec<TruePlan>]) -> (Vec<ObservedTransaction>, Lists, ObservedStream) {
     let (mut history, mut plans, mut moments) = (Vec::new(), Vec::new(), Vec::<TrueMoment>::new());
     for (client, own) in (0..).zip(clients) {
@@ -207,7 +207,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
-    fn what_a_true_store_did_passes(
+    fn correct_store_history_passes(
         clients in prop::collection::vec(prop::collection::vec(any_true_plan(), 20..60), 1..6),
     ) {
         let (history, end, stream) = true_run(&clients);
@@ -216,7 +216,7 @@ proptest! {
     }
 
     #[test]
-    fn one_read_that_lacks_a_value_in_a_true_run_is_found(
+    fn corrupted_read_is_detected(
         clients in prop::collection::vec(prop::collection::vec(any_true_plan(), 20..60), 1..6),
         which in any::<prop::sample::Index>(),
     ) {
@@ -231,7 +231,7 @@ proptest! {
             .collect();
         prop_assume!(!reads.is_empty());
         let wrong = which.index(reads.len());
-        // What is left begins with the second value, as no list ever did.
+        // Without its first value, the read is not a prefix of any version.
         reads[wrong].remove(0);
         prop_assert!(!anomalies(&history, &end, &[stream]).is_empty());
     }

@@ -1,4 +1,4 @@
-//! Histories whose verdict is known, each a story that a broken server could tell.
+//! Hand-written histories with known verdicts.
 
 use crate::RegisterAction::{Exchange, Insert, Read, Remove, Swap, Write};
 use crate::{
@@ -36,12 +36,12 @@ fn verdict(history: &History) -> SearchVerdict {
 }
 
 #[test]
-fn good_histories_pass() {
+fn linearizable_histories_pass() {
     let unknown_swap = Swap { from: 1, to: 2, swapped: None };
     let good: &[(&str, History)] = &[
-        ("nothing happened", vec![]),
+        ("empty history", vec![]),
         ("nothing was ever written", vec![op(0, 1, Read(None))]),
-        ("one after another", vec![op(0, 1, Write(1)), op(2, 3, Read(Some(1)))]),
+        ("sequential operations", vec![op(0, 1, Write(1)), op(2, 3, Read(Some(1)))]),
         (
             "two writes at once, in either order",
             vec![op(0, 9, Write(1)), op(0, 9, Write(2)), op(10, 11, Read(Some(1)))],
@@ -81,7 +81,7 @@ fn good_histories_pass() {
                 op(7, 12, Read(Some(2))),
             ],
         ),
-        ("at the same moment two overlap", vec![op(0, 5, Write(1)), op(5, 6, Read(None))]),
+        ("operations with equal times overlap", vec![op(0, 5, Write(1)), op(5, 6, Read(None))]),
         (
             "one of two inserts wins, and the next one after a removal",
             vec![
@@ -126,13 +126,13 @@ fn good_histories_pass() {
 }
 
 #[test]
-fn bad_histories_are_found_and_the_place_is_named() {
-    // The last number: the operation that no order explains.
+fn violations_report_offending_operation() {
+    // The last number is the index of the operation that cannot be linearized.
     let bad: &[(&str, History, usize)] = &[
         ("a stale read", vec![op(0, 1, Write(1)), op(2, 3, Write(2)), op(4, 5, Read(Some(1)))], 2),
         ("a lost write", vec![op(0, 1, Write(1)), op(2, 3, Read(None))], 1),
-        ("a value nobody wrote", vec![op(0, 1, Write(1)), op(2, 3, Read(Some(7)))], 1),
-        ("a read before the write was asked", vec![op(0, 1, Read(Some(1))), op(2, 3, Write(1))], 0),
+        ("a read of a value that was never written", vec![op(0, 1, Write(1)), op(2, 3, Read(Some(7)))], 1),
+        ("a read of a future write", vec![op(0, 1, Read(Some(1))), op(2, 3, Write(1))], 0),
         (
             "a write applied twice",
             vec![
@@ -154,7 +154,7 @@ fn bad_histories_are_found_and_the_place_is_named() {
             3,
         ),
         (
-            "two primaries that answer by turns",
+            "two primaries respond alternately",
             vec![
                 op(0, 9, Write(1)),
                 op(0, 9, Write(2)),
@@ -175,11 +175,11 @@ fn bad_histories_are_found_and_the_place_is_named() {
             2,
         ),
         (
-            "a swap fails though nobody interfered",
+            "a swap fails without a concurrent write",
             vec![op(0, 1, Write(1)), op(2, 3, swap(1, 2, false))],
             1,
         ),
-        ("a swap wins without its value", vec![op(0, 1, Write(1)), op(2, 3, swap(5, 6, true))], 1),
+        ("a swap succeeds on a mismatched value", vec![op(0, 1, Write(1)), op(2, 3, swap(5, 6, true))], 1),
         (
             "a failed swap changed the value",
             vec![op(0, 1, Write(5)), op(2, 3, swap(1, 2, false)), op(4, 5, Read(Some(2)))],
@@ -200,14 +200,14 @@ fn bad_histories_are_found_and_the_place_is_named() {
             vec![op(0, 9, insert(1, true)), op(0, 9, insert(2, true))],
             1,
         ),
-        ("an insert is refused though nothing is there", vec![op(0, 1, insert(1, false))], 0),
+        ("an insert fails on an empty register", vec![op(0, 1, insert(1, false))], 0),
         (
-            "what was removed is there again",
+            "a removed value reappears",
             vec![op(0, 1, Write(1)), op(2, 3, remove(true)), op(4, 5, Read(Some(1)))],
             2,
         ),
         (
-            "a removal finds nothing though something is there",
+            "a removal misses an existing value",
             vec![op(0, 1, Write(1)), op(2, 3, remove(false))],
             1,
         ),
@@ -221,7 +221,7 @@ fn bad_histories_are_found_and_the_place_is_named() {
             2,
         ),
         (
-            "an exchange tells what was there long ago",
+            "an exchange returns a stale value",
             vec![op(0, 1, Write(1)), op(2, 3, Write(2)), op(4, 5, exchange(Some(3), Some(1)))],
             2,
         ),
@@ -237,8 +237,8 @@ fn bad_histories_are_found_and_the_place_is_named() {
 }
 
 #[test]
-fn keys_are_checked_apart() {
-    // Each key alone is right; taken as one register they would not be.
+fn keys_are_checked_independently() {
+    // Each key is linearizable alone, but the combined history is not.
     let parts = by_key([
         ("a", op(0, 1, Write(1))),
         ("b", op(2, 3, Read(None))),
@@ -251,7 +251,7 @@ fn keys_are_checked_apart() {
 }
 
 #[test]
-fn a_search_that_is_too_long_gives_no_verdict() {
+fn search_over_limit_is_undecided() {
     let writes = (0..20).map(|value| op(0, 100, Write(value)));
     let history: History = writes.chain([op(200, 201, Read(Some(77)))]).collect();
     assert_eq!(

@@ -1,5 +1,4 @@
-//! Random histories: true ones must pass, and on tiny ones the search must agree with trying
-//! everything.
+//! Property tests: valid histories pass, and on small histories the search agrees with brute force.
 
 use crate::RegisterAction::{Exchange, Insert, Read, Remove, Swap, Write};
 use crate::{
@@ -7,7 +6,7 @@ use crate::{
 };
 use proptest::prelude::*;
 
-/// Tries every order of every choice of unknown operations.
+/// Brute-force oracle: tries every order and every subset of the operations with unknown outcome.
 fn explained_by_trying_everything(history: &[ObservedOperation<RegisterAction>]) -> bool {
     fn from(
         history: &[ObservedOperation<RegisterAction>],
@@ -72,14 +71,14 @@ fn any_operation() -> impl Strategy<Value = ObservedOperation<RegisterAction>> {
             (true, Remove { .. }) => {
                 ObservedOperation::unknown(0, called, Remove { removed: None })
             }
-            // A read that was not answered says nothing; the others stay as they are.
+            // A read without a response carries no information, so reads always complete.
             (true, action @ Write(_)) => ObservedOperation::unknown(0, called, action),
             (_, action) => ObservedOperation::answered(0, called, called + length, action),
         },
     )
 }
 
-/// What a client asks for, before anybody has answered.
+/// The kind of operation that a client requests.
 #[derive(Clone, Debug)]
 enum Asked {
     Read,
@@ -87,7 +86,8 @@ enum Asked {
     Swap,
 }
 
-/// A plan of one operation: how long until its call, until it takes effect, and until its answer.
+/// A planned operation: its kind, the delays until call, effect and response, and whether the
+/// outcome is unknown.
 type Plan = (Asked, u64, u64, u64, bool);
 
 fn any_plan() -> impl Strategy<Value = Plan> {
@@ -96,7 +96,7 @@ fn any_plan() -> impl Strategy<Value = Plan> {
     (asked, 0..4u64, 0..6u64, 0..6u64, prop::bool::weighted(0.04))
 }
 
-/// Runs the plans of several clients against one true register.
+/// Builds a valid history by running the clients' plans against a correct register.
 fn true_history(clients: &[Vec<Plan>]) -> Vec<ObservedOperation<RegisterAction>> {
     let mut effects = Vec::new();
     for (client, plans) in clients.iter().enumerate() {
@@ -121,7 +121,7 @@ fn true_history(clients: &[Vec<Plan>]) -> Vec<ObservedOperation<RegisterAction>>
                 Write(next_value)
             }
             Asked::Swap => {
-                // Sometimes right, sometimes too late.
+                // Alternate between a recent and a stale expected value.
                 let from = next_value - 1 - next_value % 2;
                 let swapped = state == Some(from);
                 if swapped {
@@ -142,7 +142,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(4000))]
 
     #[test]
-    fn the_search_agrees_with_trying_everything(
+    fn search_agrees_with_brute_force(
         history in prop::collection::vec(any_operation(), 0..7),
     ) {
         let wanted = explained_by_trying_everything(&history);
@@ -156,7 +156,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn what_a_true_register_did_passes(
+    fn correct_register_history_is_linearizable(
         clients in prop::collection::vec(prop::collection::vec(any_plan(), 60..120), 1..7),
     ) {
         let history = true_history(&clients);
@@ -164,7 +164,7 @@ proptest! {
     }
 
     #[test]
-    fn one_wrong_read_in_a_true_history_is_found(
+    fn single_corrupted_read_is_detected(
         clients in prop::collection::vec(prop::collection::vec(any_plan(), 40..80), 1..7),
         which in any::<prop::sample::Index>(),
     ) {
@@ -174,7 +174,7 @@ proptest! {
             .collect();
         prop_assume!(!reads.is_empty());
         let wrong = reads[which.index(reads.len())];
-        // Nobody wrote it.
+        // This value is never written.
         history[wrong].action = Read(Some(-1));
         let found = check(&Register, &history, SearchLimits::default());
         prop_assert!(matches!(found, SearchVerdict::Violation(_)), "{:?}", found);

@@ -1,4 +1,5 @@
-//! The stock Rust driver: commits a transaction, and hears of it by a change stream.
+//! Smoke test with the official Rust driver: commits a transaction and observes it on a change
+//! stream.
 
 use mongodb::Client;
 use mongodb::bson::{Document, doc};

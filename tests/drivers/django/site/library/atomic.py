@@ -1,4 +1,4 @@
-"""Every request in a transaction, as Django's ATOMIC_REQUESTS has it for other databases."""
+"""Middleware that runs each request in a transaction, like Django's ATOMIC_REQUESTS."""
 
 from django_mongodb_backend import transaction
 

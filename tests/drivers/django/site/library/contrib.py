@@ -1,4 +1,4 @@
-"""The apps that Django brings along, with keys as MongoDB has them."""
+"""Django's contrib apps, configured with ObjectId primary keys."""
 
 from django.contrib.admin.apps import AdminConfig
 from django.contrib.auth.apps import AuthConfig

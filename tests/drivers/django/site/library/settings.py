@@ -1,4 +1,4 @@
-"""A project as a newcomer has it: users, sessions and the admin pages, and one app."""
+"""Settings of a minimal project with users, sessions, the admin site and one app."""
 
 import os
 
@@ -27,7 +27,7 @@ INSTALLED_APPS = [
     "django.contrib.sessions",
     "django.contrib.staticfiles",
 ]
-# The apps' own migrations make keys that are numbers.
+# The contrib apps' own migrations create integer primary keys.
 MIGRATION_MODULES = {
     app: f"migrations_of.{app}" for app in ("admin", "auth", "contenttypes", "library")
 }

@@ -1,17 +1,17 @@
-//! Stages that have other pipelines in them, or read other collections.
+//! Generators of `$lookup`, `$graphLookup`, `$unionWith` and `$facet`.
 
 use super::super::filters::PATHS;
 use super::super::{Choices, filter};
 use super::{StageChoices, computed};
 use quire_bson::{Bson, Document, doc};
 
-/// The collections that stages may read. There is no third one.
+/// Foreign collections that stages may read. The last does not exist.
 pub const OTHER_COLLECTIONS: &[&str] = &["f", "g", "none"];
 
-/// Where what was found is put, so that other stages find it there.
+/// Output paths for join results, chosen so that later stages read them.
 const PLACES: &[&str] = &["c", "a", "b", "a.b", "x.y"];
 
-/// Paths that are none of an array's positions.
+/// Picks a non-empty field path.
 fn path(choices: &mut Choices<'_>) -> &'static str {
     choices.pick(&PATHS[..PATHS.len() - 1])
 }

@@ -1,4 +1,4 @@
-//! Stages of pipelines.
+//! Generator of aggregation pipeline stages.
 
 mod joins;
 mod series;
@@ -13,15 +13,15 @@ use std::sync::LazyLock;
 static ACCUMULATORS: LazyLock<Vec<&str>> =
     LazyLock::new(|| quire_query::pipeline::accumulator_names().collect());
 
-/// How deep pipelines stand in stages of others.
+/// Maximum nesting depth of pipelines.
 const DEPTH: usize = 2;
 
-/// Up to four of the stages with these names, as an array.
+/// Generates an array of up to four stages chosen from `names`.
 pub fn stages(choices: &mut Choices<'_>, names: &[&str]) -> Bson {
     StageChoices { names, depth: DEPTH }.list(choices)
 }
 
-/// Which stages a pipeline may have, and how many levels of pipelines may be in them.
+/// The permitted stage names and the remaining nesting depth.
 #[derive(Clone, Copy)]
 struct StageChoices<'n> {
     names: &'n [&'n str],
@@ -29,7 +29,7 @@ struct StageChoices<'n> {
 }
 
 impl StageChoices<'_> {
-    /// The same for a pipeline within a stage.
+    /// Returns the choices for a subpipeline.
     fn below(self) -> Self {
         StageChoices { depth: self.depth.saturating_sub(1), ..self }
     }
@@ -101,7 +101,8 @@ fn operand(stage: &str, choices: &mut Choices<'_>) -> Bson {
     }
 }
 
-/// A filter that lets some documents through and others not, also of those that stages made.
+/// Generates a filter that matches some but not all documents, including those produced by earlier
+/// stages.
 fn question(choices: &mut Choices<'_>) -> Document {
     const FIELDS: &[&str] = &["a", "b", "c", "_id", "a.b", "_id.a", "c.a", "c._id", "x", "x.y.a"];
     let conditions = (0..1 + choices.below(3)).map(|_| {
@@ -118,7 +119,7 @@ fn question(choices: &mut Choices<'_>) -> Document {
     conditions.collect()
 }
 
-/// An expression that mostly gives something for any document. What most others are given makes them fail.
+/// Generates an expression that succeeds on most documents. Fully random expressions usually fail.
 fn computed(choices: &mut Choices<'_>) -> Bson {
     match choices.below(8) {
         0 => expression(choices, 1),
@@ -128,7 +129,7 @@ fn computed(choices: &mut Choices<'_>) -> Bson {
     }
 }
 
-/// An expression that is likely to give a document.
+/// Generates an expression that is likely to evaluate to a document.
 fn object(choices: &mut Choices<'_>) -> Bson {
     match choices.below(3) {
         0 => "$a".into(),

@@ -1,4 +1,4 @@
-//! Stages that look at documents in their order, and those that gather them by ranges.
+//! Generators of `$setWindowFields`, `$fill`, `$densify`, `$bucket` and `$bucketAuto`.
 
 use super::super::Choices;
 use super::super::filters::PATHS;
@@ -11,7 +11,7 @@ static FUNCTIONS: LazyLock<Vec<&str>> =
 
 const UNITS: &[&str] = &["millisecond", "day", "week", "month"];
 
-/// An order by one field, which most functions want.
+/// Generates a sort, usually on a single field as most window functions require.
 fn one_field(choices: &mut Choices<'_>) -> Document {
     match choices.one_in(4) {
         true => sort(choices),

@@ -6,9 +6,10 @@ fn decimal(text: &str) -> Decimal {
 
 type Function = fn(Decimal) -> Decimal;
 
-/// What MongoDB answers, where it was asked; else the digits of the function itself.
+/// Expected values come from MongoDB where available, and are otherwise the correctly rounded
+/// results.
 #[test]
-fn functions_give_all_digits() {
+fn functions_are_accurate_to_34_digits() {
     for (name, function, x, result) in [
         ("exp", Decimal::exp as Function, "1", "2.718281828459045235360287471352662"),
         ("exp", Decimal::exp, "-1", "0.3678794411714423215955237701614609"),
@@ -64,7 +65,7 @@ fn functions_give_all_digits() {
 }
 
 #[test]
-fn powers_are_filled_up_to_all_digits() {
+fn powers_are_padded_to_34_digits() {
     for (base, exponent, power) in [
         ("2", "3", "8.000000000000000000000000000000000"),
         ("2", "10", "1024.000000000000000000000000000000"),
@@ -92,7 +93,7 @@ fn powers_are_filled_up_to_all_digits() {
 }
 
 #[test]
-fn an_angle_is_found_in_every_quadrant() {
+fn atan2_covers_all_quadrants() {
     for (y, x, angle) in [
         ("0", "1", "0"),
         ("0", "-1", "3.141592653589793238462643383279503"),
@@ -111,9 +112,9 @@ fn an_angle_is_found_in_every_quadrant() {
     }
 }
 
-/// The largest angles need as many digits of pi as they have themselves.
+/// Range reduction of a huge angle needs as many digits of pi as the angle has.
 #[test]
-fn the_largest_operands_have_an_answer() {
+fn extreme_operands_give_finite_results() {
     let largest = decimal("9.999999999999999999999999999999999E+6144");
     for function in [Decimal::sin, Decimal::cos, Decimal::tan as Function] {
         assert!(function(largest).is_finite());

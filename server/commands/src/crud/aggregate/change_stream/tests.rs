@@ -1,4 +1,5 @@
-//! Streams as their clients see them. A server alone has the same log as a member of a set.
+//! Tests of change streams from the client's perspective. A single-node replica set uses the same
+//! log as a larger one.
 
 mod catching_up;
 mod endings;
@@ -11,13 +12,13 @@ use quire_execution::wait::{Signal, race};
 use quire_replset::set::Advertised;
 use quire_rig::{Rig, block_on};
 
-/// An open stream, read as drivers read one.
+/// An open change stream, read the way a driver reads it.
 struct Watcher<'a> {
     rig: &'a Rig,
     database: &'static str,
     collection: String,
     id: i64,
-    /// Where a driver would go on.
+    /// The latest resume token.
     token: Document,
     /// Events of the first batch.
     first: Vec<Document>,
@@ -58,7 +59,7 @@ impl<'a> Watcher<'a> {
         }
     }
 
-    /// The next batch.
+    /// Fetches the next batch.
     #[track_caller]
     fn next(&mut self, size: i32) -> Vec<Document> {
         let reply = self.rig.ok(self.database, self.ask(size, 1));
@@ -108,7 +109,7 @@ fn delete(rig: &Rig, id: i32) {
     rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {"_id": id}, "limit": 1}]});
 }
 
-/// The events without what is another one each time.
+/// Returns the events without the fields that vary between runs.
 fn plain(events: &[Document]) -> Vec<Document> {
     let strip = |event: &Document| {
         let mut event = event.clone();
@@ -121,7 +122,7 @@ fn plain(events: &[Document]) -> Vec<Document> {
 }
 
 #[test]
-fn a_standalone_tells_of_no_changes() {
+fn standalone_rejects_change_streams() {
     for on in [Bson::from("c"), 1.into()] {
         let watch = doc! {"aggregate": on, "pipeline": [{"$changeStream": {}}], "cursor": {}};
         let refused = Rig::new().refused("db", watch);
@@ -131,12 +132,12 @@ fn a_standalone_tells_of_no_changes() {
 }
 
 #[test]
-fn each_change_is_told_once_and_in_order() {
+fn changes_are_reported_once_in_order() {
     for rig in [Rig::primary(), Rig::lone(Advertised::Nowhere)] {
         insert(&rig, "c", [0]);
         let mut watcher = Watcher::open(&rig, "c", doc! {});
-        assert!(watcher.first.is_empty(), "what happened before is not told");
-        // What differs after a pipeline is told only where that is shorter than the document.
+        assert!(watcher.first.is_empty(), "earlier changes are not reported");
+        // A pipeline update is reported as a diff only if the diff is shorter than the document.
         let first = doc! {"_id": 1, "a": [1, 2, 3], "text": "x".repeat(100)};
         rig.ok("db", doc! {"insert": "c", "documents": [&first, {"_id": 2}]});
         insert(&rig, "other", [7]);
@@ -179,13 +180,13 @@ fn each_change_is_told_once_and_in_order() {
         let token = |event: &Document| {
             event.get_document("_id").unwrap().get_str("_data").unwrap().to_owned()
         };
-        assert!(told.windows(2).all(|pair| token(&pair[0]) < token(&pair[1])), "tokens sort");
+        assert!(told.windows(2).all(|pair| token(&pair[0]) < token(&pair[1])), "resume tokens are ordered");
         assert!(watcher.all().is_empty());
     }
 }
 
 #[test]
-fn a_stream_goes_on_from_each_of_its_places() {
+fn stream_resumes_from_any_token() {
     let rig = Rig::primary();
     let mut watcher = Watcher::open(&rig, "c", doc! {});
     let start = watcher.token.clone();
@@ -207,22 +208,22 @@ fn a_stream_goes_on_from_each_of_its_places() {
 }
 
 #[test]
-fn a_batch_tells_where_to_go_on_behind_it() {
+fn batch_has_post_batch_resume_token() {
     let rig = Rig::primary();
     let mut watcher = Watcher::open(&rig, "c", doc! {});
     insert(&rig, "c", 1..=3);
     let two = watcher.next(2);
-    assert_eq!(&watcher.token, two[1].get_document("_id").unwrap(), "there is more");
+    assert_eq!(&watcher.token, two[1].get_document("_id").unwrap(), "a partial batch resumes after its last event");
     assert_eq!(watcher.next(2).len(), 1);
     let before = watcher.token.clone();
     insert(&rig, "other", [1]);
     assert!(watcher.next(2).is_empty());
     let data = |token: &Document| token.get_str("_data").unwrap().to_owned();
-    assert!(data(&watcher.token) > data(&before), "an idle stream moves on with the log");
+    assert!(data(&watcher.token) > data(&before), "the token of an idle stream advances with the log");
 }
 
 #[test]
-fn a_first_batch_may_be_empty_and_has_a_place() {
+fn empty_first_batch_has_resume_token() {
     let rig = Rig::primary();
     let command = doc! {
         "aggregate": "c", "pipeline": [{"$changeStream": {}}], "cursor": {"batchSize": 0},
@@ -235,7 +236,7 @@ fn a_first_batch_may_be_empty_and_has_a_place() {
 }
 
 #[test]
-fn events_go_through_the_stages_behind() {
+fn later_stages_apply_to_events() {
     let rig = Rig::primary();
     let stages = [
         doc! {"$match": {"operationType": "insert", "documentKey._id": {"$gt": 1}}},
@@ -256,7 +257,7 @@ fn events_go_through_the_stages_behind() {
 }
 
 #[test]
-fn the_stages_behind_compare_as_the_client_asks() {
+fn later_stages_use_request_collation() {
     let rig = Rig::primary();
     let stages = [doc! {"$changeStream": {}}, doc! {"$match": {"fullDocument.name": "quire"}}];
     let mut found = Vec::new();
@@ -277,7 +278,7 @@ fn the_stages_behind_compare_as_the_client_asks() {
 }
 
 #[test]
-fn an_update_brings_the_document_as_it_is_by_now() {
+fn update_lookup_returns_current_document() {
     let rig = Rig::primary();
     insert(&rig, "c", [1, 2]);
     let mut watcher = Watcher::open(&rig, "c", doc! {"fullDocument": "updateLookup"});
@@ -292,7 +293,7 @@ fn an_update_brings_the_document_as_it_is_by_now() {
 }
 
 #[test]
-fn a_database_and_the_deployment_are_watched_as_a_whole() {
+fn database_and_cluster_wide_streams() {
     let rig = Rig::primary();
     let mut database = Watcher::open(&rig, 1, doc! {});
     let whole = doc! {"allChangesForCluster": true};
@@ -309,7 +310,7 @@ fn a_database_and_the_deployment_are_watched_as_a_whole() {
 }
 
 #[test]
-fn changes_of_the_catalogue_are_told_to_those_who_ask() {
+fn expanded_events_report_ddl() {
     let rig = Rig::primary();
     let mut watcher = Watcher::open(&rig, 1, doc! {"showExpandedEvents": true});
     let mut others = Watcher::open(&rig, 1, doc! {});
@@ -331,7 +332,7 @@ fn changes_of_the_catalogue_are_told_to_those_who_ask() {
 }
 
 #[test]
-fn a_modification_tells_what_was_there_before() {
+fn modify_event_has_previous_state() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"create": "c", "validationLevel": "strict", "validationAction": "error"});
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": []});
@@ -367,12 +368,12 @@ fn a_modification_tells_what_was_there_before() {
         doc! {"index": {"name": "a_1", "expireAfterSeconds": 200_i64}},
         doc! {"viewOn": "d", "pipeline": []},
     ];
-    assert_eq!(described, changed.iter().collect::<Vec<_>>(), "nothing but what was changed");
+    assert_eq!(described, changed.iter().collect::<Vec<_>>(), "only the changed options are reported");
     assert!(others.all().is_empty());
 }
 
 #[test]
-fn a_command_that_modifies_a_collection_and_its_index_is_one_event() {
+fn combined_coll_mod_is_one_event() {
     let rig = Rig::primary();
     let index = doc! {"key": {"a": 1}, "name": "a_1"};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
@@ -390,7 +391,7 @@ fn a_command_that_modifies_a_collection_and_its_index_is_one_event() {
 }
 
 #[test]
-fn create_events_have_the_namespace_type() {
+fn create_events_report_ns_type() {
     let kinds = |rig: &Rig| -> Vec<Option<String>> {
         let mut watcher = Watcher::open(rig, 1, doc! {"showExpandedEvents": true});
         rig.ok("db", doc! {"create": "c"});
@@ -403,10 +404,10 @@ fn create_events_have_the_namespace_type() {
 }
 
 #[test]
-fn a_waiting_stream_hears_of_a_change_at_once() {
+fn waiting_stream_wakes_on_change() {
     let rig = Rig::primary();
     assert_eq!(heard_at_once(&rig), 1);
-    // From now on somebody looks whom a change concerns.
+    // Repeat with the task that reads the log and wakes the affected streams.
     let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
     block_on(race(follow(), std::future::ready(())));
     let stop = Signal::default();
@@ -420,7 +421,7 @@ fn a_waiting_stream_hears_of_a_change_at_once() {
 }
 
 #[test]
-fn each_of_many_streams_hears_of_each_change() {
+fn every_stream_receives_every_change() {
     const STREAMS: usize = 40;
     const CHANGES: i32 = 3;
     let rig = Rig::primary();
@@ -430,7 +431,7 @@ fn each_of_many_streams_hears_of_each_change() {
     let told: Vec<_> = std::thread::scope(|scope| {
         scope.spawn(|| block_on(race(follow(), stop.changed_since(0))));
         let streams = clients.iter().map(|client| Watcher::open(client, "c", doc! {}));
-        // All are open before the first change.
+        // Open all streams before the first change.
         let streams: Vec<Watcher<'_>> = streams.collect();
         let told = streams.into_iter().map(|mut stream| {
             scope.spawn(move || {
@@ -455,12 +456,12 @@ fn each_of_many_streams_hears_of_each_change() {
     }
 }
 
-/// The `_id` of the document that an event tells of.
+/// Returns the `_id` of an event's document.
 fn key(event: &Document) -> i32 {
     event.get_document("documentKey").unwrap().get_i32("_id").unwrap()
 }
 
-/// How many events a stream brings that waited for them.
+/// Returns the number of events that a blocked `getMore` receives after a concurrent insert.
 fn heard_at_once(rig: &Rig) -> usize {
     let watcher = Watcher::open(rig, "c", doc! {});
     let other = rig.connect();
@@ -479,7 +480,7 @@ fn heard_at_once(rig: &Rig) -> usize {
 }
 
 #[test]
-fn a_stream_survives_a_change_of_roles() {
+fn stream_survives_step_down() {
     let rig = Rig::primary();
     insert(&rig, "c", [0]);
     let mut watcher = Watcher::open(&rig, "c", doc! {});
@@ -497,7 +498,7 @@ fn a_stream_survives_a_change_of_roles() {
 }
 
 #[test]
-fn a_failure_tells_whether_a_stream_can_go_on() {
+fn transient_error_is_labelled_resumable() {
     let rig = Rig::primary().for_tests();
     let watcher = Watcher::open(&rig, "c", doc! {});
     let point = doc! {
@@ -511,7 +512,7 @@ fn a_failure_tells_whether_a_stream_can_go_on() {
 }
 
 #[test]
-fn nobody_is_told_of_the_measurements_of_a_time_series() {
+fn time_series_writes_are_not_reported() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"create": "s", "timeseries": {"timeField": "at", "metaField": "of"}});
     insert(&rig, "c", [0]);
@@ -529,7 +530,7 @@ fn nobody_is_told_of_the_measurements_of_a_time_series() {
 }
 
 #[test]
-fn a_stream_is_opened_where_there_is_something_to_watch() {
+fn invalid_stream_targets_are_rejected() {
     let rig = Rig::primary();
     insert(&rig, "c", [1]);
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": []});
@@ -566,11 +567,11 @@ fn a_stream_is_opened_where_there_is_something_to_watch() {
     assert_eq!(read("local").get_i32("code").unwrap(), 72);
     assert_eq!(read("majority").get_f64("ok").unwrap(), 1.0);
     let since = doc! {"startAtOperationTime": later};
-    assert_eq!(Watcher::open(&rig, "c", since).names(), ["insert"], "the log is all there");
+    assert_eq!(Watcher::open(&rig, "c", since).names(), ["insert"], "the whole log is retained");
 }
 
 #[test]
-fn a_token_of_something_else_is_not_taken_for_a_place() {
+fn foreign_resume_token_is_rejected() {
     let (rig, other) = (Rig::primary(), Rig::primary());
     let mut watcher = Watcher::open(&rig, "c", doc! {});
     insert(&rig, "c", [1, 2]);
@@ -583,7 +584,7 @@ fn a_token_of_something_else_is_not_taken_for_a_place() {
 }
 
 #[test]
-fn a_pipeline_replaces_a_document_unless_what_differs_is_shorter() {
+fn pipeline_update_is_replace_unless_diff_shorter() {
     let rig = Rig::primary();
     let documents =
         [6, 7].map(|length| doc! {"_id": length, "z": 1, "p": "x".repeat(length as usize)});
@@ -596,7 +597,7 @@ fn a_pipeline_replaces_a_document_unless_what_differs_is_shorter() {
 }
 
 #[test]
-fn what_is_added_to_a_set_is_told_by_its_place_and_raw_to_who_asks() {
+fn add_to_set_reports_index_and_raw_diff() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": [5]}]});
     let mut watcher = Watcher::open(&rig, "c", doc! {});
@@ -612,7 +613,7 @@ fn what_is_added_to_a_set_is_told_by_its_place_and_raw_to_who_asks() {
 }
 
 #[test]
-fn nothing_is_told_of_the_temporary_collection_of_an_out_behind_its_new_name() {
+fn out_emits_no_events_after_rename() {
     let rig = Rig::primary();
     insert(&rig, "c", [1]);
     let mut watcher = Watcher::open(&rig, 1, doc! {"showExpandedEvents": true});
@@ -621,7 +622,7 @@ fn nothing_is_told_of_the_temporary_collection_of_an_out_behind_its_new_name() {
 }
 
 #[test]
-fn the_index_on_id_is_told_with_the_collation_of_its_collection() {
+fn create_event_id_index_has_collation() {
     let rig = Rig::primary();
     let mut watcher = Watcher::open(&rig, 1, doc! {"showExpandedEvents": true});
     rig.ok("db", doc! {"create": "c", "collation": {"locale": "fr"}});

@@ -1,7 +1,7 @@
-//! `$merge`: what comes out of a pipeline, into a collection beside what is there.
+//! The `$merge` stage: merges pipeline output into a collection.
 //!
-//! Every document is a statement of its own: what was written before one fails stays, as it does with
-//! MongoDB.
+//! Each document is written by a separate statement. As in MongoDB, earlier writes persist if a
+//! later one fails.
 
 use super::on::{On, with_id_first};
 use super::spec::{MergeSpec, WhenMatched, WhenNotMatched};
@@ -22,13 +22,12 @@ use quire_query::update::{Update, UpdateOptions};
 use quire_request::command::PrivilegeAction;
 use std::sync::Arc;
 
-/// How often a document is tried again whose counterpart came or went meanwhile.
+/// Maximum attempts for a document whose match is concurrently inserted or deleted.
 const ATTEMPTS_MAX: u32 = 10;
 
 struct Merge {
     spec: MergeSpec,
-    /// The stages for a document that is there. Their variables have a value for each document that comes
-    /// out of the pipeline.
+    /// The `whenMatched` pipeline. Its variables are bound separately for each output document.
     stages: Option<Update>,
 }
 
@@ -71,7 +70,7 @@ impl Sink for Merge {
 }
 
 impl Merge {
-    /// The privileges that the modes need on the target.
+    /// Returns the privileges that the merge modes require on the target.
     fn actions(&self) -> &'static [PrivilegeAction] {
         let inserts = self.spec.when_not_matched == WhenNotMatched::Insert;
         match self.spec.when_matched {
@@ -94,7 +93,7 @@ impl Merge {
         catalog.find(target).map_or(Ok(()), |there| refuse_target(there))?;
         let on = &self.spec.on.over(&catalog, target, asked.constants)?;
         let backlog = CommitBacklog::default();
-        // Who finds documents by other fields looks at the applied state between them.
+        // Matching on fields other than `_id` reads the applied state between documents.
         let writer =
             WriteContext { backlog: Some(&backlog), more_follows: on.is_id_alone(), ..writer };
         let written = async {
@@ -124,7 +123,7 @@ impl Merge {
             writer.watch.check()?;
             match self.write_one(writer, on, doc).await.map_err(explained) {
                 Err(error) if ends_command(&error) => return Err(error),
-                // As in an unordered write, one that fails does not keep out those behind it.
+                // As in an unordered write, a failure does not stop later documents.
                 written => outcome = outcome.and(written),
             }
             if slice.is_over() {
@@ -156,7 +155,7 @@ impl Merge {
             }
             attempts += 1;
             match insert(writer, &[doc.as_raw()]).await {
-                // Its counterpart has come in between.
+                // A matching document was inserted concurrently.
                 Err(error) if attempts < ATTEMPTS_MAX && is_taken(&self.spec, &error) => {
                     writer.sequencer.caught_up().await;
                 }
@@ -165,8 +164,8 @@ impl Merge {
         }
     }
 
-    /// What is done to the counterpart. Where there is none, stages are not run: the document goes
-    /// in as it is.
+    /// Builds the update for the matching document. A `whenMatched` pipeline never upserts: an
+    /// unmatched document is inserted unchanged.
     fn statement(
         &self,
         writer: &WriteContext<'_>,
@@ -194,7 +193,7 @@ impl Merge {
         })
     }
 
-    /// The stages with the values that `doc` gives their variables.
+    /// Returns the `whenMatched` pipeline with its variables evaluated for `doc`.
     fn stages_with(&self, doc: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Update> {
         let values = self.spec.variables.iter().map(|(_, value)| value.evaluate(Env::of(doc)));
         let (values, _) = collect_values(values, "$merge")?;
@@ -205,7 +204,7 @@ impl Merge {
             Some(stages) if names.len() == self.spec.variables.len() => {
                 Ok(stages.with_variables(variables))
             }
-            // What is missing in this document is no variable: who refers to it is told so.
+            // A variable whose value is missing stays undefined, so referring to it is an error.
             _ => {
                 let stages = self.spec.stages().unwrap_or(RawValue::Null);
                 let names = names.into_iter().cloned().collect();
@@ -226,7 +225,8 @@ fn operator(name: &str, doc: RawDoc<'_>, constants: &Arc<Constants>) -> Result<U
     Update::parse(RawValue::Document(update.as_raw()), constants, UpdateOptions::default())
 }
 
-/// A document whose first field looks like an operator must not be taken for an update.
+/// Rejects a replacement whose first field starts with `$`, which would be parsed as an update
+/// operator.
 fn refuse_operators(doc: RawDoc<'_>) -> Result<()> {
     match doc.nth(0).filter(|first| first.key_bytes().starts_with(b"$")) {
         None => Ok(()),
@@ -242,14 +242,14 @@ fn refuse_operators(doc: RawDoc<'_>) -> Result<()> {
     }
 }
 
-/// Inserts documents; one that cannot be inserted does not keep out those behind it.
+/// Inserts documents unordered and returns the first error.
 async fn insert(writer: &WriteContext<'_>, documents: &[RawDoc<'_>]) -> Result<()> {
     let options = InsertOptions { ordered: false, keep_empty_timestamps: false, refuse: None };
     let inserted = writes::insert(writer, documents, options).await?;
     inserted.errors.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
 }
 
-/// Says why a counterpart could not be changed, in words that fit the stage.
+/// Adds `$merge`-specific context to an `ImmutableField` error.
 fn explained(error: CommandError) -> CommandError {
     if error.code() != Code::ImmutableField {
         return error;

@@ -1,4 +1,4 @@
-//! By which fields `$merge` finds a document's counterpart.
+//! The `on` option of `$merge`: the fields that identify the matching target document.
 
 use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawValue};
 use quire_documents::{Catalog, FieldOrder, Index, Namespace};
@@ -6,13 +6,14 @@ use quire_errors::{CommandError, Result};
 use quire_query::{Constants, ValueOrder, Vocabulary, check_field_path};
 use std::collections::HashSet;
 
-/// The fields, each once.
+/// The distinct `on` fields.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct On {
     fields: Vec<String>,
-    /// The client has named them, so that it must be shown that they are unique.
+    /// The client specified the fields, so a unique index must cover them.
     named: bool,
-    /// A field may be null or missing. MongoDB allows that from 8.1 on, if the unique index is not sparse.
+    /// Null or missing values are allowed. MongoDB permits this from 8.1 on if the unique index is
+    /// not sparse.
     finds_null: bool,
 }
 
@@ -63,13 +64,13 @@ impl On {
         self.fields.iter().any(|field| field == "_id")
     }
 
-    /// Whether a document is found by its `_id` alone.
+    /// Returns whether documents are matched by `_id` alone.
     pub(super) fn is_id_alone(&self) -> bool {
         self.fields.len() == 1 && self.has_id()
     }
 
-    /// Looks at the indexes of the target; refuses fields by which more than one document could be
-    /// found.
+    /// Resolves the fields against the target's indexes, rejecting them unless a unique index
+    /// covers them.
     pub(super) fn over(
         &self,
         catalog: &Catalog,
@@ -102,7 +103,7 @@ impl On {
             })
     }
 
-    /// The filter that finds the counterpart of a document.
+    /// Builds the filter that finds the target document matching `doc`.
     pub(super) fn filter(&self, doc: RawDoc<'_>) -> Result<DocBuf> {
         let mut filter = DocBuilder::new();
         for field in &self.fields {
@@ -114,7 +115,7 @@ impl On {
         Ok(filter.finish())
     }
 
-    /// Whether an error says that another document with the same fields is there.
+    /// Returns whether a duplicate key error is on exactly the `on` fields.
     pub(super) fn is_taken(&self, error: &CommandError) -> bool {
         let extra = RawDoc::from_validated(error.extra());
         let pattern = extra.get("keyPattern").and_then(RawValue::as_document);
@@ -162,7 +163,7 @@ impl On {
     }
 }
 
-/// The document with its `_id` in first place, which `make` gives where there is none.
+/// Returns the document with `_id` first, generating one with `make` if it is missing.
 pub(super) fn with_id_first(doc: &DocBuf, make: impl FnOnce() -> ObjectId) -> DocBuf {
     let raw = doc.as_raw();
     let is_first = raw.nth(0).is_some_and(|first| first.key_bytes() == b"_id");

@@ -1,4 +1,4 @@
-//! `$out`: a collection of what comes out of a pipeline, in place of the one that was there.
+//! The `$out` stage: replaces a collection with the pipeline's output.
 
 use super::{PipelineDocuments, Sink, SinkContext, refuse_special, refuse_view, target};
 use crate::catalog::describe_series;
@@ -13,7 +13,7 @@ const STAGE: &str = "$out";
 
 struct Out {
     target: Namespace,
-    /// The options of a time series that it is to be.
+    /// The `timeseries` options of the target, if specified.
     series: Option<DocBuf>,
 }
 
@@ -36,7 +36,7 @@ pub(super) fn parse(asked: &SinkContext<'_>, options: RawValue<'_>) -> Result<Bo
     Ok(Box::new(Out { target, series }))
 }
 
-/// The database and the collection, and the options of a time series.
+/// The target database and collection, and the `timeseries` options.
 type Target<'o> = ((Option<&'o str>, &'o str), Option<DocBuf>);
 
 fn read(options: RawDoc<'_>) -> Result<Target<'_>> {
@@ -88,13 +88,14 @@ impl Out {
         };
         let filled = filled.await;
         if filled.is_err() {
-            // If it cannot be dropped now, it is dropped as an orphan.
+            // If this drop fails, the temporary collection is cleaned up later as an orphan.
             let _ = replacement.abandon(sequencer).await;
         }
         filled
     }
 
-    /// A collection like the one that is there, unless that must stay what it is.
+    /// Returns the options and indexes for the replacement collection, or an error if the existing
+    /// one cannot be replaced.
     fn shape(&self, there: Option<&Collection>) -> Result<CollectionShape> {
         let Some(series) = &self.series else {
             there.map_or(Ok(()), check)?;
@@ -106,7 +107,8 @@ impl Out {
                 true => Ok(CollectionShape::like(Some(there))),
                 false => Err(CommandError::location(
                     7_268_700,
-                    format!("{} is there, and no time series with these options", self.target),
+                    format!("{} already exists and is not a time-series collection with the specified \
+                         options", self.target),
                 )),
             };
         }

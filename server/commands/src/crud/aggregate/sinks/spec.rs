@@ -1,4 +1,4 @@
-//! The options of `$merge`.
+//! Parsing of `$merge` options.
 
 use super::on::On;
 use super::{SinkContext, refuse_special, target};
@@ -9,21 +9,21 @@ use quire_query::expression::{Expression, check_variable_name};
 
 pub(super) const STAGE: &str = "$merge";
 
-/// The variable that stands for the document which comes out of the pipeline.
+/// The variable (`$$new`) that holds the pipeline's output document.
 const NEW: &str = "new";
 
-/// What becomes of a document that is there.
+/// The `whenMatched` mode.
 #[derive(Debug, PartialEq)]
 pub(super) enum WhenMatched {
     Replace,
     KeepExisting,
     Merge,
     Fail,
-    /// The stages, as a document that holds the array.
+    /// The stage array, wrapped in a document.
     Pipeline(DocBuf),
 }
 
-/// What becomes of a document that has no counterpart.
+/// The `whenNotMatched` mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WhenNotMatched {
     Insert,
@@ -36,7 +36,7 @@ pub(super) struct MergeSpec {
     pub(super) on: On,
     pub(super) when_matched: WhenMatched,
     pub(super) when_not_matched: WhenNotMatched,
-    /// What the stages of `whenMatched` may refer to by a name, for each document anew.
+    /// The `let` variables of the `whenMatched` pipeline, evaluated for each document.
     pub(super) variables: Vec<(String, Expression)>,
 }
 
@@ -127,7 +127,7 @@ fn target_of(asked: &SinkContext<'_>, names: (Option<&str>, &str)) -> Result<Nam
     Ok(target)
 }
 
-/// What is to be done, or why not both can be.
+/// Parses `whenMatched` and `whenNotMatched`, rejecting unsupported combinations.
 fn modes(
     matched: Option<RawValue<'_>>,
     not_matched: Option<RawValue<'_>>,
@@ -182,7 +182,7 @@ fn no_mode(field: &str, value: &str) -> CommandError {
     ))
 }
 
-/// The variables, and the one for the new document.
+/// Parses the `let` variables and adds `new` if it is missing.
 fn read_variables(asked: &SinkContext<'_>, given: RawDoc<'_>) -> Result<Vec<(String, Expression)>> {
     let whole = RawValue::String("$$ROOT");
     let mut variables = Vec::new();
@@ -204,7 +204,7 @@ fn read_variables(asked: &SinkContext<'_>, given: RawDoc<'_>) -> Result<Vec<(Str
 }
 
 impl MergeSpec {
-    /// The stages for a document that is there.
+    /// Returns the `whenMatched` pipeline, if any.
     pub(super) fn stages(&self) -> Option<RawValue<'_>> {
         match &self.when_matched {
             WhenMatched::Pipeline(holder) => holder.as_raw().nth(0).map(|element| element.value()),
@@ -212,7 +212,7 @@ impl MergeSpec {
         }
     }
 
-    /// The error for a document without a counterpart.
+    /// Returns the error for `whenNotMatched: "fail"`.
     pub(super) fn no_counterpart() -> CommandError {
         CommandError::new(
             Code::MergeStageNoMatchingDocument,

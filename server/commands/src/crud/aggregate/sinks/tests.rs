@@ -1,4 +1,4 @@
-//! `$out` and `$merge` through the whole command.
+//! End-to-end tests of `$out` and `$merge`.
 
 use quire_bson::{Bson, DocBuf, Document, bson, doc};
 use quire_documents::{Collection, Namespace};
@@ -18,7 +18,7 @@ fn insert(rig: &Rig, into: &str, documents: impl IntoIterator<Item = Document>) 
     rig.ok("db", doc! {"insert": into, "documents": documents});
 }
 
-/// A collection `c` of three.
+/// Returns a test server with three documents in `db.c`.
 fn rig() -> Rig {
     let rig = Rig::new();
     insert(&rig, "c", (1..=3).map(|n| doc! {"_id": n, "a": n * 10}));
@@ -31,7 +31,7 @@ fn names(rig: &Rig) -> Vec<String> {
 }
 
 #[test]
-fn out_makes_a_collection_of_what_comes_out_and_answers_with_nothing() {
+fn out_creates_collection_and_returns_empty_cursor() {
     let rig = rig();
     let above = doc! {"$match": {"a": {"$gt": 10}}};
     let reply = rig.ok("db", aggregate("c", &[above, doc! {"$out": "o"}]));
@@ -44,7 +44,7 @@ fn out_makes_a_collection_of_what_comes_out_and_answers_with_nothing() {
 }
 
 #[test]
-fn out_replaces_all_documents_and_keeps_options_and_indexes() {
+fn out_preserves_options_and_indexes() {
     let rig = rig();
     let validator = doc! {"a": {"$lt": 100}};
     rig.ok("db", doc! {"create": "o", "validator": validator.clone()});
@@ -64,7 +64,7 @@ fn out_replaces_all_documents_and_keeps_options_and_indexes() {
 }
 
 #[test]
-fn an_out_that_fails_leaves_everything_as_it_was() {
+fn failed_out_leaves_target_unchanged() {
     let rig = rig();
     rig.ok("db", doc! {"create": "o", "validator": {"a": {"$lt": 25}}});
     let index = doc! {"key": {"b": 1}, "name": "by_b", "unique": true};
@@ -87,14 +87,14 @@ fn an_out_that_fails_leaves_everything_as_it_was() {
 }
 
 #[test]
-fn an_out_of_nothing_makes_an_empty_collection() {
+fn out_without_input_creates_empty_collection() {
     let rig = Rig::new();
     rig.ok("db", aggregate("nothing", &[doc! {"$out": "o"}]));
     assert_eq!(names(&rig), ["o"]);
 }
 
 #[test]
-fn an_out_may_replace_the_collection_that_it_reads() {
+fn out_can_replace_its_source() {
     let rig = rig();
     rig.ok("db", aggregate("c", &[doc! {"$match": {"_id": 2}}, doc! {"$out": "c"}]));
     assert_eq!(rig.stored("db", "c"), [doc! {"_id": 2, "a": 20}]);
@@ -108,7 +108,7 @@ fn an_out_may_replace_the_collection_that_it_reads() {
 }
 
 #[test]
-fn documents_from_a_database_or_a_view_are_written_too() {
+fn sinks_accept_database_and_view_sources() {
     let rig = rig();
     let given = doc! {"$documents": [{"_id": 7}]};
     let mut command = aggregate("c", &[given, doc! {"$out": "o"}]);
@@ -121,7 +121,7 @@ fn documents_from_a_database_or_a_view_are_written_too() {
 }
 
 #[test]
-fn what_cannot_be_replaced_is_refused() {
+fn invalid_out_targets_are_rejected() {
     let rig = rig();
     rig.ok("db", doc! {"create": "capped", "capped": true, "size": 4096});
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": []});
@@ -148,7 +148,7 @@ fn what_cannot_be_replaced_is_refused() {
 }
 
 #[test]
-fn merge_does_with_a_counterpart_as_it_is_told() {
+fn merge_honours_when_matched() {
     let there = || [doc! {"_id": 1, "b": 1}, doc! {"_id": 9, "b": 9}];
     let kept = doc! {"_id": 9, "b": 9};
     let (two, three) = (doc! {"_id": 2, "a": 20}, doc! {"_id": 3, "a": 30});
@@ -171,7 +171,7 @@ fn merge_does_with_a_counterpart_as_it_is_told() {
 }
 
 #[test]
-fn merge_does_without_a_counterpart_as_it_is_told() {
+fn merge_honours_when_not_matched() {
     for when_matched in [bson!("replace"), bson!("merge"), bson!([{"$set": {"x": 1}}])] {
         let rig = rig();
         insert(&rig, "m", [doc! {"_id": 1}]);
@@ -189,7 +189,7 @@ fn merge_does_without_a_counterpart_as_it_is_told() {
 }
 
 #[test]
-fn a_merge_that_must_not_find_anything_tells_what_it_found() {
+fn when_matched_fail_reports_duplicate_key() {
     let rig = rig();
     insert(&rig, "m", [doc! {"_id": 2}]);
     let merge = doc! {"$merge": {"into": "m", "whenMatched": "fail"}};
@@ -197,11 +197,11 @@ fn a_merge_that_must_not_find_anything_tells_what_it_found() {
     assert_eq!(refused.get_i32("code").unwrap(), 11000);
     assert_eq!(refused.get_document("keyPattern").unwrap(), &doc! {"_id": 1});
     assert_eq!(refused.get_document("keyValue").unwrap(), &doc! {"_id": 2});
-    assert_eq!(rig.stored("db", "m").len(), 3, "the others are in");
+    assert_eq!(rig.stored("db", "m").len(), 3, "the other documents are inserted");
 }
 
 #[test]
-fn merge_finds_counterparts_by_unique_fields() {
+fn merge_on_fields_require_unique_index() {
     let rig = rig();
     let merge = |on: Bson| {
         let into = doc! {"db": "db", "coll": "m"};
@@ -214,7 +214,7 @@ fn merge_finds_counterparts_by_unique_fields() {
     let partial = doc! {"key": {"k.x": 1}, "name": "p", "unique": true,
     "partialFilterExpression": {"n": {"$gt": 0}}};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [partial]});
-    assert_eq!(rig.refused("db", by_k()).0, 51183, "not every document is in it");
+    assert_eq!(rig.refused("db", by_k()).0, 51183, "a partial index does not guarantee uniqueness");
     rig.ok("db", doc! {"dropIndexes": "m", "index": "p"});
     let unique = doc! {"key": {"k.x": 1}, "name": "k", "unique": true};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [unique]});
@@ -228,7 +228,7 @@ fn merge_finds_counterparts_by_unique_fields() {
 }
 
 #[test]
-fn a_document_without_the_fields_cannot_be_merged_where_the_index_leaves_it_out() {
+fn sparse_index_requires_on_field() {
     let rig = Rig::new();
     let unique = doc! {"key": {"k": 1}, "name": "k", "unique": true, "sparse": true};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [unique]});
@@ -252,7 +252,7 @@ fn a_document_without_the_fields_cannot_be_merged_where_the_index_leaves_it_out(
 }
 
 #[test]
-fn merge_matches_a_missing_on_field_with_null_after_8_0() {
+fn missing_on_field_matches_null_after_8_0() {
     let rig = Rig::primary_as("8.2");
     let unique = doc! {"key": {"k": 1}, "name": "k", "unique": true};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [unique]});
@@ -264,7 +264,7 @@ fn merge_matches_a_missing_on_field_with_null_after_8_0() {
 }
 
 #[test]
-fn what_stands_behind_a_document_that_cannot_be_merged_is_merged() {
+fn merge_continues_after_failed_document() {
     let rig = Rig::new();
     let unique = doc! {"key": {"u": 1}, "name": "u", "unique": true};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [unique]});
@@ -276,7 +276,7 @@ fn what_stands_behind_a_document_that_cannot_be_merged_is_merged() {
 }
 
 #[test]
-fn the_stages_of_a_merge_see_its_variables_and_the_command_s() {
+fn merge_pipeline_sees_stage_and_command_variables() {
     let rig = rig();
     insert(&rig, "m", [doc! {"_id": 1, "b": 1}]);
     let stages = bson!([{"$replaceWith": {"_id": "$_id", "t": ["$$x", "$$y", "$$new.a", "$b"]}}]);
@@ -289,7 +289,7 @@ fn the_stages_of_a_merge_see_its_variables_and_the_command_s() {
 }
 
 #[test]
-fn a_variable_without_a_value_in_a_document_is_none_for_its_counterpart() {
+fn missing_let_value_leaves_variable_undefined() {
     let rig = rig();
     rig.ok("db", doc! {"insert": "s", "documents": [{"_id": 1, "a": 1}, {"_id": 2}]});
     rig.ok("db", doc! {"insert": "m", "documents": [{"_id": 1}, {"_id": 2}]});
@@ -299,7 +299,7 @@ fn a_variable_without_a_value_in_a_document_is_none_for_its_counterpart() {
     };
     rig.ok("db", merge(bson!([{"$set": {"from": "$$new._id"}}])));
     let stored = [doc! {"_id": 1, "from": 1}, doc! {"_id": 2, "from": 2}];
-    assert_eq!(rig.stored("db", "m"), stored, "nobody asked for it");
+    assert_eq!(rig.stored("db", "m"), stored, "an unused undefined variable is not an error");
     let set = bson!([{"$set": {"from": "$$x"}}]);
     let (code, message) = rig.refused("db", merge(set.clone()));
     assert_eq!(code, 17276);
@@ -312,7 +312,7 @@ fn a_variable_without_a_value_in_a_document_is_none_for_its_counterpart() {
 }
 
 #[test]
-fn the_stages_of_a_merge_may_do_what_null_would_not_bear() {
+fn merge_variables_are_not_folded_as_null() {
     let rig = rig();
     rig.ok("db", doc! {"insert": "s", "documents": [{"_id": 1, "items": [1, 2]}]});
     insert(&rig, "m", [doc! {"_id": 1}]);
@@ -322,7 +322,7 @@ fn the_stages_of_a_merge_may_do_what_null_would_not_bear() {
 }
 
 #[test]
-fn a_merge_that_makes_no_sense_is_refused() {
+fn invalid_merge_options_are_rejected() {
     let rig = rig();
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": []});
     let table: Vec<(Bson, i32)> = vec![
@@ -361,7 +361,7 @@ fn a_merge_that_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn a_field_that_looks_like_an_operator_is_none() {
+fn merge_rejects_dollar_prefixed_replacement() {
     let rig = rig();
     let unique = doc! {"key": {"k": 1}, "name": "k", "unique": true};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [unique]});
@@ -373,7 +373,7 @@ fn a_field_that_looks_like_an_operator_is_none() {
 }
 
 #[test]
-fn a_pipeline_that_writes_stands_last_and_outside_of_views() {
+fn sink_must_be_last_and_outside_views() {
     let rig = rig();
     for stage in [doc! {"$out": "o"}, doc! {"$merge": "o"}] {
         let refused = rig.refused("db", aggregate("c", &[stage.clone(), doc! {"$limit": 1}]));
@@ -389,7 +389,7 @@ fn a_pipeline_that_writes_stands_last_and_outside_of_views() {
 }
 
 #[test]
-fn an_explanation_writes_nothing() {
+fn explain_does_not_write() {
     let rig = rig();
     let mut by_option = aggregate("c", &[doc! {"$match": {"a": 10}}, doc! {"$out": "o"}]);
     by_option.insert("explain", true);
@@ -406,7 +406,7 @@ fn an_explanation_writes_nothing() {
 }
 
 #[test]
-fn a_write_waits_for_what_its_concern_asks_for() {
+fn sinks_honour_read_and_write_concern() {
     let rig = Rig::primary();
     insert(&rig, "c", [doc! {"_id": 1}]);
     for stage in [doc! {"$out": "o"}, doc! {"$merge": "m"}] {
@@ -416,7 +416,7 @@ fn a_write_waits_for_what_its_concern_asks_for() {
         assert_eq!(reply.get_document("writeConcernError").unwrap().get_i32("code").unwrap(), 100);
         command.insert("explain", true);
         command.remove("cursor");
-        assert_eq!(rig.refused("db", command.clone()).0, 9, "nothing is written");
+        assert_eq!(rig.refused("db", command.clone()).0, 9, "explain rejects a write concern");
         command.remove("explain");
         command.remove("writeConcern");
         command.insert("cursor", doc! {});
@@ -428,7 +428,7 @@ fn a_write_waits_for_what_its_concern_asks_for() {
 }
 
 #[test]
-fn a_secondary_without_a_primary_writes_nothing() {
+fn sink_fails_on_secondary_without_primary() {
     let rig = Rig::secondary();
     let mut command = aggregate("c", &[doc! {"$out": "o"}]);
     assert_eq!(rig.refused("db", command.clone()).0, 13435);
@@ -437,7 +437,7 @@ fn a_secondary_without_a_primary_writes_nothing() {
 }
 
 #[test]
-fn a_secondary_sends_on_what_everybody_may_see() {
+fn secondary_forwards_unprivileged_source() {
     let pipeline = [doc! {"$listLocalSessions": {}}, doc! {"$out": "o"}].to_vec();
     let read_preference = doc! {"mode": "secondary"};
     let command = doc! {
@@ -447,7 +447,7 @@ fn a_secondary_sends_on_what_everybody_may_see() {
 }
 
 #[test]
-fn a_number_in_a_session_is_not_for_pipelines_that_write() {
+fn sinks_are_not_retryable_writes() {
     let rig = Rig::primary();
     let mut command = aggregate("c", &[doc! {"$out": "o"}]);
     let id = Bson::Binary(quire_bson::Binary {
@@ -459,7 +459,7 @@ fn a_number_in_a_session_is_not_for_pipelines_that_write() {
     assert_eq!(rig.refused("db", command).0, 50768);
 }
 
-/// Begins to replace a collection, as `$out` does.
+/// Starts replacing a collection, as `$out` does.
 fn begin<'a>(rig: &'a Rig, target: &str) -> Replacement<'a> {
     let server = rig.server.as_ref();
     let target = Namespace::new("db", target).unwrap();
@@ -474,7 +474,7 @@ fn begin<'a>(rig: &'a Rig, target: &str) -> Replacement<'a> {
     block_on(begun).unwrap()
 }
 
-/// How a command writes; the replacement knows where to.
+/// Returns a write context with a placeholder namespace, which the replacement overrides.
 fn writer(rig: &Rig) -> WriteContext<'_> {
     static NOWHERE: LazyLock<Namespace> =
         LazyLock::new(|| Namespace::new("db", "nowhere").unwrap());
@@ -496,7 +496,7 @@ fn writer(rig: &Rig) -> WriteContext<'_> {
     }
 }
 
-/// Nobody stops it.
+/// A `Watch` that never interrupts.
 struct Unwatched;
 
 impl Watch for Unwatched {
@@ -508,7 +508,7 @@ impl Watch for Unwatched {
 }
 
 #[test]
-fn a_collection_that_nobody_fills_any_more_is_dropped() {
+fn orphaned_temporary_collection_is_dropped() {
     let rig = rig();
     rig.ok("db", doc! {"create": "tmp.agg_out.mine"});
     let filled = begin(&rig, "c");
@@ -516,7 +516,7 @@ fn a_collection_that_nobody_fills_any_more_is_dropped() {
     assert!(block_on(rig.server.drop_orphans()));
     let left = names(&rig);
     assert!(left.iter().any(|name| name == filled.namespace().collection()), "{left:?}");
-    assert!(left.iter().any(|name| name == "tmp.agg_out.mine"), "a client made it: {left:?}");
+    assert!(left.iter().any(|name| name == "tmp.agg_out.mine"), "a client-created collection must survive: {left:?}");
     assert!(!left.contains(&orphan), "{left:?}");
     drop(filled);
     assert!(block_on(rig.server.drop_orphans()));
@@ -524,7 +524,7 @@ fn a_collection_that_nobody_fills_any_more_is_dropped() {
 }
 
 #[test]
-fn a_member_clears_up_what_it_has_for_itself_in_every_state() {
+fn local_database_is_maintained_in_any_state() {
     let rig = Rig::with_own_group();
     let documents: Vec<Document> = (0..20).map(|n| doc! {"_id": n}).collect();
     rig.ok("local", doc! {"create": "k", "capped": true, "size": 1 << 20});
@@ -545,7 +545,7 @@ fn a_member_clears_up_what_it_has_for_itself_in_every_state() {
 }
 
 #[test]
-fn what_an_out_fills_stays_dropped_when_somebody_drops_it() {
+fn dropped_temporary_collection_is_not_recreated() {
     type Dropping = fn(&Rig, &str);
     let table: [Dropping; 2] = [
         |rig, _| _ = rig.ok("db", doc! {"dropDatabase": 1}),
@@ -568,7 +568,7 @@ fn what_an_out_fills_stays_dropped_when_somebody_drops_it() {
 }
 
 #[test]
-fn a_target_that_was_changed_meanwhile_is_not_replaced() {
+fn concurrently_changed_target_is_not_replaced() {
     type Change = fn(&Rig);
     let table: [(&str, Change); 4] = [
         ("c", |rig| _ = rig.ok("db", doc! {"collMod": "c", "validator": {"a": 1}})),

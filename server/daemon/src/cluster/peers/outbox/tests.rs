@@ -1,4 +1,4 @@
-//! What leaves, in which order, and what is lost when too much waits.
+//! Tests for outbox ordering, batching and overflow.
 
 use super::*;
 use quire_consensus::Consensus;
@@ -43,7 +43,7 @@ fn take(outbox: &Outbox) -> Vec<Message> {
 }
 
 #[test]
-fn pieces_of_a_copy_wait_for_everything_else_and_go_one_by_one() {
+fn snapshot_chunks_go_last_and_singly() {
     let outbox = Outbox::new();
     let gossip = |byte| Message::Gossip(vec![byte]);
     outbox.put(chunk(0, 10));
@@ -61,7 +61,7 @@ fn pieces_of_a_copy_wait_for_everything_else_and_go_one_by_one() {
 }
 
 #[test]
-fn a_batch_is_bounded_but_never_empty_while_something_waits() {
+fn batches_are_bounded_but_never_empty() {
     let outbox = Outbox::new();
     for index in 0..5 {
         outbox.put(append(index, BATCH_BYTES / 2));
@@ -78,7 +78,7 @@ fn a_batch_is_bounded_but_never_empty_while_something_waits() {
 }
 
 #[test]
-fn when_too_many_wait_entries_are_lost_before_any_vote() {
+fn overflow_drops_appends_before_votes() {
     let outbox = Outbox::new();
     let vote = consensus(ConsensusKind::Vote, 0, 0);
     outbox.put(vote.clone());
@@ -98,7 +98,7 @@ fn when_too_many_wait_entries_are_lost_before_any_vote() {
 }
 
 #[test]
-fn what_waits_is_bounded_in_messages_and_bytes_for_each_class() {
+fn each_class_is_bounded_in_count_and_bytes() {
     let outbox = Outbox::new();
     for index in 0..2 * MESSAGES_MAX as u64 {
         outbox.put(Message::Progress { applied: LogIndex(index) });
@@ -121,18 +121,18 @@ fn what_waits_is_bounded_in_messages_and_bytes_for_each_class() {
 }
 
 #[test]
-fn a_message_larger_than_the_bound_goes_alone() {
+fn oversized_message_is_sent_alone() {
     let outbox = Outbox::new();
     outbox.put(append(1, 10));
     outbox.put(append(2, BYTES_MAX + 1));
-    assert_eq!(take(&outbox), [append(1, 10)], "it is sent again, behind what waits");
+    assert_eq!(take(&outbox), [append(1, 10)], "the oversized append is dropped while the queue is not empty");
     outbox.put(append(2, BYTES_MAX + 1));
     assert_eq!(take(&outbox), [append(2, BYTES_MAX + 1)]);
     assert_eq!(outbox.waiting.lock().urgent.bytes, 0);
 }
 
 #[test]
-fn entries_that_are_on_their_way_are_not_sent_again_until_the_link_breaks() {
+fn in_flight_entries_are_not_resent() {
     let outbox = Outbox::new();
     let (large, small) = (append(1, 64 << 20), append(2, 1));
     for _ in 0..3 {
@@ -142,14 +142,14 @@ fn entries_that_are_on_their_way_are_not_sent_again_until_the_link_breaks() {
     outbox.put(large.clone());
     outbox.sent();
     outbox.put(large.clone());
-    assert_eq!(take(&outbox), [], "it takes a minute");
+    assert_eq!(take(&outbox), [], "large entries stay in flight for a minute");
     outbox.clear();
     outbox.put(large.clone());
     assert_eq!(take(&outbox), [large]);
     outbox.sent();
     for _ in 0..2 {
         outbox.put(small.clone());
-        assert_eq!(take(&outbox), std::slice::from_ref(&small), "what is small takes no time");
+        assert_eq!(take(&outbox), std::slice::from_ref(&small), "small entries can be resent immediately");
         outbox.sent();
     }
 }

@@ -1,4 +1,4 @@
-//! What is sent arrives, in order, whoever knows whom.
+//! Tests for message delivery, ordering, probes and shutdown of peer links.
 
 use super::harness::{HarnessNode, PATIENCE, Setup, a_while, eventually, quick};
 use crate::cluster::peers::dial::DialError;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 
 #[tokio::test]
-async fn messages_arrive_in_order_in_both_directions() {
+async fn messages_arrive_in_order_both_ways() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     a.knows(&b);
     b.knows(&a);
@@ -21,7 +21,7 @@ async fn messages_arrive_in_order_in_both_directions() {
         a.says(&b, &format!("a{number}"));
         b.says(&a, &format!("b{number}"));
     }
-    eventually("all is heard", || b.words_from(1).len() == 500 && a.words_from(2).len() == 500)
+    eventually("all messages arrive", || b.words_from(1).len() == 500 && a.words_from(2).len() == 500)
         .await;
     let expected: Vec<String> = (0..500).map(|number| format!("a{number}")).collect();
     assert_eq!(b.words_from(1), expected);
@@ -29,7 +29,7 @@ async fn messages_arrive_in_order_in_both_directions() {
 }
 
 #[tokio::test]
-async fn a_large_piece_of_a_copy_arrives_whole() {
+async fn large_snapshot_chunk_arrives_intact() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     a.knows(&b);
     let chunk: Vec<u8> = (0..4 << 20).map(|n: u32| n as u8).collect();
@@ -41,12 +41,12 @@ async fn a_large_piece_of_a_copy_arrives_whole() {
 }
 
 #[tokio::test]
-async fn whoever_spoke_can_be_answered_before_it_is_configured() {
+async fn unconfigured_sender_can_receive_replies() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     a.knows(&b);
     a.reaches(&b).await;
     b.reaches(&a).await;
-    // Neither keeps its link only because the other one does.
+    // Two guests must not keep each other's links open.
     a.links.set_peers(Vec::new());
     eventually("both links end", || {
         let [a, b] = [(&a, 2), (&b, 1)].map(|(node, other)| {
@@ -59,7 +59,7 @@ async fn whoever_spoke_can_be_answered_before_it_is_configured() {
 }
 
 #[tokio::test]
-async fn a_member_of_two_keys_and_one_of_one_believe_each_other() {
+async fn members_with_rotated_keys_authenticate() {
     let a = Setup { keys: &["secret", "older"], ..Setup::of(1) }.start().await;
     let b = Setup { keys: &["older", "secret"], ..Setup::of(2) }.start().await;
     a.knows(&b);
@@ -69,7 +69,7 @@ async fn a_member_of_two_keys_and_one_of_one_believe_each_other() {
 }
 
 #[tokio::test]
-async fn members_that_encrypt_hear_each_other_by_both_their_links() {
+async fn tls_covers_main_and_heartbeat_links() {
     let authority = TestAuthority::new("authority");
     let tls = certified_by(&authority);
     let start = |id| Setup { tls: Some(tls.clone()), ..Setup::of(id) }.start();
@@ -80,26 +80,26 @@ async fn members_that_encrypt_hear_each_other_by_both_their_links() {
     b.reaches(&a).await;
     let own = a.links.shared.registry.get(2).expect("known");
     let has_link = || own.has_heartbeat_link.load(Ordering::Relaxed);
-    eventually("heartbeats have a link of their own", has_link).await;
+    eventually("the heartbeat link is up", has_link).await;
     let encrypted = || tls.status().connections.iter().sum::<u64>();
     eventually("there are two links each way", || encrypted() >= 4).await;
-    // Far more than is encrypted at once.
+    // Much larger than one TLS record.
     let long = "x".repeat(1 << 20);
     a.says(&b, &long);
-    eventually("a long word arrives", || b.words_from(1).contains(&long)).await;
+    eventually("the large message arrives", || b.words_from(1).contains(&long)).await;
 }
 
 #[tokio::test]
-async fn a_member_without_a_certificate_is_no_member_to_those_who_have_one() {
+async fn tls_member_cannot_reach_plaintext_member() {
     let authority = TestAuthority::new("authority");
     let a = HarnessNode::start(1).await;
     let b = Setup { tls: Some(certified_by(&authority)), ..Setup::of(2) }.start().await;
-    let failure = b.links.probe(&a.host, PATIENCE).await.expect_err("it speaks no TLS");
+    let failure = b.links.probe(&a.host, PATIENCE).await.expect_err("the peer does not use TLS");
     assert!(!matches!(failure, DialError::Refused), "{failure:?}");
 }
 
 #[tokio::test]
-async fn nothing_is_sent_to_who_is_not_known() {
+async fn messages_to_unknown_peers_are_dropped() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     a.says(&b, "lost");
     a.knows(&b);
@@ -109,7 +109,7 @@ async fn nothing_is_sent_to_who_is_not_known() {
 }
 
 #[tokio::test]
-async fn while_keys_are_given_out_those_with_and_without_one_reach_each_other() {
+async fn optional_keys_interoperate_during_rollout() {
     let between = Setup { keys: &["secret"], keys_are_optional: true, ..Setup::of(1) };
     let between = between.start().await;
     let without = HarnessNode::start(2).await;
@@ -123,7 +123,7 @@ async fn while_keys_are_given_out_those_with_and_without_one_reach_each_other() 
 }
 
 #[tokio::test]
-async fn a_member_that_moved_is_found_where_the_configuration_says() {
+async fn moved_member_is_reached_at_new_address() {
     let a = HarnessNode::start(1).await;
     let (here, there) = (HarnessNode::start(2).await, HarnessNode::start(2).await);
     a.knows(&here);
@@ -133,7 +133,7 @@ async fn a_member_that_moved_is_found_where_the_configuration_says() {
 }
 
 #[tokio::test]
-async fn a_probe_tells_who_answers_even_if_that_is_oneself() {
+async fn probe_identifies_peer_or_self() {
     let a = Setup { keys: &["secret"], ..Setup::of(1) }.start().await;
     let b = Setup { keys: &["secret"], set_name: "other", ..Setup::of(2) }.start().await;
     let configuration = Some(ConfigurationAge { version: 4, term: 2 });
@@ -145,11 +145,11 @@ async fn a_probe_tells_who_answers_even_if_that_is_oneself() {
     let own = a.links.probe(&a.host, PATIENCE).await.expect("an answer");
     assert_eq!((own.node, own.process), (1, a.links.shared.identity.process));
     a_while().await;
-    assert!(b.links.shared.registry.arrival(1).is_none(), "a probe is no link");
+    assert!(b.links.shared.registry.arrival(1).is_none(), "a probe must not register a link");
 }
 
 #[tokio::test]
-async fn a_probe_of_nobody_fails_soon_and_says_how() {
+async fn probe_of_unreachable_host_fails_fast() {
     let a = HarnessNode::start(1).await;
     let gone = HarnessNode::start(2).await.die().await;
     assert_eq!(a.links.probe(&gone, PATIENCE).await, Err(DialError::Refused));
@@ -157,17 +157,17 @@ async fn a_probe_of_nobody_fails_soon_and_says_how() {
         let failure = a.links.probe(unknown, PATIENCE).await.expect_err(unknown);
         assert!(matches!(failure, DialError::Unreachable(_)), "{unknown}: {failure:?}");
     }
-    // Takes connections and never answers.
+    // This listener accepts connections but never replies.
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let host = silent.local_addr().expect("an address").to_string();
     let since = Instant::now();
-    let failure = a.links.probe(&host, quick().answer_max).await.expect_err("nobody there");
+    let failure = a.links.probe(&host, quick().answer_max).await.expect_err("the host never replies");
     assert!(matches!(failure, DialError::Unreachable(_)), "{failure:?}");
     assert!(since.elapsed() < Duration::from_secs(3));
 }
 
 #[tokio::test]
-async fn what_was_sent_before_closing_arrives_and_nothing_afterwards() {
+async fn close_drains_queue_then_stops_delivery() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     a.knows(&b);
     b.knows(&a);
@@ -175,7 +175,7 @@ async fn what_was_sent_before_closing_arrives_and_nothing_afterwards() {
     b.reaches(&a).await;
     a.says(&b, "goodbye");
     a.links.close().await;
-    eventually("the last word", || b.words_from(1).last().is_some_and(|w| w == "goodbye")).await;
+    eventually("the last message arrives", || b.words_from(1).last().is_some_and(|w| w == "goodbye")).await;
     a.knows(&b);
     a.says(&b, "too late");
     let heard = a.heard.messages.lock().len();

@@ -1,11 +1,11 @@
-//! Links while the fail point `quirePeerTraffic` is on.
+//! Tests of peer links with the `quirePeerTraffic` fail point enabled.
 
 use super::harness::{HarnessNode, PATIENCE, Setup, a_while, eventually};
 use quire_bson::{DocBuf, Document, RawDoc, doc};
 use quire_failpoints::{FailPointMode, FailPoints};
 use std::sync::Arc;
 
-/// Two members with links both ways, and the fail points of the first.
+/// Returns two members that are linked in both directions, and the fail points of the first.
 async fn pair() -> (HarnessNode, HarnessNode, Arc<FailPoints>) {
     let points = Arc::new(FailPoints::default());
     let a = Setup { points: Some(points.clone()), ..Setup::of(1) }.start().await;
@@ -14,24 +14,24 @@ async fn pair() -> (HarnessNode, HarnessNode, Arc<FailPoints>) {
     b.knows(&a);
     a.reaches(&b).await;
     b.reaches(&a).await;
-    // What was said more often than it was needed.
+    // Let the surplus messages from `reaches` drain.
     a_while().await;
     (a, b, points)
 }
 
 fn set(points: &FailPoints, mode: FailPointMode, data: &Document) {
     let data = DocBuf::from(data);
-    let point = points.find("quirePeerTraffic").expect("the point");
-    point.configure(mode, data.as_raw()).expect("a fault");
+    let point = points.find("quirePeerTraffic").expect("fail point should exist");
+    point.configure(mode, data.as_raw()).expect("the fail point is configured");
 }
 
 fn off(points: &FailPoints) {
-    let point = points.find("quirePeerTraffic").expect("the point");
+    let point = points.find("quirePeerTraffic").expect("fail point should exist");
     point.configure(FailPointMode::Off, RawDoc::EMPTY).expect("off");
 }
 
 #[tokio::test]
-async fn what_is_dropped_one_way_is_lost_and_the_link_stays() {
+async fn drop_affects_one_direction_and_keeps_link() {
     let (a, b, points) = pair().await;
     set(&points, FailPointMode::Times(1), &doc! { "action": "drop", "direction": "out" });
     b.says(&a, "other way");
@@ -39,13 +39,13 @@ async fn what_is_dropped_one_way_is_lost_and_the_link_stays() {
     a.says(&b, "lost");
     a_while().await;
     a.says(&b, "kept");
-    eventually("what came later", || b.words_from(a.id).contains(&"kept".to_owned())).await;
+    eventually("the later message arrives", || b.words_from(a.id).contains(&"kept".to_owned())).await;
     assert!(!b.words_from(a.id).contains(&"lost".to_owned()));
     assert!(a.links.failure(b.id).is_none());
 }
 
 #[tokio::test]
-async fn what_is_delayed_comes_in_its_order() {
+async fn delayed_messages_stay_in_order() {
     for direction in ["in", "out"] {
         let (a, b, points) = pair().await;
         let data = doc! { "action": "delay", "delayMS": 30, "direction": direction };
@@ -54,7 +54,7 @@ async fn what_is_delayed_comes_in_its_order() {
         for word in ["one", "two", "three"] {
             from.says(to, word);
         }
-        eventually("all of them", || to.words_from(from.id).ends_with(&["three".to_owned()])).await;
+        eventually("all messages arrive", || to.words_from(from.id).ends_with(&["three".to_owned()])).await;
         let heard = to.words_from(from.id);
         let last: Vec<&str> = heard.iter().rev().take(3).map(String::as_str).collect();
         assert_eq!(last, ["three", "two", "one"], "{direction}");
@@ -62,7 +62,7 @@ async fn what_is_delayed_comes_in_its_order() {
 }
 
 #[tokio::test]
-async fn a_cut_ends_links_both_ways_until_it_is_off_and_nobody_is_dead() {
+async fn cut_breaks_links_without_reporting_death() {
     let (a, b, points) = pair().await;
     set(&points, FailPointMode::AlwaysOn, &doc! { "action": "cut", "peers": [&b.host] });
     a.says(&b, "never");

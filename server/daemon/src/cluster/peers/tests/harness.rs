@@ -1,4 +1,4 @@
-//! A member for tests: links behind a listener, and a list of what arrived.
+//! A stub member for tests: peer links with a listener, and a record of received messages.
 
 use crate::cluster::key_file::SecretKey;
 use crate::cluster::peers::{
@@ -18,10 +18,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-/// Far longer than anything here takes.
+/// Timeout for test conditions; far longer than any of them needs.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What a member heard.
+/// The messages and peer deaths reported to a stub member.
 #[derive(Default)]
 pub(super) struct HeardMessages {
     pub(super) messages: Mutex<Vec<(u64, Message)>>,
@@ -56,12 +56,12 @@ pub(super) struct HarnessNode {
     accepting: tokio::task::JoinHandle<()>,
 }
 
-/// How a member differs from the usual one.
+/// Options for starting a stub member.
 pub(super) struct Setup {
     pub(super) id: u64,
     pub(super) set_name: &'static str,
     pub(super) keys: &'static [&'static str],
-    /// Others need none yet.
+    /// Whether peers without a key are accepted.
     pub(super) keys_are_optional: bool,
     pub(super) timing: Timing,
     pub(super) port: u16,
@@ -69,7 +69,7 @@ pub(super) struct Setup {
     pub(super) tls: Option<Arc<TlsContext>>,
 }
 
-/// Everything sooner than in earnest.
+/// Returns timeouts that are shorter than in production.
 pub(super) fn quick() -> Timing {
     Timing {
         connect_max: Duration::from_millis(500),
@@ -116,7 +116,7 @@ impl Setup {
     }
 }
 
-/// As the daemon's listener and connections do it.
+/// Accepts connections like the daemon's listener.
 async fn accept(
     listener: TcpListener,
     links: Arc<PeerLinks>,
@@ -133,7 +133,7 @@ async fn accept(
             }
         }
     }
-    // As Linux does it when a process is killed: the port closes last.
+    // Close the listening socket last, as Linux does for a killed process.
     connections.shutdown().await;
     tokio::time::sleep(Duration::from_millis(3)).await;
 }
@@ -184,7 +184,7 @@ impl HarnessNode {
         self.host.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port")
     }
 
-    /// The gossip it heard from a member, in order.
+    /// Returns the gossip messages received from `node`, in order.
     pub(super) fn words_from(&self, node: u64) -> Vec<String> {
         let messages = self.heard.messages.lock();
         let words = messages.iter().filter_map(|(from, message)| match message {
@@ -194,21 +194,22 @@ impl HarnessNode {
         words.collect()
     }
 
-    /// Says something until it is heard: the first words may be lost while a link is made.
+    /// Sends messages until one arrives. The first few may be lost while the link is being
+    /// established.
     pub(super) async fn reaches(&self, other: &HarnessNode) {
         let before = other.words_from(self.id).len();
-        eventually("a word arrives", || {
+        eventually("a message arrives", || {
             self.says(other, "hello");
             other.words_from(self.id).len() > before
         })
         .await;
     }
 
-    /// Ends like a process that is killed: every socket closes, nothing is said.
+    /// Simulates a killed process: closes every socket without sending anything.
     pub(super) async fn die(self) -> String {
         self.links.shared.registry.close();
         self.dying.notify_one();
-        self.accepting.await.expect("it ends");
+        self.accepting.await.expect("the accept task ends");
         self.host
     }
 }
@@ -216,12 +217,12 @@ impl HarnessNode {
 pub(super) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let since = Instant::now();
     while !holds() {
-        assert!(since.elapsed() < PATIENCE, "waited in vain until {what}");
+        assert!(since.elapsed() < PATIENCE, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
 
-/// For what must not happen: long enough that it would have.
+/// Sleeps long enough that an event which must not happen would have happened.
 pub(super) async fn a_while() {
     tokio::time::sleep(Duration::from_millis(250)).await;
 }

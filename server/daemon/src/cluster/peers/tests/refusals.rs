@@ -1,4 +1,4 @@
-//! Who is not let in, and what becomes of bytes that are no messages.
+//! Tests for rejected handshakes and invalid frames on peer links.
 
 use super::harness::{HarnessNode, PATIENCE, Setup, a_while, eventually, quick};
 use crate::cluster::peers::dial::DialError;
@@ -25,7 +25,7 @@ async fn send(stream: &mut TcpStream, command: &DocBuf) {
     stream.write_all(&out).await.expect("sent");
 }
 
-/// The next answer; `None` when the connection was closed.
+/// Returns the next reply, or `None` if the connection was closed.
 async fn answer(stream: &mut TcpStream, frames: &mut FrameBuffer) -> Option<Document> {
     loop {
         if let Some(message) = frames.next_message(1 << 20).expect("a message") {
@@ -49,19 +49,19 @@ async fn is_closed(stream: &mut TcpStream) -> bool {
     timeout(PATIENCE, stream.read_to_end(&mut rest)).await.is_ok()
 }
 
-/// A connection that is a link of node 7 by now.
+/// Opens a link to `to` as node 7 and completes the handshake.
 pub(super) async fn link(to: &HarnessNode) -> TcpStream {
     let mut stream = TcpStream::connect(&to.host).await.expect("connected");
     let (set_name, process) = ("rs".to_owned(), ObjectId::new());
     let identity = Identity { node: 7, set_name, process, keys: Keys::new(&[]), tls: None };
     let us = (&identity, "127.0.0.1:1".to_owned());
-    let call = HandshakeCall::new(Purpose::Link, Some(to.id)).expect("random bits");
-    handshake::introduce(&mut stream, us, call, &quick()).await.expect("let in");
+    let call = HandshakeCall::new(Purpose::Link, Some(to.id)).expect("key generation failed");
+    handshake::introduce(&mut stream, us, call, &quick()).await.expect("the handshake succeeds");
     stream
 }
 
 #[tokio::test]
-async fn an_opening_that_must_not_be_is_answered_with_its_error_and_closed() {
+async fn invalid_opening_gets_error_and_close() {
     let node = HarnessNode::start(5).await;
     let changed = |change: fn(&mut Document)| {
         let mut doc = opening(7).command().as_raw().to_document();
@@ -69,11 +69,11 @@ async fn an_opening_that_must_not_be_is_answered_with_its_error_and_closed() {
         DocBuf::from(&doc)
     };
     let cases: [(DocBuf, i32, &str); 6] = [
-        (changed(|doc| drop(doc.insert("setName", "other"))), 108, "not of 'other'"),
+        (changed(|doc| drop(doc.insert("setName", "other"))), 108, "not 'other'"),
         (changed(|doc| drop(doc.insert("quirePeer", 9_i64))), 188, "version 1"),
         (changed(|doc| drop(doc.insert("node", 5_i64))), 2, "itself"),
         (changed(|doc| drop(doc.remove("nonce"))), 9, "nonce"),
-        (changed(|doc| drop(doc.insert("pad", "x".repeat(5000)))), 17, "so long"),
+        (changed(|doc| drop(doc.insert("pad", "x".repeat(5000)))), 17, "size limit"),
         (changed(|doc| drop(doc.insert("purpose", "x"))), 2, "purpose"),
     ];
     for (command, code, words) in cases {
@@ -88,13 +88,13 @@ async fn an_opening_that_must_not_be_is_answered_with_its_error_and_closed() {
 }
 
 #[tokio::test]
-async fn who_cannot_prove_to_know_the_key_is_refused_with_authentication_failed() {
+async fn missing_or_wrong_proof_fails_authentication() {
     let node = Setup { keys: &["secret"], ..Setup::of(5) }.start().await;
     for proof in [None, Some([0; 32])] {
         let mut stream = TcpStream::connect(&node.host).await.expect("connected");
         let challenge = ask(&mut stream, &opening(7).command()).await.expect("a challenge");
         assert_eq!(challenge.get_bool("keyed").ok(), Some(true));
-        assert!(!challenge.contains_key("proof"), "nothing of the key before the opener's proof");
+        assert!(!challenge.contains_key("proof"), "the acceptor must not send a proof before the opener does");
         let refusal = ask(&mut stream, &proof_command(proof)).await.expect("an answer");
         assert_eq!(refusal.get_i32("code").ok(), Some(18));
         assert_eq!(refusal.get_str("codeName").ok(), Some("AuthenticationFailed"));
@@ -105,7 +105,7 @@ async fn who_cannot_prove_to_know_the_key_is_refused_with_authentication_failed(
 }
 
 #[tokio::test]
-async fn members_whose_keys_or_sets_differ_never_hear_each_other() {
+async fn mismatched_key_or_set_name_blocks_messages() {
     let keyed = |keys| Setup { keys, ..Setup::of(5) };
     for (number, strange) in [
         Setup { id: 6, ..keyed(&["another"]) },
@@ -130,7 +130,7 @@ async fn members_whose_keys_or_sets_differ_never_hear_each_other() {
 }
 
 #[tokio::test]
-async fn another_member_at_the_place_of_one_is_not_taken_for_it() {
+async fn wrong_node_at_address_receives_nothing() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     a.links.set_peers(vec![(3, b.host.clone())]);
     for _ in 0..10 {
@@ -141,7 +141,7 @@ async fn another_member_at_the_place_of_one_is_not_taken_for_it() {
 }
 
 #[tokio::test]
-async fn before_it_is_attached_nobody_is_let_in() {
+async fn handshake_fails_before_attach() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     *b.links.shared.member.write() = None;
     let failure = a.links.probe(&b.host, PATIENCE).await.expect_err("not ready");
@@ -149,7 +149,7 @@ async fn before_it_is_attached_nobody_is_let_in() {
 }
 
 #[tokio::test]
-async fn frames_that_are_no_messages_end_the_link_and_nothing_else() {
+async fn invalid_frame_closes_only_its_link() {
     let node = HarnessNode::start(5).await;
     let mut good = Vec::new();
     frames::append(&mut good, &Message::Gossip(b"good".to_vec()).encode());
@@ -163,11 +163,11 @@ async fn frames_that_are_no_messages_end_the_link_and_nothing_else() {
         eventually("the good frame", || node.words_from(7).len() == number + 1).await;
     }
     assert!(node.heard.deaths.lock().is_empty());
-    HarnessNode::start(1).await.links.probe(&node.host, PATIENCE).await.expect("it goes on");
+    HarnessNode::start(1).await.links.probe(&node.host, PATIENCE).await.expect("the member still answers probes");
 }
 
 #[tokio::test]
-async fn frames_sent_along_with_the_proof_are_not_lost() {
+async fn frames_pipelined_after_proof_are_delivered() {
     let node = HarnessNode::start(5).await;
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
     ask(&mut stream, &opening(7).command()).await.expect("a challenge");
@@ -178,16 +178,16 @@ async fn frames_sent_along_with_the_proof_are_not_lost() {
     request.write(&mut out);
     frames::append(&mut out, &Message::Gossip(b"early".to_vec()).encode());
     stream.write_all(&out).await.expect("sent");
-    eventually("it is heard", || node.words_from(7) == ["early"]).await;
+    eventually("the message arrives", || node.words_from(7) == ["early"]).await;
 }
 
 #[tokio::test]
-async fn a_handshake_that_stalls_is_given_up() {
+async fn stalled_handshake_times_out() {
     let node = HarnessNode::start(5).await;
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
     ask(&mut stream, &opening(7).command()).await.expect("a challenge");
     assert!(is_closed(&mut stream).await);
-    // What is not the second command is no way in either, nor is a long one.
+    // A wrong or oversized second command is rejected too.
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
     ask(&mut stream, &opening(7).command()).await.expect("a challenge");
     let refusal = ask(&mut stream, &opening(7).command()).await.expect("an answer");

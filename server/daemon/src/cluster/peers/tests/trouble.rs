@@ -1,4 +1,5 @@
-//! Links that break: who comes back, who is dead, who is only silent.
+//! Tests for broken peer links: reconnection, detection of dead peers, and stalled or slow
+//! connections.
 
 use super::harness::{HarnessNode, Setup, a_while, eventually, quick};
 use crate::cluster::peers::Timing;
@@ -11,11 +12,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// How soon a death must be known. Loopback takes well under a millisecond; tests share processors.
+/// Time allowed for detecting a dead peer. Loopback needs under a millisecond, but tests share
+/// CPUs.
 const AT_ONCE: Duration = Duration::from_millis(200);
 
 #[tokio::test]
-async fn a_member_that_restarts_is_spoken_to_again_and_speaks_again() {
+async fn links_recover_after_peer_restart() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     a.knows(&b);
     b.knows(&a);
@@ -30,7 +32,7 @@ async fn a_member_that_restarts_is_spoken_to_again_and_speaks_again() {
 }
 
 #[tokio::test]
-async fn a_member_that_comes_back_shortens_the_others_wait() {
+async fn incoming_link_cancels_reconnect_backoff() {
     let patient = Timing { backoff_max: Duration::from_secs(60), ..quick() };
     let patient = Timing { backoff_min: Duration::from_secs(60), ..patient };
     let a = Setup { timing: patient, ..Setup::of(1) }.start().await;
@@ -47,7 +49,7 @@ async fn a_member_that_comes_back_shortens_the_others_wait() {
 }
 
 #[tokio::test]
-async fn a_dead_process_is_known_at_once_and_once() {
+async fn dead_peer_is_reported_promptly_once() {
     let (a, b, c) =
         (HarnessNode::start(1).await, HarnessNode::start(2).await, HarnessNode::start(3).await);
     a.links.set_peers([&b, &c].map(|node| (node.id, node.host.clone())).into());
@@ -61,7 +63,7 @@ async fn a_dead_process_is_known_at_once_and_once() {
     }
     let killed = Instant::now();
     b.die().await;
-    eventually("its death is known", || !a.heard.deaths.lock().is_empty()).await;
+    eventually("the death is reported", || !a.heard.deaths.lock().is_empty()).await;
     a_while().await;
     let deaths = a.heard.deaths.lock().clone();
     assert_eq!(deaths.iter().map(|(node, _)| *node).collect::<Vec<_>>(), [2]);
@@ -73,8 +75,8 @@ async fn a_dead_process_is_known_at_once_and_once() {
 }
 
 #[tokio::test]
-async fn either_direction_tells_of_a_death() {
-    // A link from the one who hears, or to it, but not both.
+async fn death_is_detected_in_either_direction() {
+    // The observer has either an outgoing or an incoming link, not both.
     for outgoing in [true, false] {
         let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
         if outgoing {
@@ -88,12 +90,12 @@ async fn either_direction_tells_of_a_death() {
         }
         tokio::time::sleep(2 * quick().backoff_max).await;
         b.die().await;
-        eventually("its death is known", || !a.heard.deaths.lock().is_empty()).await;
+        eventually("the death is reported", || !a.heard.deaths.lock().is_empty()).await;
     }
 }
 
 #[tokio::test]
-async fn a_member_that_dies_again_is_reported_again() {
+async fn repeated_death_is_reported_again() {
     let a = HarnessNode::start(1).await;
     let mut port = 0;
     for round in 1..=3 {
@@ -103,12 +105,12 @@ async fn a_member_that_dies_again_is_reported_again() {
         a.reaches(&b).await;
         tokio::time::sleep(2 * quick().backoff_max).await;
         b.die().await;
-        eventually("its death is known", || a.heard.deaths.lock().len() == round).await;
+        eventually("the death is reported", || a.heard.deaths.lock().len() == round).await;
     }
 }
 
 #[tokio::test]
-async fn a_member_that_never_was_there_is_not_called_dead() {
+async fn never_connected_peer_is_not_reported_dead() {
     let a = HarnessNode::start(1).await;
     let nowhere = HarnessNode::start(2).await.die().await;
     a.links.set_peers(vec![(2, nowhere), (3, "nohost.invalid:1".to_owned())]);
@@ -117,7 +119,7 @@ async fn a_member_that_never_was_there_is_not_called_dead() {
 }
 
 #[tokio::test]
-async fn a_broken_link_to_a_living_process_is_no_death() {
+async fn broken_link_to_live_peer_reports_no_death() {
     let b = HarnessNode::start(2).await;
     let proxy = Proxy::start(b.host.clone()).await;
     let a = HarnessNode::start(1).await;
@@ -131,7 +133,7 @@ async fn a_broken_link_to_a_living_process_is_no_death() {
 }
 
 #[tokio::test]
-async fn a_silent_link_is_given_up_by_both_ends_and_made_anew_and_nobody_called_dead() {
+async fn stalled_link_reconnects_without_reporting_death() {
     let b = HarnessNode::start(2).await;
     let proxy = Proxy::start(b.host.clone()).await;
     let a = HarnessNode::start(1).await;
@@ -140,7 +142,7 @@ async fn a_silent_link_is_given_up_by_both_ends_and_made_anew_and_nobody_called_
     proxy.stall(true);
     let peer = a.links.shared.registry.get(2).expect("known");
     eventually("the receiver gives up", || b.links.shared.registry.arrival(1).is_none()).await;
-    // More than fits into the sockets on the way.
+    // Send more than the socket buffers can hold.
     eventually("the sender gives up", || {
         a.links.send(2, Message::Gossip(vec![0; 1 << 20]));
         !peer.connected.load(std::sync::atomic::Ordering::Relaxed)
@@ -152,7 +154,7 @@ async fn a_silent_link_is_given_up_by_both_ends_and_made_anew_and_nobody_called_
 }
 
 #[tokio::test]
-async fn an_idle_link_lives_on() {
+async fn idle_link_stays_open() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     a.knows(&b);
     a.reaches(&b).await;
@@ -163,7 +165,7 @@ async fn an_idle_link_lives_on() {
 }
 
 #[tokio::test]
-async fn a_member_that_is_away_costs_no_more_than_the_bound() {
+async fn sending_to_unreachable_peer_never_blocks() {
     let a = HarnessNode::start(1).await;
     let nowhere = HarnessNode::start(2).await.die().await;
     a.links.set_peers(vec![(2, nowhere)]);
@@ -175,7 +177,7 @@ async fn a_member_that_is_away_costs_no_more_than_the_bound() {
 }
 
 #[tokio::test]
-async fn heartbeats_overtake_entries_on_a_slow_link() {
+async fn heartbeats_overtake_entries_on_slow_link() {
     let b = HarnessNode::start(2).await;
     let proxy = Proxy::start(b.host.clone()).await;
     let a = HarnessNode::start(1).await;
@@ -204,12 +206,12 @@ async fn heartbeats_overtake_entries_on_a_slow_link() {
     assert!(heard()[0].1 == heartbeat && heard()[2].1 == append, "the entries came last");
 }
 
-/// Passes bytes on, or lets them lie.
+/// A TCP proxy that can cut, stall or throttle connections.
 struct Proxy {
     host: String,
     cut: Arc<watch::Sender<u64>>,
     stalled: Arc<watch::Sender<bool>>,
-    /// How long a few kilobytes take on one connection.
+    /// The delay per 4 KiB on each connection.
     pace: Arc<watch::Sender<Duration>>,
 }
 
@@ -261,7 +263,7 @@ async fn pass(
         stalled.wait_for(|stalled| !stalled).await.expect("a switch");
         let read = match from.read(&mut bytes).await {
             Ok(read) if read > 0 => read,
-            // A host that is cut off says nothing, not even that a connection ended.
+            // A partitioned host sends nothing, not even a FIN.
             _ if *stalled.borrow() => return std::future::pending().await,
             _ => return,
         };

@@ -1,4 +1,4 @@
-//! Who is heard as a member where nobody has to prove anything.
+//! Tests for callback verification of peers in a replica set without authentication.
 
 use super::harness::{HarnessNode, Setup, a_while, eventually};
 use super::refusals::{link, opening};
@@ -9,7 +9,7 @@ use quire_log::{LogIndex, Term};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 
-/// A member of a set, which has a configuration.
+/// Starts a stub member that has a replica set configuration.
 async fn member(id: u64) -> HarnessNode {
     configured(Setup::of(id)).await
 }
@@ -43,12 +43,12 @@ async fn say(stream: &mut TcpStream, messages: &[Message]) {
     for message in messages {
         frames::append(&mut out, &message.encode());
     }
-    // Who is not let in may find the connection closed.
+    // The write may fail if the link was rejected and closed.
     let _ = stream.write_all(&out).await;
 }
 
 #[tokio::test]
-async fn who_speaks_in_a_members_name_is_not_heard_and_the_member_is() {
+async fn impostor_is_ignored_and_member_is_accepted() {
     let with_optional_key = Setup { keys: &["secret"], keys_are_optional: true, ..Setup::of(5) };
     for setup in [Setup::of(5), with_optional_key] {
         let (node, other) = (configured(setup).await, member(7).await);
@@ -65,13 +65,13 @@ async fn who_speaks_in_a_members_name_is_not_heard_and_the_member_is() {
 }
 
 #[tokio::test]
-async fn a_member_that_came_meanwhile_is_heard_when_another_one_names_it() {
+async fn new_member_is_trusted_when_peer_confirms() {
     let (back, old, new) = (member(5).await, member(6).await, member(7).await);
-    // One of them was away when the new one came.
+    // `back` was down when `new` joined.
     back.knows(&old);
     old.links.set_peers(vec![(5, back.host.clone()), (7, new.host.clone())]);
     new.links.set_peers(vec![(5, back.host.clone()), (6, old.host.clone())]);
-    eventually("its votes are heard", || {
+    eventually("the new member's vote arrives", || {
         quire_consensus::Transport::send(new.links.as_ref(), 5, vote(ConsensusKind::Vote));
         back.heard.messages.lock().iter().any(|(from, _)| *from == 7)
     })
@@ -79,10 +79,10 @@ async fn a_member_that_came_meanwhile_is_heard_when_another_one_names_it() {
 }
 
 #[tokio::test]
-async fn a_stranger_may_ask_and_no_more() {
+async fn unknown_node_can_only_send_pre_votes() {
     let (node, stranger) = (member(5).await, member(7).await);
     stranger.knows(&node);
-    eventually("it may ask", || {
+    eventually("the pre-vote arrives", || {
         for kind in [ConsensusKind::Vote, ConsensusKind::PreVote] {
             quire_consensus::Transport::send(stranger.links.as_ref(), 5, vote(kind));
         }
@@ -95,7 +95,7 @@ async fn a_stranger_may_ask_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_stranger_cannot_have_another_host_called() {
+async fn callback_goes_only_to_caller_address() {
     let node = member(5).await;
     let other = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let host = other.local_addr().expect("an address").to_string();

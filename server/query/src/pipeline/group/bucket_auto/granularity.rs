@@ -1,5 +1,5 @@
-//! At which numbers buckets may begin and end: at those of a series of preferred numbers (ISO 3, IEC 60063),
-//! and at each of them times any power of ten; or at powers of two.
+//! The `granularity` option of `$bucketAuto`, which rounds boundaries to a preferred number series
+//! (ISO 3, IEC 60063) scaled by powers of ten, or to powers of two.
 
 use crate::expression::Evaluated;
 use quire_bson::{Decimal, Number};
@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Granularity {
-    /// Of these numbers each first, second, fourth, …
+    /// A base series and the stride at which its numbers are used.
     Series(&'static [u16], usize),
     PowersOfTwo,
 }
@@ -66,7 +66,8 @@ impl Granularity {
         })
     }
 
-    /// The smallest of its numbers above this one. Zero and infinity have none.
+    /// Returns the smallest series number greater than `number`. Zero and infinity are returned
+    /// unchanged.
     pub(super) fn above(self, number: Number) -> Number {
         match self {
             _ if number.is_zero() || number.is_infinite() => number,
@@ -75,7 +76,7 @@ impl Granularity {
                 steps.find(|step| step.compare(number).is_gt()).unwrap_or(next)
             }
             Granularity::PowersOfTwo => {
-                // The logarithm may be a little off.
+                // Start one lower, because the logarithm is inexact.
                 let mut exponent = log2(number).floor() as i32 - 1;
                 while power_of_two(exponent, number).compare(number).is_le() {
                     exponent += 1;
@@ -85,7 +86,8 @@ impl Granularity {
         }
     }
 
-    /// The largest of its numbers below this one. Zero and infinity have none.
+    /// Returns the largest series number less than `number`. Zero and infinity are returned
+    /// unchanged.
     pub(super) fn below(self, number: Number) -> Number {
         match self {
             _ if number.is_zero() || number.is_infinite() => number,
@@ -105,9 +107,9 @@ impl Granularity {
     }
 }
 
-/// The numbers of a series in the decade where a number lies, and the first one of the next decade. Whether a
-/// number that begins a decade lies in that one or in the one before, `is_beyond` tells from how it compares
-/// with the first of the decade.
+/// Returns the series numbers in the decade that contains `number`, and the first number of the
+/// next decade. `is_beyond` tests the comparison with a decade's first number, and so decides which
+/// decade owns that boundary.
 fn steps(
     numbers: &'static [u16],
     every: usize,
@@ -132,8 +134,8 @@ fn steps(
     (steps, next.step(first))
 }
 
-/// By which power of ten the numbers of a series are multiplied or divided. To multiply by a fraction would give
-/// others than those that one writes: 560 * 0.01 is not 5.6.
+/// The power of ten by which a series is multiplied or divided. Division avoids rounding errors:
+/// 560 * 0.01 is not exactly 5.6.
 #[derive(Clone, Copy)]
 enum Decade {
     Times(Number),
@@ -171,7 +173,8 @@ fn log2(number: Number) -> f64 {
     }
 }
 
-/// The power in the smallest type that has it: a decimal for a decimal.
+/// Returns 2^`exponent` in the narrowest numeric type that holds it, or as a decimal if `like` is
+/// one.
 fn power_of_two(exponent: i32, like: Number) -> Number {
     match (like, exponent) {
         (Number::Decimal(_), _) => Number::Decimal(Decimal::from(2).pow(Decimal::from(exponent))),
@@ -181,7 +184,7 @@ fn power_of_two(exponent: i32, like: Number) -> Number {
     }
 }
 
-/// Refuses what is no number that a series could have a neighbour of.
+/// Rejects values that cannot be rounded: non-numbers, NaN and negative numbers.
 pub(super) fn check(value: &Evaluated<'_>) -> Result<()> {
     let refuse = |number, message: &str| {
         Err(CommandError::location(
@@ -213,7 +216,7 @@ mod tests {
     use quire_bson::Number;
 
     #[test]
-    fn a_number_lies_between_its_neighbours_of_a_series() {
+    fn rounds_to_adjacent_series_numbers() {
         for (name, number, below, above) in [
             ("R5", 1.0, 0.63, 1.6),
             ("R5", 64.0, 63.0, 100.0),
@@ -247,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_an_end_to_all_numbers() {
+    fn rounding_terminates_for_extreme_values() {
         let largest = "9.999999999999999999999999999999999E+6144";
         let ends =
             [Number::Double(f64::MAX), Number::Double(5e-324), Number::Double(f64::INFINITY)];

@@ -1,8 +1,9 @@
-//! `$bucketAuto`: gathers documents into so many buckets of about the same size, by the order of a value.
+//! The `$bucketAuto` stage, which groups documents into a given number of equally sized buckets by
+//! value.
 //!
-//! All documents are sorted first, in files where they are many. Then one bucket after the other is filled:
-//! when it has its share, what has the same value still comes into it, and with a granularity all that lies
-//! below the next number at which a bucket may end.
+//! All input is sorted first, spilling to disk if necessary, and buckets are then filled in order.
+//! A bucket that has reached its target size still accepts equal values and, with a `granularity`,
+//! all values below the next allowed boundary.
 
 mod granularity;
 mod parse;
@@ -83,14 +84,14 @@ struct Running {
     variables: Variables,
     sorter: Sorter,
     documents: u64,
-    /// The key of the document at hand.
+    /// Scratch buffer for the current document's sort key.
     key: Vec<u8>,
-    /// What is known of the document at hand, its value too.
+    /// Scratch buffer for the current document's metadata, extended with its `groupBy` value.
     meta: ScratchBuffer,
     filling: Filling,
 }
 
-/// Under which name a document's value is known of it. `$meta` cannot ask for that.
+/// The metadata field that holds the `groupBy` value. The empty name is unreachable from `$meta`.
 const VALUE: &str = "";
 
 /// The copies of a value that exist outside the sorter: sort key, metadata, and the bounds of its bucket.
@@ -141,14 +142,15 @@ impl Stage for Running {
     }
 }
 
-/// Buckets, as they are filled one after the other.
+/// Fills buckets one at a time from the sorted input.
 struct Filling {
-    /// How many documents each bucket should have.
+    /// Target number of documents per bucket.
     share: u64,
-    /// How many buckets were begun.
+    /// Number of buckets started so far.
     begun: u32,
     bucket: Option<Bucket>,
-    /// Where the last bucket ended, which is where the next one begins if there is a granularity.
+    /// The previous bucket's upper boundary, which with a `granularity` is the next bucket's lower
+    /// boundary.
     end: Option<Bson>,
     memory: StageMemory,
     shown: ScratchBuffer,
@@ -156,16 +158,17 @@ struct Filling {
 
 struct Bucket {
     min: Bson,
-    /// What was known of its last document.
+    /// Metadata of the bucket's last document.
     last: DocBuf,
     documents: u64,
-    /// Where it ends, once it has its share.
+    /// The rounded upper boundary, set once the bucket reaches its target size.
     end: Option<Number>,
     states: Vec<Kept>,
 }
 
 impl Filling {
-    /// Takes the next document in order. If that begins a bucket, it gives the one before.
+    /// Adds the next document in sort order, first emitting the current bucket if the document
+    /// starts a new one.
     fn take(
         &mut self,
         spec: &Spec,
@@ -194,7 +197,7 @@ impl Filling {
         Ok(flow)
     }
 
-    /// Gives a bucket that is full, of which `next` is the first value behind.
+    /// Emits a completed bucket. `next` is the first value after it.
     fn give(
         &mut self,
         spec: &Spec,
@@ -207,7 +210,7 @@ impl Filling {
             None => next.unwrap_or(last).to_bson(),
             Some(granularity) => {
                 let end = bucket.end.unwrap_or_else(|| granularity.above(number(last)));
-                // Above zero there is no next number, so it ends where the next bucket begins.
+                // Zero cannot be rounded up, so use the next bucket's lower boundary.
                 let next =
                     next.filter(|_| end.is_zero()).map(|next| granularity.below(number(next)));
                 next.unwrap_or(end).to_bson()
@@ -242,7 +245,7 @@ impl Bucket {
         Ok(Bucket { min, last: DocBuf::new(), documents: 0, end: None, states })
     }
 
-    /// Whether the next value belongs into another bucket.
+    /// Returns whether `next` belongs in a new bucket.
     fn ends_before(&mut self, next: RawValue<'_>, share: u64, spec: &Spec) -> bool {
         let last = value_in(self.last.as_raw());
         if self.documents < share || spec.order.compare(next, last).is_eq() {
@@ -271,7 +274,7 @@ impl Bucket {
     }
 }
 
-/// The value, which was checked to be a number when it came.
+/// Converts a value that was already validated as numeric.
 fn number(value: RawValue<'_>) -> Number {
     Number::from_raw(value).unwrap_or(Number::Int32(0))
 }

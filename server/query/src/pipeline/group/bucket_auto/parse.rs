@@ -1,4 +1,4 @@
-//! Parsing `$bucketAuto`.
+//! Parsing of the `$bucketAuto` stage.
 
 use super::granularity::Granularity;
 use super::{BucketAuto, Spec};

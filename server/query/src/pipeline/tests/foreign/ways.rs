@@ -1,10 +1,11 @@
-//! The ways in which `$lookup` finds what belongs together: all of them give the same, and each is taken where it
-//! costs least.
+//! Tests that all `$lookup` join strategies return the same results, and that the cheapest is
+//! chosen.
 
 use super::*;
 use proptest::prelude::*;
 
-/// Collections without an index, with one, with one and their size, and such as fit into no memory.
+/// Foreign collection setups: no index, an index, an index with a known size, and an index on a
+/// collection too large for memory.
 const WAYS: [(bool, Option<u64>); 4] =
     [(false, None), (true, None), (true, Some(10)), (true, Some(1 << 40))];
 
@@ -15,7 +16,7 @@ fn collections(
     CollectionsInMemory { document_bytes, ..CollectionsInMemory::of(foreign, has_indexes) }
 }
 
-/// How the documents were searched that belong to rows: by ranges, by their keys, or all at once.
+/// Runs a join and returns the strategy of each foreign query: `"range"`, `"keys"` or `"all"`.
 #[track_caller]
 fn searches(
     keys: impl Iterator<Item = i32>,
@@ -41,11 +42,12 @@ fn searches(
 }
 
 #[test]
-fn the_way_to_documents_follows_their_keys() {
+fn strategy_adapts_to_key_distribution() {
     let foreign: Vec<Document> = (0..8000).map(|n| doc! { "f": n }).collect();
     let near = searches(0..2500, &foreign, 10);
     assert!(near.iter().all(|way| *way == "range"), "{near:?}");
-    // Behind a few hundred keys it costs less to read all. No range is tried before: much lies between.
+    // With sparse keys, range scans are abandoned, and after a few hundred keys a full scan is
+    // cheaper.
     let apart = |n: i32| n * 37 % 8000;
     let few = searches((0..150).map(apart), &foreign, 10);
     assert_eq!(few, ["range", "keys", "keys"]);
@@ -57,7 +59,7 @@ fn the_way_to_documents_follows_their_keys() {
 }
 
 #[test]
-fn a_collection_is_kept_when_little_of_its_documents_is_looked_at() {
+fn field_pruning_makes_large_collection_cacheable() {
     let foreign: Vec<Document> = (0..8000).map(|n| doc! { "f": n, "a": { "b": 1 } }).collect();
     let rows: Vec<Document> = (0..2500).map(|n| doc! { "l": n * 37 % 8000 }).collect();
     let lookup = doc! {
@@ -67,7 +69,7 @@ fn a_collection_is_kept_when_little_of_its_documents_is_looked_at() {
         let group = doc! { "_id": null, "n": { "$sum": 1 }, "last": { "$last": looked_at } };
         let stages = [lookup.clone(), doc! { "$unwind": "$found" }, doc! { "$group": group }];
         let pipeline = parse(stages).unwrap().optimised().unwrap();
-        // As if each took a megabyte.
+        // Report each document as one megabyte.
         let mut large = collections(&[("f", foreign.clone())], (true, Some(1 << 20)));
         let joined = join_with(&pipeline, &mut large, rows.clone(), Flow::More).unwrap();
         let last = match is_kept {
@@ -75,12 +77,12 @@ fn a_collection_is_kept_when_little_of_its_documents_is_looked_at() {
             false => bson!({ "f": 2499 * 37 % 8000, "a": { "b": 1 } }),
         };
         assert_eq!(joined, [doc! { "_id": null, "n": 2500, "last": last }]);
-        // Whoever reads all begins with no stage that searches.
+        // A full scan is a query without stages.
         assert_eq!(large.opened.iter().any(String::is_empty), is_kept, "{looked_at}");
     }
 }
 
-/// A value of a field that documents are joined by: mostly numbers, so that there are ranges of them.
+/// Generates join values, mostly numbers so that range scans apply.
 fn value(spread: i32) -> BoxedStrategy<Bson> {
     let number = (0..300).prop_map(move |n| Bson::Int32(n * spread)).boxed();
     prop_oneof![
@@ -93,7 +95,7 @@ fn value(spread: i32) -> BoxedStrategy<Bson> {
     .boxed()
 }
 
-/// The same with values between which there is no range.
+/// Generates join values, including types that rule out a range scan.
 fn any_value() -> BoxedStrategy<Bson> {
     prop_oneof![
         20 => value(1),
@@ -106,7 +108,7 @@ fn any_value() -> BoxedStrategy<Bson> {
     .boxed()
 }
 
-/// Documents that lie in the order of their keys, some of which have the same.
+/// Generates documents sorted by join key, with duplicates.
 fn in_order(spread: i32) -> BoxedStrategy<Vec<Document>> {
     let keys = proptest::collection::vec(0..200_i32, 0..400);
     let documents = keys.prop_map(move |mut keys| {
@@ -128,7 +130,7 @@ fn documents(values: BoxedStrategy<Bson>, most: usize) -> BoxedStrategy<Vec<Docu
     documents.boxed()
 }
 
-/// Numbers of several types, each once, in their order.
+/// Generates distinct ascending numbers of mixed types.
 fn distinct_numbers() -> impl Strategy<Value = Vec<Bson>> {
     let numbers = proptest::collection::btree_map(-300..300_i32, 0..20_u8, 0..400);
     numbers.prop_map(|numbers| {
@@ -141,12 +143,13 @@ fn distinct_numbers() -> impl Strategy<Value = Vec<Bson>> {
     })
 }
 
-/// Such numbers, or dates or object ids that have the same places among others.
+/// Converts the numbers to dates or ObjectIds in the same order, or keeps them, depending on
+/// `kind`.
 fn of_kind(kind: u8, numbers: Vec<Bson>) -> Vec<Bson> {
     let of_place = |place: i64| match kind {
         0 => Bson::DateTime(quire_bson::DateTime::from_millis(place)),
         _ => {
-            // Neighbours differ in the first eight bytes, in the last four, or in both.
+            // Adjacent values differ in the first eight bytes, the last four, or both.
             let [.., a, b, c, d, e] = ((place + 300) << 28).to_be_bytes();
             Bson::ObjectId(quire_bson::ObjectId::from_bytes([7, 7, 7, 7, 0, 0, 0, a, b, c, d, e]))
         }
@@ -158,7 +161,7 @@ fn of_kind(kind: u8, numbers: Vec<Bson>) -> Vec<Bson> {
     places.filter_map(quire_bson::Number::to_exact_i64).map(of_place).collect()
 }
 
-/// Runs stages in all ways, and as they were written: what comes out has the same bytes.
+/// Asserts that every optimised strategy gives byte-identical results to the unoptimised pipeline.
 #[track_caller]
 fn join_alike(stages: &[Document], foreign: &[(&'static str, Vec<Document>)], rows: &[Document]) {
     let plain = parse(stages.to_vec()).unwrap();
@@ -176,7 +179,7 @@ fn join_alike(stages: &[Document], foreign: &[(&'static str, Vec<Document>)], ro
 }
 
 #[test]
-fn what_is_named_by_its_id_is_given_while_others_are_still_read() {
+fn merge_join_streams_results() {
     let documents: Vec<Document> = (0..500).map(|n| doc! { "_id": n }).collect();
     let lookup = doc! {
         "$lookup": { "from": "f", "localField": "_id", "foreignField": "_id", "as": "found" }
@@ -191,14 +194,14 @@ fn what_is_named_by_its_id_is_given_while_others_are_still_read() {
     };
     while chain.run(&mut source, &mut keep, &mut foreign).unwrap() != Stopped::Full {}
     assert_eq!(given, [doc! { "_id": 0, "found": { "_id": 0 } }]);
-    assert_eq!(foreign.open.len(), 1, "the other collection is read no further than that");
+    assert_eq!(foreign.open.len(), 1, "the foreign cursor is still open");
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
-    fn documents_that_are_named_by_their_ids_are_joined_alike(
+    fn id_joins_agree_across_strategies(
         names in distinct_numbers(),
         ids in distinct_numbers(),
         unordered in proptest::option::of(0..400_usize),
@@ -243,7 +246,7 @@ proptest! {
     }
 
     #[test]
-    fn all_ways_join_the_same_documents(
+    fn all_strategies_return_same_documents(
         (rows, foreign) in prop_oneof![
             (documents(value(1), 150), documents(value(1), 150)),
             (documents(value(1), 150), documents(value(7), 150)),
@@ -278,7 +281,7 @@ proptest! {
                 },
             );
             let first = runs.next().unwrap();
-            // Bytes are compared: what is no number equals nothing.
+            // Compare bytes, because NaN is not equal to itself.
             let bytes = |docs: &[Document]| docs.iter().map(DocBuf::from).collect::<Vec<_>>();
             for other in runs {
                 prop_assert!(bytes(&other) == bytes(&first), "{stages:?}");

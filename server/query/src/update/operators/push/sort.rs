@@ -1,7 +1,6 @@
-//! `$push`'s `$sort`: by the whole element or by fields of it.
+//! The `$sort` modifier of `$push`, which sorts by whole elements or by their fields.
 //!
-//! Unlike a query's sort it does not look into arrays: a path leads through documents, and through
-//! arrays only by position.
+//! Unlike a query sort, it does not expand arrays: a path enters an array only by numeric index.
 
 use crate::document::field_path::array_index;
 use crate::limits::merge_sort::sorted;
@@ -34,7 +33,7 @@ impl ItemSort {
         Ok(ItemSort { by: By::parse(value)?, order: order.clone() })
     }
 
-    /// Sorts, keeping the order of equal items; true when the order became different.
+    /// Sorts stably. Returns whether the order changed.
     pub(super) fn apply(&self, items: &mut Vec<Tree<'_>>) -> Result<bool> {
         let places: Vec<usize> = (0..items.len()).collect();
         let order = sorted(places, |a, b| match (items.get(*a), items.get(*b)) {
@@ -123,7 +122,7 @@ fn direction(value: RawValue<'_>) -> Option<ItemOrder> {
     (number == Number::Int32(-1)).then_some(ItemOrder::Descending)
 }
 
-/// The value at a path of an item; null when there is none.
+/// Returns the value at `path` in an element, or null if it is missing.
 fn at<'a>(item: RawValue<'a>, path: &str) -> RawValue<'a> {
     let mut value = item;
     for name in path.split('.') {

@@ -1,4 +1,4 @@
-//! Streams whose place the log has forgotten.
+//! Tests of `catchUp`: resuming a change stream whose position has been truncated from the log.
 
 use super::{Watcher, delete, insert, name, update};
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
@@ -11,14 +11,14 @@ use std::time::Duration;
 
 const CATCH_UP: &str = "catchUp";
 
-/// Later changes happen in another second.
+/// Advances the clock so that later changes fall in a different second.
 fn wait(rig: &Rig) {
     rig.host.advance(Duration::from_secs(1));
 }
 
-/// Cuts off the log, with all that has happened so far.
+/// Truncates the log past all changes so far.
 fn forget(rig: &Rig) {
-    // One entry may be left.
+    // Truncation may retain one entry.
     for _ in 0..2 {
         rig.ok("db", doc! {"insert": "elsewhere", "documents": [{}]});
     }
@@ -31,14 +31,14 @@ fn resumed<'a>(rig: &'a Rig, token: &Document) -> Watcher<'a> {
     Watcher::open(rig, "c", doc! {"resumeAfter": token, CATCH_UP: true})
 }
 
-/// What changed documents are now, by the events that tell of them.
+/// Returns the full documents of the `replace` events.
 fn changed(told: &[Document]) -> Vec<Document> {
     let documents = told.iter().filter(|event| name(event) == "replace");
     documents.map(|event| event.get_document("fullDocument").unwrap().clone()).collect()
 }
 
 #[test]
-fn what_has_changed_since_is_told_to_those_who_ask() {
+fn catch_up_reports_changed_documents() {
     let rig = Rig::primary();
     insert(&rig, "c", 1..=5);
     wait(&rig);
@@ -53,7 +53,7 @@ fn what_has_changed_since_is_told_to_those_who_ask() {
     forget(&rig);
     let plain = doc! {"$changeStream": {"resumeAfter": &token}};
     let plain = doc! {"aggregate": "c", "pipeline": [plain], "cursor": {}};
-    assert_eq!(rig.refused("db", plain).0, 286, "drivers expect that");
+    assert_eq!(rig.refused("db", plain).0, 286, "drivers expect ChangeStreamHistoryLost without catchUp");
     let mut asking = token.clone();
     asking.insert(CATCH_UP, true);
     for options in [doc! {"resumeAfter": &token, CATCH_UP: true}, doc! {"resumeAfter": asking}] {
@@ -67,19 +67,19 @@ fn what_has_changed_since_is_told_to_those_who_ask() {
         };
         assert_eq!(told[0].get_document("remaining").unwrap(), &remaining);
         assert_eq!(told[1].get_document("documentKey").unwrap(), &doc! {"_id": 2});
-        // The token is that of the insertion of 6, and what happened in the same second is told once more.
+        // The token is from the insert of 6, and changes in the same second are reported again.
         assert_eq!(changed(&told), [doc! {"_id": 2, "a": 2}, doc! {"_id": 6}, doc! {"_id": 7}]);
         insert(&rig, "c", [8]);
         let next = watcher.all();
         assert_eq!(next.iter().map(name).collect::<Vec<_>>(), ["insert"]);
-        assert!(next[0].get(CATCH_UP).is_none(), "from here on it is like any other");
+        assert!(next[0].get(CATCH_UP).is_none(), "the stream returns regular events after catching up");
         assert_eq!(next[0].get_document("_id").unwrap().len(), 1);
         delete(&rig, 8);
     }
 }
 
 #[test]
-fn an_idle_stream_knows_which_collection_it_watched() {
+fn idle_token_identifies_collection() {
     let rig = Rig::primary();
     insert(&rig, "c", 1..=5);
     let mut watcher = Watcher::open(&rig, "c", doc! {CATCH_UP: true});
@@ -93,7 +93,7 @@ fn an_idle_stream_knows_which_collection_it_watched() {
 }
 
 #[test]
-fn another_collection_of_the_same_name_is_told_as_a_whole() {
+fn replaced_collection_is_reported_in_full() {
     let rig = Rig::primary();
     insert(&rig, "c", [1, 2]);
     insert(&rig, "other", [2, 3]);
@@ -107,9 +107,9 @@ fn another_collection_of_the_same_name_is_told_as_a_whole() {
     let ids = |told: &[Document]| {
         told[0].get_document("remaining").unwrap().get_array("ids").unwrap().clone()
     };
-    assert_eq!((told.len(), ids(&told).len()), (1, 0), "nothing remains");
+    assert_eq!((told.len(), ids(&told).len()), (1, 0), "no documents remain");
     let mut behind = resumed(&rig, told[0].get_document("_id").unwrap());
-    assert!(behind.all().is_empty(), "and that is told once");
+    assert!(behind.all().is_empty(), "the drop is reported only once");
     wait(&rig);
     rig.ok("admin", doc! {"renameCollection": "db.other", "to": "db.c"});
     forget(&rig);
@@ -118,7 +118,8 @@ fn another_collection_of_the_same_name_is_told_as_a_whole() {
     assert_eq!(changed(&told), [doc! {"_id": 2}, doc! {"_id": 3}]);
 }
 
-/// Carries out an event on a copy of the collection. Whatever the log tells fits to what is there.
+/// Applies an event to a client-side copy of the collection, asserting that log events are
+/// consistent with it.
 fn follow(copy: &mut BTreeMap<i32, Document>, event: &Document) {
     let id = || event.get_document("documentKey").unwrap().get_i32("_id").unwrap();
     let full = || event.get_document("fullDocument").unwrap().clone();
@@ -133,9 +134,9 @@ fn follow(copy: &mut BTreeMap<i32, Document>, event: &Document) {
             copy.retain(|id, _| remains(*id));
         }
         "replace" => _ = copy.insert(id(), full()),
-        "insert" => assert!(copy.insert(id(), full()).is_none(), "{event} is told twice"),
+        "insert" => assert!(copy.insert(id(), full()).is_none(), "duplicate insert event: {event}"),
         "update" => {
-            let known = copy.get_mut(&id()).expect("an update is of something known");
+            let known = copy.get_mut(&id()).expect("update event for an unknown document");
             let change = event.get_document("updateDescription").unwrap();
             known.extend(change.get_document("updatedFields").unwrap().clone());
         }
@@ -144,11 +145,12 @@ fn follow(copy: &mut BTreeMap<i32, Document>, event: &Document) {
     }
 }
 
-/// Everybody writes while a client catches up that begins anew behind each event. Once the log is cut even so.
+/// The client resumes after every event while writes continue, and the log is truncated again
+/// midway.
 #[test]
-fn a_copy_that_catches_up_becomes_the_same() {
+fn catch_up_converges_under_concurrent_writes() {
     let rig = Rig::primary();
-    // More than are looked at in one step.
+    // More documents than one catch-up step scans.
     insert(&rig, "c", (0..2500).map(|n| 2 * n));
     wait(&rig);
     let mut watcher = Watcher::open(&rig, "c", doc! {});
@@ -175,7 +177,7 @@ fn a_copy_that_catches_up_becomes_the_same() {
         if n == 80 {
             forget(&rig);
         }
-        // Some keep nothing but the text, and all ask the same way each time.
+        // Some clients keep only `_data` from the token, and pass the same options on every resume.
         let kept = doc! {"_data": token.get_str("_data").unwrap(), CATCH_UP: true};
         let mut watcher = Watcher::open(&rig, "c", doc! {"resumeAfter": kept});
         let next = std::mem::take(&mut watcher.first).into_iter().next();
@@ -189,7 +191,7 @@ fn a_copy_that_catches_up_becomes_the_same() {
 }
 
 #[test]
-fn what_cannot_catch_up_says_so() {
+fn unsupported_catch_up_is_rejected() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"create": "capped", "capped": true, "size": 4096});
     insert(&rig, "capped", [1]);
@@ -212,22 +214,22 @@ fn what_cannot_catch_up_says_so() {
     }
 }
 
-/// As when a client changes to a member that lags behind.
+/// Simulates a client that switches to a lagging member.
 #[test]
-fn who_knows_more_than_a_member_waits_for_it() {
+fn catch_up_waits_for_future_token() {
     let rig = Rig::primary();
     insert(&rig, "c", 1..=5);
     let idle = Watcher::open(&rig, "c", doc! {CATCH_UP: true}).token;
     forget(&rig);
     let begun = resumed(&rig, &idle).first[0].get_document("_id").unwrap().clone();
     let text = begun.get_str("_data").unwrap();
-    // Behind the type of the time are its seconds.
+    // The seconds follow the timestamp's type byte.
     let seconds = u32::from_str_radix(&text[2..10], 16).unwrap() + 1;
     let later = doc! {"_data": format!("{}{seconds:08X}{}", &text[..2], &text[10..])};
     let mut watcher = resumed(&rig, &later);
     assert!(watcher.all().is_empty());
     update(&rig, 2, doc! {"a": 1});
-    assert!(watcher.all().is_empty(), "the document may change before the client's time once more");
+    assert!(watcher.all().is_empty(), "the document may change again before the token's timestamp");
     wait(&rig);
     wait(&rig);
     update(&rig, 4, doc! {"a": 2});
@@ -237,7 +239,7 @@ fn who_knows_more_than_a_member_waits_for_it() {
 }
 
 #[test]
-fn behind_a_rename_all_documents_are_others() {
+fn catch_up_after_rename_reports_all_documents() {
     let rig = Rig::primary();
     insert(&rig, "other", [2, 3]);
     wait(&rig);
@@ -249,9 +251,9 @@ fn behind_a_rename_all_documents_are_others() {
     assert_eq!(changed(&told), [doc! {"_id": 2}, doc! {"_id": 3}]);
 }
 
-/// Each event has in its token how far the stream has come, and so the `_id` of another document.
+/// Every resume token records the scan position, which includes the `_id` of another document.
 #[test]
-fn long_ids_do_not_fill_the_memory() {
+fn long_ids_use_bounded_memory() {
     let rig = Rig::primary();
     insert(&rig, "c", 1..=60);
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "x".repeat(300_000)}]});
@@ -260,11 +262,11 @@ fn long_ids_do_not_fill_the_memory() {
     let stage = doc! {"$changeStream": {"resumeAfter": idle, CATCH_UP: true}};
     rig.ok("db", doc! {"aggregate": "c", "pipeline": [stage], "cursor": {"batchSize": 1}});
     let used = rig.server.workspace().memory.used();
-    assert!(used < 8 << 20, "{used} bytes wait for the client");
+    assert!(used < 8 << 20, "{used} bytes are buffered for the client");
 }
 
 #[test]
-fn a_stream_knows_its_collection_also_when_it_is_far_behind() {
+fn lagging_token_identifies_collection() {
     let rig = Rig::primary();
     insert(&rig, "c", 1..=3);
     wait(&rig);

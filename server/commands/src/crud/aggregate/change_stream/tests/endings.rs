@@ -1,11 +1,11 @@
-//! What becomes of a stream whose collection or database is gone.
+//! Tests of change stream invalidation by drops and renames, and of lost history.
 
 use super::{Watcher, insert, name};
 use quire_bson::{Bson, Document, Timestamp, doc};
 use quire_rig::Rig;
 
 #[test]
-fn a_stream_ends_with_its_collection() {
+fn collection_drop_invalidates_stream() {
     let rig = Rig::primary();
     insert(&rig, "c", [1]);
     let mut watcher = Watcher::open(&rig, "c", doc! {});
@@ -13,13 +13,13 @@ fn a_stream_ends_with_its_collection() {
     insert(&rig, "c", [2]);
     let told = watcher.all();
     assert_eq!(told.iter().map(name).collect::<Vec<_>>(), ["drop", "invalidate"]);
-    assert_eq!(watcher.id, 0, "its cursor is closed");
+    assert_eq!(watcher.id, 0, "the cursor is closed");
     let (dropped, last) = (told[0].get_document("_id").unwrap(), &watcher.token);
     assert_eq!(last, told[1].get_document("_id").unwrap());
     let mut again = Watcher::open(&rig, "c", doc! {"resumeAfter": dropped});
     assert_eq!(again.names(), ["invalidate"]);
     let mut behind = Watcher::open(&rig, "c", doc! {"startAfter": last});
-    assert_eq!(behind.names(), ["insert"], "the next collection of this name");
+    assert_eq!(behind.names(), ["insert"], "startAfter follows the recreated collection");
     let command = doc! {
         "aggregate": "c", "pipeline": [{"$changeStream": {"resumeAfter": last}}], "cursor": {},
     };
@@ -27,7 +27,7 @@ fn a_stream_ends_with_its_collection() {
 }
 
 #[test]
-fn a_view_is_no_collection() {
+fn view_ddl_does_not_invalidate_stream() {
     let rig = Rig::primary();
     let mut all = Watcher::open(&rig, 1, doc! {"showExpandedEvents": true});
     let mut others = [Watcher::open(&rig, 1, doc! {}), Watcher::open(&rig, "v", doc! {})];
@@ -44,7 +44,7 @@ fn a_view_is_no_collection() {
 }
 
 #[test]
-fn whoever_watches_a_name_hears_that_it_is_another_s() {
+fn rename_invalidates_source_and_target_streams() {
     let rig = Rig::primary();
     insert(&rig, "c", [1]);
     let (mut source, mut target) =
@@ -59,7 +59,7 @@ fn whoever_watches_a_name_hears_that_it_is_another_s() {
 }
 
 #[test]
-fn a_rename_tells_which_collection_had_to_go() {
+fn rename_event_reports_drop_target() {
     let rig = Rig::primary();
     insert(&rig, "c", [1]);
     let mut watcher = Watcher::open(&rig, 1, doc! {"showExpandedEvents": true});
@@ -74,7 +74,7 @@ fn a_rename_tells_which_collection_had_to_go() {
 }
 
 #[test]
-fn a_stream_ends_with_its_database() {
+fn database_drop_invalidates_stream() {
     let rig = Rig::primary();
     insert(&rig, "c", [1]);
     let whole = doc! {"allChangesForCluster": true};
@@ -89,15 +89,15 @@ fn a_stream_ends_with_its_database() {
     assert_eq!(told[1].get_document("ns").unwrap(), &doc! {"db": "db"});
     assert_eq!(database.id, 0);
     assert_eq!(collection.names(), ["drop", "invalidate"]);
-    assert_eq!(deployment.names(), ["drop", "dropDatabase"], "a second time nothing was there");
-    assert_ne!(deployment.id, 0, "other databases may come");
+    assert_eq!(deployment.names(), ["drop", "dropDatabase"], "dropping a missing database emits no event");
+    assert_ne!(deployment.id, 0, "a deployment-wide stream stays open");
     insert(&rig, "c", [1]);
     let last = told[2].get_document("_id").unwrap();
     assert_eq!(Watcher::open(&rig, 1, doc! {"startAfter": last}).names(), ["insert"]);
 }
 
 #[test]
-fn a_place_that_the_log_has_forgotten_is_lost_for_good() {
+fn truncated_position_is_non_resumable() {
     let rig = Rig::primary();
     let token = Watcher::open(&rig, "c", doc! {}).token;
     for id in 0..20 {

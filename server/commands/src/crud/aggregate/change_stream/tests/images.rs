@@ -1,4 +1,4 @@
-//! Documents as they were before a change, and as an update has left them.
+//! Tests of change stream pre-images and post-images.
 
 use super::{Watcher, delete, insert, update};
 use quire_bson::{Bson, Document, doc};
@@ -13,7 +13,7 @@ fn keeping() -> Rig {
     rig
 }
 
-/// With a collection of two documents at the most.
+/// Returns a test server with a capped collection of at most two documents.
 fn capped(keeps_images: bool) -> Rig {
     let rig = Rig::primary();
     let images = doc! {"enabled": keeps_images};
@@ -21,7 +21,7 @@ fn capped(keeps_images: bool) -> Rig {
     rig
 }
 
-/// Of each event the document before it and behind it.
+/// Returns the pre-image and post-image of each event.
 fn documents(told: &[Document]) -> Vec<[Option<Bson>; 2]> {
     let field = |event: &Document, name: &str| event.get(name).cloned();
     let both = |event| [field(event, "fullDocumentBeforeChange"), field(event, "fullDocument")];
@@ -33,7 +33,7 @@ fn wanting(wish: &str) -> Document {
 }
 
 #[test]
-fn documents_are_told_as_they_were_at_the_time() {
+fn images_reflect_time_of_change() {
     let rig = keeping();
     let mut plain = Watcher::open(&rig, "c", doc! {});
     for wish in ["whenAvailable", "required"] {
@@ -58,7 +58,7 @@ fn documents_are_told_as_they_were_at_the_time() {
 }
 
 #[test]
-fn what_a_capped_collection_lets_go_is_told_as_it_was() {
+fn capped_eviction_has_pre_image() {
     let rig = capped(true);
     let mut watcher = Watcher::open(&rig, "c", wanting("required"));
     insert(&rig, "c", [1, 2]);
@@ -69,7 +69,7 @@ fn what_a_capped_collection_lets_go_is_told_as_it_was() {
 }
 
 #[test]
-fn a_deletion_takes_nothing_else_from_a_capped_collection() {
+fn delete_does_not_trigger_capped_eviction() {
     for keeps in [false, true] {
         let rig = capped(keeps);
         insert(&rig, "c", [1, 2]);
@@ -82,7 +82,7 @@ fn a_deletion_takes_nothing_else_from_a_capped_collection() {
 }
 
 #[test]
-fn what_was_not_kept_is_null_or_an_error() {
+fn missing_image_is_null_or_error() {
     let rig = keeping();
     insert(&rig, "c", [1]);
     rig.ok("db", doc! {"collMod": "c", IMAGES: {"enabled": false}});
@@ -102,7 +102,7 @@ fn what_was_not_kept_is_null_or_an_error() {
 }
 
 #[test]
-fn what_is_kept_can_expire() {
+fn images_expire() {
     let rig = keeping();
     insert(&rig, "c", [1]);
     let start = Watcher::open(&rig, "c", doc! {}).token;
@@ -122,7 +122,7 @@ fn what_is_kept_can_expire() {
 }
 
 #[test]
-fn the_option_is_shown_and_is_not_for_views() {
+fn image_option_is_listed_and_rejected_for_views() {
     let rig = keeping();
     let options = || {
         let reply = rig.ok("db", doc! {"listCollections": 1, "filter": {"name": "c"}});
@@ -142,7 +142,7 @@ fn the_option_is_shown_and_is_not_for_views() {
 }
 
 #[test]
-fn an_event_that_is_too_large_comes_in_parts_to_those_who_ask() {
+fn large_event_is_split_on_request() {
     let rig = keeping();
     let text = "x".repeat(9 << 20);
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "text": &text}]});
@@ -159,7 +159,7 @@ fn an_event_that_is_too_large_comes_in_parts_to_those_who_ask() {
     );
     let mut options = wanting("required");
     options.insert("resumeAfter", parts[0].get("_id").unwrap());
-    assert_eq!(open(options).all(), parts[1..], "the second part follows the first");
+    assert_eq!(open(options).all(), parts[1..], "resuming after the first fragment returns the second");
     let reply = rig.run("db", whole.ask(1, 1));
     assert_eq!(reply.get_i32("code").unwrap(), 10334, "{reply}");
 }

@@ -1,13 +1,14 @@
-//! Transactions that take several entries of the log, as watchers see them.
+//! Tests of change events for transactions that span several log entries.
 
 use super::{Watcher, insert};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_rig::Rig;
 
-/// Of a megabyte each: together more than one entry takes.
+/// The number of 1 MiB documents; together they exceed one log entry.
 const DOCUMENTS: i32 = 18;
 
-/// Commits all documents of `db.c` and one of `db.other`.
+/// Commits one transaction that inserts the large documents into `db.c` and one document into
+/// `db.other`.
 fn commit_large(rig: &Rig) {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     let within = |mut command: Document, starts: bool| {
@@ -25,7 +26,7 @@ fn commit_large(rig: &Rig) {
     rig.ok("admin", within(doc! {"commitTransaction": 1}, false));
 }
 
-/// A stream on a collection, without what makes its events long.
+/// Opens a stream on a collection, projecting out the large field.
 fn watch<'a>(rig: &'a Rig, collection: &str, options: Document) -> Watcher<'a> {
     Watcher::through(
         rig,
@@ -35,7 +36,7 @@ fn watch<'a>(rig: &'a Rig, collection: &str, options: Document) -> Watcher<'a> {
     )
 }
 
-/// So many events, or as many as there are.
+/// Reads up to `events` events, giving up after a bounded number of batches.
 fn told(mut watcher: Watcher<'_>, events: usize) -> Vec<Document> {
     let mut told = std::mem::take(&mut watcher.first);
     for _ in 0..500 {
@@ -53,7 +54,7 @@ fn ids(events: &[Document]) -> Vec<i32> {
 }
 
 #[test]
-fn all_of_it_happens_at_one_time_and_streams_go_on_in_its_middle() {
+fn large_transaction_shares_timestamp_and_is_resumable() {
     let rig = Rig::primary();
     for collection in ["c", "other"] {
         rig.ok("db", doc! {"create": collection});
@@ -70,11 +71,11 @@ fn all_of_it_happens_at_one_time_and_streams_go_on_in_its_middle() {
     assert!(within.iter().all(|event| time(event) == time(&within[0])));
     assert!(within.iter().all(|event| event.get_i64("txnNumber").unwrap() == 1));
     assert!(time(behind) > time(&within[0]) && behind.get("txnNumber").is_none());
-    assert!(all.windows(2).all(|pair| text(&pair[0]) < text(&pair[1])), "in their order");
+    assert!(all.windows(2).all(|pair| text(&pair[0]) < text(&pair[1])), "resume tokens are ordered");
     for place in [0, 1, 9, 17] {
         let again = watch(&rig, "c", doc! {"resumeAfter": token(&all[place])});
         let rest = &all[place + 1..];
-        assert_eq!(told(again, rest.len()), rest, "behind event {place}");
+        assert_eq!(told(again, rest.len()), rest, "after event {place}");
     }
     let from = doc! {"startAtOperationTime": time(&within[0])};
     assert_eq!(ids(&told(watch(&rig, "other", from.clone()), 1)), [0]);

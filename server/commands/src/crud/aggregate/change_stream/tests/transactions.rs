@@ -1,10 +1,10 @@
-//! What a transaction has done, as streams tell of it.
+//! Tests of change events for multi-document transactions.
 
 use super::{Watcher, insert, name};
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_rig::Rig;
 
-/// Carries out statements as the transaction of this number, and commits it.
+/// Executes the statements in a transaction with the given `txnNumber` and commits it.
 fn commit(rig: &Rig, number: i64, statements: &[Document]) {
     let session = Binary { subtype: BinarySubtype::Uuid, bytes: vec![7; 16] };
     let within = |command: &Document| {
@@ -37,7 +37,7 @@ fn names(told: &[Document]) -> Vec<String> {
 }
 
 #[test]
-fn its_events_share_their_time_and_a_stream_goes_on_between_them() {
+fn events_share_timestamp_and_are_resumable() {
     let rig = Rig::primary();
     insert(&rig, "c", [1]);
     let mut watcher = Watcher::open(&rig, 1, doc! {});
@@ -65,13 +65,13 @@ fn its_events_share_their_time_and_a_stream_goes_on_between_them() {
         for (place, event) in (1..).zip(&all) {
             let token = event.get_document("_id").unwrap();
             let mut resumed = Watcher::open(&rig, on.clone(), doc! {"resumeAfter": token});
-            assert_eq!(resumed.all(), all[place..], "{on} behind event {place}");
+            assert_eq!(resumed.all(), all[place..], "{on} after event {place}");
         }
     }
 }
 
 #[test]
-fn each_change_brings_the_document_that_was_there_before_it() {
+fn each_change_has_own_pre_image() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"create": "c", "changeStreamPreAndPostImages": {"enabled": true}});
     insert(&rig, "c", [1]);
@@ -101,7 +101,7 @@ fn each_change_brings_the_document_that_was_there_before_it() {
 }
 
 #[test]
-fn what_was_done_before_a_document_that_is_missing_can_be_read() {
+fn events_before_missing_pre_image_are_returned() {
     let rig = Rig::primary();
     insert(&rig, "c", [1]);
     let mut watcher = Watcher::open(&rig, "c", doc! {"fullDocumentBeforeChange": "required"});
@@ -112,7 +112,7 @@ fn what_was_done_before_a_document_that_is_missing_can_be_read() {
 }
 
 #[test]
-fn what_it_creates_is_told_with_what_it_writes() {
+fn ddl_in_transaction_is_reported() {
     let rig = Rig::primary();
     let mut watcher = Watcher::open(&rig, "new", doc! {"showExpandedEvents": true});
     let statements = [
